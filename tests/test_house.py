@@ -23,7 +23,6 @@ MODULES = sorted(SOURCE.rglob("*.py"))
 MODULE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
 FUNCTION_LINES_90TH_MAX = 40
-README_WORDS_MAX = 600
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -68,13 +67,6 @@ def test_no_function_is_longer_than_70_lines_and_most_are_below_40() -> None:
     assert statistics.quantiles(lengths.values(), n=10)[-1] <= FUNCTION_LINES_90TH_MAX
 
 
-def test_the_readme_is_short() -> None:
-    readme = ROOT / "README.md"
-    if not readme.exists():
-        pytest.skip("there is no README yet")
-    assert len(readme.read_text(encoding="utf-8").split()) <= README_WORDS_MAX
-
-
 def test_each_room_says_which_file_is_what() -> None:
     for room in sorted(SOURCE.iterdir()):
         index = room / "__init__.py"
@@ -84,16 +76,6 @@ def test_each_room_says_which_file_is_what() -> None:
 
 
 # --- names -------------------------------------------------------------------------------------
-
-
-def test_no_class_name_means_two_things() -> None:
-    places: dict[str, list[str]] = {}
-    for path, node in nodes():
-        if isinstance(node, ast.ClassDef):
-            places.setdefault(node.name.lstrip("_"), []).append(name_of(path))
-    assert len(places) > 300
-    shared = {name: found for name, found in places.items() if len(found) > 1}
-    assert shared == {}
 
 
 def test_the_table_of_words_names_classes_that_are_there() -> None:

@@ -17,6 +17,7 @@ from waggle.choice.candidates import Brought, Candidate
 from waggle.choice.checks import Check
 from waggle.choice.question import Answer, Value
 from waggle.choice.rulings import Rejection, Ruling
+from waggle.choice.verdicts import VerdictRecord
 from waggle.choice.votes import Vote
 from waggle.exam.final_checks import BroughtTest
 from waggle.faces.web.serve import PageClosed
@@ -299,6 +300,7 @@ __all__ = [
     "Trouble",
     "Trust",
     "Value",
+    "VerdictRecord",
     "Verified",
     "Vote",
     "Voted",

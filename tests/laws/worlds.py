@@ -21,6 +21,7 @@ from waggle.choice.candidates import Brought, Candidate
 from waggle.choice.checks import CHANGED, RIVALS, Check
 from waggle.choice.question import Answer, Value
 from waggle.choice.rulings import Rejection, Ruling
+from waggle.choice.verdicts import Verdict, VerdictRecord
 from waggle.choice.votes import Vote
 from waggle.log.chain import follow, start
 from waggle.log.entry import Agent, Body, Entry, envelope, registry
@@ -171,6 +172,7 @@ class World:
 
 
 COMMITS = ("ab" * 20, "cd" * 20)
+VERDICTS = (Verdict(kind="verified"), Verdict(kind="needs_review"), Verdict(kind="failed"))
 
 
 def _candidate(world: World) -> Candidate:
@@ -193,6 +195,7 @@ def _candidate(world: World) -> Candidate:
         blind=world.random.random() < 0.5,
         on=world.random.choice((None, (), (world.candidate(),))),
         review=world.random.choice((None, None, "deploy/run.sh needs a person")),
+        verdict=world.random.choice((None, None, *VERDICTS)),
     )
 
 
@@ -202,6 +205,10 @@ def _vote(world: World) -> Vote:
     return Vote(
         candidate=world.candidate(), score=score, blind=world.random.random() < 0.5, raced=raced
     )
+
+
+def _verdict(world: World) -> VerdictRecord:
+    return VerdictRecord(candidate=world.candidate(), verdict=world.random.choice(VERDICTS))
 
 
 def _check(world: World) -> Check:
@@ -471,6 +478,7 @@ GENERATORS: Mapping[type[Body], Callable[[World], Body]] = {
     Brought: _brought,
     Vote: _vote,
     Check: _check,
+    VerdictRecord: _verdict,
     Ruling: _ruling,
     Rejection: _rejection,
     WorkPause: _pause,

@@ -2,6 +2,7 @@
 
 race         several agents on one task; joining: who they are; signals: what others ask
 attempt      one of them; events: what is told of it
+submission   what an agent hands in at the end of its run
 noting       that, kept with its time; lanes: how a race went, by agent
 claimed      how many tests pass, as an agent says
 remarked     a result that goes back to its agent; conversations: what a client remembers of them

@@ -7,8 +7,7 @@ import contextlib
 import glob
 import math
 import os
-import signal
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from typing import Protocol
 
@@ -22,6 +21,13 @@ from waggle.agents.keeping import Checkpointer, NotSavedError
 from waggle.agents.logins import Logins, at_home
 from waggle.agents.publish import Claims, Made, publish_commit
 from waggle.agents.remarked import EarlierWork, kept_at
+from waggle.agents.submission import (
+    DeliveryResult,
+    Publish,
+    Submission,
+    describe_unfinished,
+    format_exit_status,
+)
 from waggle.agents.transcript import TranscriptSummary, completed
 from waggle.base.errors import WaggleError
 from waggle.base.files import read_note, write_private
@@ -99,17 +105,6 @@ def agent_of(run: Run, session: str | None) -> Agent:
     What a client prints names one, too, but an agent may print there, and would have its record.
     """
     return Agent(name=run.name, session=session, model=run.model, vendor=run.vendor)
-
-
-class DeliveryResult(Struct, frozen=True):
-    """What became of a commit: a candidate, unless the agent had published the same, and a note."""
-
-    candidate: str | None
-    note: str = ""
-
-
-Publish = Callable[[str, Claims, Sequence[str], Made], Awaitable[DeliveryResult]]
-"""Makes a commit a candidate, with its author's claims and what to beware of."""
 
 
 class AttemptRunner:
@@ -405,7 +400,14 @@ class AttemptRunner:
         is_blind = is_boxed and not self.earlier and not self.ground.doors.looked(self.run)
         try:
             made: Made = "blind" if is_blind else "race"
-            delivered = await self._publish(commit, self._claims(tree, told), flags, made)
+            submission = Submission(
+                commit=commit,
+                claims=self._claims(tree, told),
+                flags=tuple(flags),
+                made=made,
+                unfinished=describe_unfinished(status, ended.exit),
+            )
+            delivered = await self._publish(submission)
         except WaggleError as error:
             if error.code not in {"held", "limit", "invalid"}:
                 raise
@@ -421,12 +423,16 @@ class AttemptRunner:
         if not left_out:  # else the last checkpoint alone has all
             self.keeper.let_go()
 
-    async def _propose(
-        self, commit: str, claims: Claims, flags: Sequence[str], made: Made
-    ) -> DeliveryResult:
-        key = f"race/{self.task.id[:16]}/{self.run.slot}/candidate/{commit[:12]}"
+    async def _propose(self, submission: Submission) -> DeliveryResult:
         written = publish_commit(
-            self.space, self.task, commit, self.by, claims=claims, flags=flags, made=made, key=key
+            self.space,
+            self.task,
+            submission.commit,
+            self.by,
+            claims=submission.claims,
+            flags=submission.flags,
+            made=submission.made,
+            key=f"race/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         return DeliveryResult(written.id if written else None)
 
@@ -465,7 +471,7 @@ class AttemptRunner:
         elif ended.timed_out:
             flags.append(f"ran past its time of {self.options.timeout_s:g} s")
         elif ended.exit:
-            flags.append(f"its agent ended with {_spoken(ended.exit)}")
+            flags.append(f"its agent ended with {format_exit_status(ended.exit)}")
         if commit == self.keeper.commit and self.keeper.size > self.options.chain_bytes_max:
             flags.append(f"larger than {self.options.chain_bytes_max} bytes")
         flags += [f"lacks {one}" for one in self.left]
@@ -542,13 +548,6 @@ class AttemptRunner:
 def interrupted(error: WaggleError) -> bool:
     """Tell whether a signal ended git: a terminal sends its Ctrl-C to git and race alike."""
     return isinstance(error, GitFailedError) and error.status < 0
-
-
-def _spoken(code: int) -> str:
-    """Say how a program ended; a box and a shell give a signal as 128 and its number."""
-    signals = set(map(int, signal.valid_signals()))
-    number = -code if code < 0 else code - 128
-    return f"signal {number}" if number in signals else f"exit status {code}"
 
 
 def _listed(paths: Iterable[str]) -> str:

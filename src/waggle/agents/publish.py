@@ -7,11 +7,12 @@ from hashlib import blake2b
 from typing import Literal
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from waggle.base.errors import WaggleError
 from waggle.choice import candidates
 from waggle.choice.candidates import Candidate
+from waggle.choice.verdicts import Verdict
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
@@ -32,6 +33,9 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
     rivals: bool = False
     person: str | None = None
     review: str | None = None
+    verdict: Verdict | None = None
+    held_for: tuple[str, ...] = ()
+    repeats: str | None = None
 
 
 class Claims(Struct, frozen=True, kw_only=True):
@@ -40,6 +44,8 @@ class Claims(Struct, frozen=True, kw_only=True):
     confidence: int | None = None
     tokens: int | None = None
     summary: str | None = None
+    message: str | None = None
+    """The commit message that it should land with."""
 
 
 def _previous(space: LocalSpace, task: str, writer: str, *, raced: bool) -> tuple[str, str] | None:
@@ -100,12 +106,12 @@ def publish_commit(  # noqa: PLR0913 - each is one fact about the result
         supersedes=previous[0] if previous else None,
         flags=tuple(flags),
         summary=claims.summary,
+        message=claims.message,
         raced=raced,
         blind=made == "blind",
     )
     if worked is not None:
-        fields = {name: getattr(worked, name) for name in ("on", "passed", "rivals", "person")}
-        body = replace(body, review=worked.review, **fields)
+        body = replace(body, **asdict(worked))
     # A worker's base is made of other results, which every device has: nothing unasked goes along.
     draft = Draft(body=body, key=key, commits=(commit,), diff=diff, with_past=worked is not None)
     written = space.append(draft, by)

@@ -17,9 +17,10 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import leftover, remarked, signals
-from waggle.agents.attempt import AttemptRunner, Doors, Options, Publish, RaceContext
+from waggle.agents.attempt import AttemptRunner, Doors, Options, RaceContext
 from waggle.agents.events import Event, EventName
 from waggle.agents.logins import Logins
+from waggle.agents.submission import Publish
 from waggle.base.errors import WaggleError
 from waggle.base.files import locked, write_private
 from waggle.base.process import last_lines

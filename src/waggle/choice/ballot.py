@@ -18,6 +18,7 @@ from waggle.choice.candidates import ProposedCandidate, said_family
 from waggle.choice.checks import CHANGED, NEVER, RIVALS, CheckResult
 from waggle.choice.records import NOBODY, Voice, VoterRecords, register
 from waggle.choice.rulings import RulingInForce
+from waggle.choice.verdicts import Verdict, read_verdicts
 from waggle.log.entry import called
 from waggle.view.view import names
 
@@ -83,6 +84,8 @@ class Standing(ProposedCandidate, frozen=True):
     """The operator's reason, where it is rejected."""
     here: str | None = None
     """The reader's own device; None where all are one."""
+    verdict: Verdict | None = None
+    """The latest verdict of a trusted device; None if there is none."""
 
     @property
     def name(self) -> str:
@@ -198,6 +201,7 @@ def _read_unvoted(
     }
     asked = frozenset([_exam_name(one) for exams in exams_of.values() for one in exams])
     standings, refused = [], rulings.rejections(db, task)
+    verdicts = read_verdicts(db, [row.fields[0] for row in rows], believed)
     for row in rows:
         ran, exams = runs.get(row.number, ()), exams_of.get(row.number)
         rest: tuple[Any, ...] = (
@@ -207,6 +211,8 @@ def _read_unvoted(
             _exams_of(exams, asked) if exams else UNTESTED,
         )
         one = Standing(*row.fields, *rest)
+        if one.id in verdicts:
+            one = replace(one, verdict=verdicts[one.id])
         said = refused.get(one.id)
         standings.append(replace(one, rejected=said.reason) if said else one)
     ballot = Ballot(task, tuple(standings), tuple(rulings.of_task(db, task)), known)

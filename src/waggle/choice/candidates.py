@@ -10,11 +10,14 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.ids import unique
+from waggle.choice.verdicts import Verdict, store_verdict
 from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent
 from waggle.view import glance
 from waggle.view.view import Tables, json_array, number_of, with_name
 
 BROUGHT_MAX = 500
+HELD_FOR_MAX = 64
+MESSAGE_CHARS_MAX = 4096
 Text = Annotated[str, Meta(max_length=16 * 1024)]
 Short = Annotated[str, Meta(max_length=1024)]
 Digest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
@@ -24,8 +27,8 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A result proposed for a task: a commit, files or a text, with what its author says of it."""
 
     KIND: ClassVar[str] = "candidate.publish"
-    TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary")
-    REFS: ClassVar[tuple[str, ...]] = ("task", "supersedes", "on")
+    TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary", "message")
+    REFS: ClassVar[tuple[str, ...]] = ("task", "supersedes", "on", "held_for", "repeats")
     task: Id
     commit: Oid | None = None
     base: Oid | None = None
@@ -58,6 +61,14 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Who answers for it in git, as `Name <address>`."""
     review: Short | None = None
     """Why a person has to approve it before it counts."""
+    verdict: Verdict | None = None
+    """The verdict of the worker that made it."""
+    held_for: Annotated[tuple[Id, ...], Meta(max_length=HELD_FOR_MAX)] = ()
+    """Tasks in review that its base contains although its task does not depend on them."""
+    repeats: Id | None = None
+    """The candidate that it was asked to rebase, if it makes exactly the same change."""
+    message: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] | None = None
+    """The commit message that its author wrote."""
 
 
 class Brought(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -97,7 +108,8 @@ CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT
   commit_id TEXT, base TEXT, result TEXT NOT NULL, size INTEGER NOT NULL, tokens INTEGER,
   confidence INTEGER, supersedes TEXT, flags TEXT NOT NULL, summary TEXT, content TEXT,
   raced INTEGER NOT NULL, blind INTEGER NOT NULL, worked INTEGER NOT NULL, person TEXT,
-  review TEXT, ruled INTEGER NOT NULL DEFAULT 0);
+  review TEXT, held_for TEXT NOT NULL, repeats TEXT, message TEXT,
+  ruled INTEGER NOT NULL DEFAULT 0);
 CREATE INDEX candidate_task ON candidate(task);
 CREATE INDEX candidate_latest ON candidate(replica, at);
 CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
@@ -105,7 +117,7 @@ CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NUL
 DIGESTS: Mapping[str, str] = {
     "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
     " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"
-    " review, ruled FROM candidate c"
+    " review, held_for, repeats, message, ruled FROM candidate c"
     f" {with_name('a', 'c.author')} {with_name('f', 'c.family')} ORDER BY c.id",
 }
 VEIL = f"""
@@ -144,7 +156,7 @@ def fold(tables: Tables, entries: Iterable[tuple[Entry, Candidate]]) -> list[New
         number, author = tables.number(entry.id), tables.number(entry.writer)
         content = msgspec.json.encode([*body.files] if body.files else body.text).decode()
         added = tables.db.execute(
-            "INSERT OR IGNORE INTO candidate VALUES(?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,0)",
+            f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 25}0)",
             (
                 number,
                 entry.id,
@@ -168,8 +180,13 @@ def fold(tables: Tables, entries: Iterable[tuple[Entry, Candidate]]) -> list[New
                 _worked(body),
                 body.person,
                 body.review,
+                json_array(body.held_for),
+                body.repeats,
+                body.message,
             ),
         ).rowcount
+        if body.verdict is not None:
+            store_verdict(tables, entry, entry.id, body.verdict)
         if added:
             found.append(NewCandidate(number, author, body.task))
     return found
@@ -387,18 +404,22 @@ class LandableResult(Struct, frozen=True):
     choose among such ones."""
     person: str | None
     review: str | None
+    repeats: str | None
+    message: str | None
+    held_for: tuple[str, ...]
 
 
 def to_lay(db: sqlite3.Connection, believed: Iterable[str]) -> list[LandableResult]:
     """Results of these devices that are changes of a commit."""
     rows = db.execute(
         f"""SELECT c.n, c.author, c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
-        c.person, c.review FROM candidate c {with_name("a", "c.author")}
+        c.person, c.review, c.repeats, c.message, c.held_for
+        FROM candidate c {with_name("a", "c.author")}
         WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL
         AND c.replica IN {number_of("SELECT value FROM json_each(?)")} ORDER BY c.at, c.id""",
         (json_array(believed),),
     )
-    return [LandableResult(*row) for row in rows]
+    return [LandableResult(*row[:-1], _texts(row[-1])) for row in rows]  # type: ignore[call-arg]
 
 
 class CandidateVerdict(Struct, frozen=True):

@@ -12,16 +12,17 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from waggle.choice import candidates, checks, question, rulings, votes
+from waggle.choice import candidates, checks, question, rulings, verdicts, votes
 from waggle.choice.candidates import Brought, Candidate
 from waggle.choice.checks import Check
 from waggle.choice.question import Answer, Value
 from waggle.choice.rulings import Rejection, Ruling
+from waggle.choice.verdicts import VerdictRecord
 from waggle.choice.votes import Vote
 from waggle.log.entry import Body, Entry
 from waggle.view.view import Tables
 
-_OWNERS = (candidates, votes, checks, rulings, question)
+_OWNERS = (candidates, votes, checks, rulings, question, verdicts)
 _SCHEMA = """
 CREATE TABLE judging(only INTEGER PRIMARY KEY, state INTEGER NOT NULL, last INTEGER NOT NULL);
 """
@@ -36,7 +37,7 @@ class ChoiceFold:
     """The fold of the choice; see view/view.py for what a fold promises."""
 
     name = "choice"
-    version = 15
+    version = 16
     kinds: tuple[type[Body], ...] = (
         Candidate,
         Brought,
@@ -46,6 +47,7 @@ class ChoiceFold:
         Rejection,
         Value,
         Answer,
+        VerdictRecord,
     )
     schema = "".join(owner.SCHEMA for owner in _OWNERS) + _SCHEMA
     digests: Mapping[str, str] = {
@@ -70,6 +72,8 @@ class ChoiceFold:
             candidates.judge(db, task, word, rulings.rejections(db, task))
         if ran := said[Check]:
             checks.fold(tables, ran)
+        for entry, record in said[VerdictRecord]:
+            verdicts.store_verdict(tables, entry, record.candidate, record.verdict)
         if asked := said[Value] + said[Answer]:
             question.fold(tables, asked)
         cast = said[Vote]

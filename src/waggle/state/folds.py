@@ -10,7 +10,7 @@ Written by `make docs` from the folds themselves; do not edit.
 from waggle.view.view import Fold, LazyFold
 
 FOLDS: tuple[Fold, ...] = (
-    LazyFold("choice", 15, "candidate check question ruling vote", "choice.fold:CHOICE_FOLD"),
+    LazyFold("choice", 16, "candidate check question ruling vote", "choice.fold:CHOICE_FOLD"),
     LazyFold("asks", 1, "ask", "state.asks:ASK_FOLD"),
     LazyFold("branch", 2, "result tree", "state.branch:BRANCH_FOLD"),
     LazyFold("claims", 1, "task", "state.claims:CLAIM_FOLD"),

@@ -14,17 +14,16 @@ from msgspec.structs import replace
 from waggle.agents import clients, prompts
 from waggle.agents.attempt import (
     AttemptRunner,
-    DeliveryResult,
     Doors,
     Options,
-    Publish,
     RaceContext,
 )
 from waggle.agents.events import Event, EventName
 from waggle.agents.joining import next_run
 from waggle.agents.logins import Logins
-from waggle.agents.publish import Claims, Made, WorkerReport, publish_commit
+from waggle.agents.publish import WorkerReport, publish_commit
 from waggle.agents.reviewing import Review, review
+from waggle.agents.submission import DeliveryResult, Publish, Submission
 from waggle.base.errors import WaggleError
 from waggle.choice import ballot, outcome
 from waggle.choice.rules import DEFAULT
@@ -238,11 +237,9 @@ class _Delivery:
         self.run = run
         self.plan = plan
 
-    async def publish(
-        self, commit: str, claims: Claims, flags: Sequence[str], made: Made
-    ) -> DeliveryResult:
+    async def publish(self, submission: Submission) -> DeliveryResult:
         """Publish a commit with the tests' verdict."""
-        space, task = self.hands.space, self.task
+        space, task, commit = self.hands.space, self.task, submission.commit
         tests = self.hands.tests(task.body.tests)
         base = self.run.base or self.plan.base
         self._say("checking")
@@ -267,7 +264,15 @@ class _Delivery:
             vendor=self.run.vendor,
         )
         written = publish_commit(
-            space, task, commit, by, claims=claims, flags=flags, made=made, worked=worked, key=key
+            space,
+            task,
+            commit,
+            by,
+            claims=submission.claims,
+            flags=submission.flags,
+            made=submission.made,
+            worked=worked,
+            key=key,
         )
         if written is not None:
             self._record(notes, written.id, verdict)

@@ -41,6 +41,8 @@ class LastLook(Struct, frozen=True, kw_only=True):
     landed: int = 0
     unfit: Mapping[str, str] = {}
     stuck: str = ""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on the branch and are excused because the target fails them too."""
     tasks: Mapping[str, SeenTask] = {}
 
 

@@ -10,6 +10,8 @@ from typing import Literal
 
 from msgspec import Struct
 
+from waggle.choice.verdicts import Verdict
+
 Outcome = Literal["running", "done", "spent", "paused"]
 """How an attempt stands: `spent` counts against the task, `paused` does not; another goes on."""
 WORKER = "worker-"
@@ -60,6 +62,19 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     """The operator's last word, in milliseconds; 0 where there was none."""
     breaks: bool = False
     """Whether the branch's tests fail with it and pass without it."""
+    verdict: Verdict | None = None
+    """None for candidates of older versions, and for those that nobody tested."""
+    message: str = ""
+    """The commit message that its author wrote."""
+    held_for: tuple[str, ...] = ()
+    """Tasks in review that its base contains although its task does not depend on them."""
+    repeats: str | None = None
+    """The candidate that it was asked to rebase, if it makes exactly the same change."""
+
+    @property
+    def awaits_review(self) -> bool:
+        """Whether it would be accepted if the operator approved it."""
+        return self.accepted and bool(self.review) and not self.approved and not self.rejected
 
     @property
     def approved(self) -> bool:

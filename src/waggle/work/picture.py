@@ -37,6 +37,18 @@ class Picture(Struct, frozen=True, kw_only=True):
     """The target's commit, and those of the branch on it."""
     trees: tuple[str, ...]
     """Their trees."""
+    review_branch: Branch
+    """`waggle/review`: the same commits, then the candidates in review and what needs them."""
+    review_tips: tuple[str, ...]
+    review_trees: tuple[str, ...]
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on the tip of `waggle/next` and are excused because the target fails them."""
+
+    def with_review(self) -> Picture:
+        """Return this picture with `waggle/review` in the place of `waggle/next`."""
+        return replace(
+            self, branch=self.review_branch, tips=self.review_tips, trees=self.review_trees
+        )
 
     @property
     def tip(self) -> str:
@@ -77,6 +89,9 @@ def look(
         tasks=standings(work, folded, space.outside.now_ms()),
         tips=tips,
         trees=(own, *(one.tree for one in written)),
+        review_branch=folded,
+        review_tips=tips,
+        review_trees=(own, *(one.tree for one in written)),
     )
     _keep(space, picture)
     return picture
@@ -117,6 +132,7 @@ def _keep(space: LocalSpace, picture: Picture) -> None:
         landed=len(branch.landed),
         unfit=branch.unfit,
         stuck=branch.stuck,
+        already_failing=picture.already_failing,
         tasks={
             task: last_look.SeenTask(
                 state=one.state, why=one.why, result=one.result, waits_for=one.waits_for

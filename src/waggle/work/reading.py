@@ -12,6 +12,7 @@ from waggle.base.clock import millis
 from waggle.base.ids import blake2b
 from waggle.choice import candidates, rulings
 from waggle.choice.candidates import LandableResult
+from waggle.choice.verdicts import read_verdicts
 from waggle.space import LocalSpace
 from waggle.state import branch, claims, pauses, runs, task_lists
 from waggle.state import tasks as task_set
@@ -72,6 +73,7 @@ def _results(
     chosen, breaking = branch.chosen(db, trusted), branch.breaking(db, trusted)
     decided = {one.task for one in laid if one.id in chosen}
     words = _OperatorsWords(db, {one.task for one in laid})
+    verdicts = read_verdicts(db, [one.id for one in laid], trusted)
     found = {}
     for one in laid:
         approved_at, rejected_at = words.on(one)
@@ -92,6 +94,10 @@ def _results(
             approved_at=approved_at,
             rejected_at=rejected_at,
             breaks=one.id in breaking,
+            verdict=verdicts.get(one.id),
+            message=one.message or "",
+            held_for=one.held_for,
+            repeats=one.repeats,
         )
     return found
 

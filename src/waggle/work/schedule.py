@@ -37,7 +37,7 @@ that are fitted in at once meet each other."""
 KNOWN = 3
 """From so many accepted attempts of a client on it is known how long one usually takes."""
 
-State = Literal["waiting", "ready", "running", "review", "done", "failed", "dropped"]
+State = Literal["waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped"]
 
 
 class ScheduledTask(Struct, frozen=True, kw_only=True):

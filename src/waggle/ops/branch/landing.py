@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
@@ -12,12 +11,9 @@ from waggle.base.errors import WaggleError
 from waggle.base.shape import Shape
 from waggle.base.words import few, printable, short
 from waggle.choice import candidates
-from waggle.exam import exam
-from waggle.exam.exam import TEST_S
 from waggle.git.locate import Repository
 from waggle.git.program import Git
 from waggle.log.entry import called
-from waggle.ops import boxes
 from waggle.ops.branch.exchanging import exchange
 from waggle.ops.branch.shapes import BranchShape, branch_shape, show_branch
 from waggle.ops.call import Call
@@ -25,6 +21,7 @@ from waggle.ops.choice import ranking
 from waggle.ops.choice.checking import own_tests
 from waggle.ops.files.with_result import with_result
 from waggle.ops.operation import arg, operation, opt
+from waggle.ops.work.suites import open_tests
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
 from waggle.state.tasks import Task
@@ -35,7 +32,7 @@ from waggle.work.model import Work
 from waggle.work.picture import Picture, look
 from waggle.work.reading import read_work
 from waggle.work.target import Target, WorkSettings
-from waggle.work.testing import Tests, tell_failing
+from waggle.work.testing import tell_failing
 from waggle.worktree import commits
 
 
@@ -182,16 +179,7 @@ def _need_passing(call: Call, known: WorkSettings, onto: str, tip: str, many: in
 
 
 async def _tested(call: Call, onto: str, tip: str, known: WorkSettings) -> TreeCheck:
-    test_env = boxes.test_env(call, boxes.BoxOptions())
-    folder = os.path.join(call.worktrees, call.space.replica[:12], "land")
-    if known.setup:
-        log = call.space.notes("land", "set-up.log")
-        os.makedirs(os.path.dirname(log), exist_ok=True)
-        test_env = boxes.with_setup(
-            test_env, await exam.set_up(test_env, known.setup, onto, folder, log)
-        )
-    tests = Tests(call.space, test_env, known.tests, folder, TEST_S)
-    await tests.stand_on(onto)
+    tests = await open_tests(call, known, onto, "land")
     return await tests.of_branch(onto, tip)
 
 

@@ -12,7 +12,7 @@ from waggle.space import LocalSpace
 from waggle.work.picture import Picture
 
 SHOWN_MAX = 10
-STATES = ("failed", "review", "running", "ready", "waiting", "done", "dropped")
+STATES = ("failed", "needs_input", "review", "running", "ready", "waiting", "done", "dropped")
 
 
 class TaskStanding(Shape, frozen=True, kw_only=True):

@@ -14,10 +14,11 @@ from msgspec import Struct
 
 from waggle.agents import acp, clients
 from waggle.agents import race as racing
-from waggle.agents.attempt import AGENT_S, Options, Publish
+from waggle.agents.attempt import AGENT_S, Options
 from waggle.agents.events import Event
 from waggle.agents.noting import noting
 from waggle.agents.race import Race
+from waggle.agents.submission import Publish
 from waggle.base.errors import FAILED, WaggleError
 from waggle.base.process import ending, heeded
 from waggle.base.words import short

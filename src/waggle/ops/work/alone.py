@@ -8,9 +8,10 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from waggle.agents.attempt import AGENT_S, Options, Publish, agent_of
+from waggle.agents.attempt import AGENT_S, Options, agent_of
 from waggle.agents.logins import Logins
 from waggle.agents.race import UNDER_WAY
+from waggle.agents.submission import Publish
 from waggle.base.errors import WaggleError
 from waggle.exam import exam
 from waggle.exam.exam import TEST_S, TestEnvironment
