@@ -170,7 +170,7 @@ class Recount:
                 (entry.id, c.task, entry.writer, _family(entry), entry.at, c.commit, c.base,
                  c.result, c.size, c.tokens, c.confidence, c.supersedes, flags, c.summary, content,
                  int(c.raced), int(c.blind), worked(c), c.person, c.review,
-                 msgspec.json.encode(c.held_for).decode(), c.repeats, c.message,
+                 json.dumps(c.held_for, separators=(",", ":")), c.repeats, c.message,
                  self.ruled(entry.id))
             )  # fmt: skip
         return rows
