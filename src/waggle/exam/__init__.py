@@ -3,6 +3,8 @@
 ecosystems/      all that is known of languages and their tools; the rest asks each of them
 project          how a project is tested; blockers: why it is not; output: what was printed
 exam             the tests on a candidate, recorded as checks
+environments     one environment for each set of dependencies; setup_plans: what to run for it
+dependencies     the packages that a commit adds
 layout           what it is laid out from; work, test_scripts: what is whose
 reporting/       how test runners tell of single tests, and prove that they can; results compares
 single_tests     how they ended on each result, as far as this device saw it

@@ -1,0 +1,206 @@
+"""Give each commit the test environment that its own dependencies call for.
+
+FOLDER/env-KEY.json     names the finished environment of a key
+FOLDER/env-KEY-XXXX/    one set-up run; a discarded one stays until `remove_unused`
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import re
+import tempfile
+import weakref
+from collections.abc import Callable, Iterable
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.errors import FailedError
+from waggle.base.files import read_note, write_note
+from waggle.base.process import last_lines
+from waggle.box import mounts, running
+from waggle.exam import exam
+from waggle.exam.exam import TestEnvironment
+from waggle.exam.setup_plans import SetupPlan, SetupPlanner
+from waggle.worktree import folders
+from waggle.worktree.folders import Worktree
+
+SETUP_TIMEOUT_S = 1800.0
+SETUP_ATTEMPTS = 2
+ERROR_LINES_MAX = 20
+ERROR_CHARS_MAX = 4000
+_ENTRY_NAME = re.compile(r"env-([0-9a-f]+)(?:\.json|-\w+)")
+
+
+class SetupError(FailedError):
+    """The set-up command failed on a commit. `log` is the path of its whole output."""
+
+    def __init__(self, command: str, status: int, log: str, *, timed_out: bool = False) -> None:
+        outcome = f"exited with status {status}"
+        if timed_out:
+            outcome = f"was stopped after {SETUP_TIMEOUT_S:g} s (status {status})"
+        output = last_lines(log, ERROR_LINES_MAX)[-ERROR_CHARS_MAX:].strip()
+        super().__init__(
+            "failed",
+            f"the set-up command {command!r} {outcome}" + (f":\n{output}" if output else ""),
+            f"Read its output in {log}, then fix the dependencies or pass another --setup CMD.",
+        )
+        self.log = log
+
+
+class _FinishedSetup(Struct, frozen=True, kw_only=True):
+    """The record of a successful set-up."""
+
+    directory: str
+    commit: str
+    sandbox: str
+    """The kind of sandbox that it ran in. Other kinds cannot use its files."""
+
+
+class _SetupTurn:
+    """What the concurrent callers of one key share."""
+
+    def __init__(self) -> None:
+        self.lock = asyncio.Lock()
+        self.failures: dict[str, SetupError] = {}
+
+
+class EnvironmentCache:
+    """Test environments by key. `notify` receives a line of text before each set-up run."""
+
+    def __init__(
+        self,
+        base_env: TestEnvironment,
+        setup_command: str | None,
+        folder: str,
+        log_folder: str,
+        notify: Callable[[str], None] = lambda _message: None,
+    ) -> None:
+        self.base_env = base_env
+        self.setup_command = setup_command
+        self._folder = folder
+        self._log_folder = log_folder
+        self._notify = notify
+        self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
+        self._sandbox = f"{base_env.box.kind}-{base_env.box.overlays}"
+        self._turns = weakref.WeakValueDictionary[str, _SetupTurn]()
+
+    def compute_key(self, commit: str) -> str:
+        """Return the key of the commit's environment. Equal keys share one environment."""
+        return self._planner.plan_setup(commit).key
+
+    async def prepare(self, commit: str) -> TestEnvironment:
+        """Return the commit's environment, setting it up if necessary. Raise `SetupError`."""
+        plan = await asyncio.to_thread(self._planner.plan_setup, commit)
+        if plan.command is None:
+            return self.base_env
+        turn = self._turns.setdefault(plan.key, _SetupTurn())
+        earlier_failure = turn.failures.get(commit)
+        async with turn.lock:
+            # Share a failure only with callers that waited for it, and only for the same commit:
+            # the network may be back by now, and another commit's code may have caused it.
+            failure = turn.failures.get(commit)
+            if failure is not None and failure is not earlier_failure:
+                raise failure
+            try:
+                prepared = self._find_finished(plan.key) or await self._set_up(plan, commit)
+            except SetupError as error:
+                turn.failures[commit] = error
+                raise
+        return self._with_setup(prepared)
+
+    async def discard(self, commit: str) -> None:
+        """Make the next `prepare` set up from scratch. Running tests keep their environment."""
+        key = await asyncio.to_thread(self.compute_key, commit)
+        with contextlib.suppress(FileNotFoundError):  # it was never set up
+            os.remove(self._record_path(key))
+
+    def describe_missing_setup(self, commit: str) -> str:
+        """Return a sentence about changed dependencies that nothing installs, or ""."""
+        paths = self._planner.plan_setup(commit).uninstalled
+        if not paths:
+            return ""
+        more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
+        return (
+            f"The dependencies in {paths[0]}{more} changed and were not installed,"
+            " so this task needs a set-up command: --setup CMD."
+        )
+
+    async def remove_unused(self, keep: Iterable[str]) -> None:
+        """Delete all environments but those of the commits in `keep`. Nothing may be using them."""
+        commits = tuple(keep)
+        keys = await asyncio.to_thread(lambda: {self.compute_key(commit) for commit in commits})
+        unused = []
+        for name in sorted(_list_directory(self._folder)):
+            match = _ENTRY_NAME.fullmatch(name)
+            turn = self._turns.get(match[1]) if match else None
+            if match is None or (turn is not None and turn.lock.locked()):
+                continue
+            path = os.path.join(self._folder, name)
+            if name.endswith(".json"):
+                if match[1] not in keys:
+                    os.remove(path)
+            elif match[1] not in keys or not self._is_current(match[1], name):
+                unused.append(path)
+        for path in unused:
+            await asyncio.to_thread(_remove_environment, path)
+
+    def _record_path(self, key: str) -> str:
+        return os.path.join(self._folder, f"env-{key}.json")
+
+    def _is_current(self, key: str, directory: str) -> bool:
+        record = read_note(self._record_path(key), _FinishedSetup)
+        return record is not None and record.directory == directory
+
+    def _find_finished(self, key: str) -> Worktree | None:
+        record = read_note(self._record_path(key), _FinishedSetup)
+        if record is None or record.sandbox != self._sandbox:
+            return None
+        folder = os.path.join(self._folder, record.directory, "run")
+        tree = Worktree(folder=folder, base=record.commit)
+        return tree if os.path.exists(tree.laid) else None
+
+    def _with_setup(self, prepared: Worktree) -> TestEnvironment:
+        """Return the base environment with a set-up. A shared layout carries its own set-up."""
+        beneath = self.base_env.beneath
+        loan = mounts.loan_of(beneath) if beneath else None
+        if loan is None or loan.prepared != prepared:
+            beneath = None
+        return msgspec.structs.replace(self.base_env, prepared=prepared, beneath=beneath)
+
+    async def _set_up(self, plan: SetupPlan, commit: str) -> Worktree:
+        """Run the set-up, and once more if it fails: networks fail now and then."""
+        for _ in range(SETUP_ATTEMPTS - 1):
+            with contextlib.suppress(SetupError):  # the last attempt reports it
+                return await self._run_setup(plan, commit)
+        return await self._run_setup(plan, commit)
+
+    async def _run_setup(self, plan: SetupPlan, commit: str) -> Worktree:
+        command = plan.command or ""
+        for folder in (self._folder, self._log_folder):
+            os.makedirs(folder, exist_ok=True)
+        log = os.path.join(self._log_folder, f"set-up-{commit[:12]}.log")
+        directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._folder)
+        env = msgspec.structs.replace(self.base_env, prepared=None, beneath=None)
+        self._notify(f"running {command}")
+        tree = await exam.laid_out(env, os.path.join(directory, "run"), commit)
+        ended = await exam.run(env, tree, command, log, SETUP_TIMEOUT_S, network=True)
+        if ended.exit:
+            await asyncio.to_thread(_remove_environment, directory)
+            raise SetupError(command, ended.exit, log, timed_out=ended.timed_out)
+        record = _FinishedSetup(
+            directory=os.path.basename(directory), commit=commit, sandbox=self._sandbox
+        )
+        write_note(self._record_path(plan.key), msgspec.json.encode(record))
+        return tree
+
+
+def _list_directory(path: str) -> list[str]:
+    return os.listdir(path) if os.path.isdir(path) else []
+
+
+def _remove_environment(directory: str) -> None:
+    running.end_orphans(os.path.join(directory, "run.process"))
+    folders.remove(directory)
