@@ -6,6 +6,8 @@ exam             the tests on a candidate, recorded as checks
 environments     one environment for each set of dependencies; setup_plans: what to run for it
 dependencies     the packages that a commit adds
 layout           what it is laid out from; work, test_scripts: what is whose
+changes          what a candidate changes; file_tree: the files of a commit, read on demand
+mixed_trees      commits with the work of one commit and the test harness of another
 reporting/       how test runners tell of single tests, and prove that they can; results compares
 single_tests     how they ended on each result, as far as this device saw it
 final_checks     what whoever would lead still has to pass; mutated_tests: tests with other values

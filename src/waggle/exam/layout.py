@@ -78,7 +78,7 @@ def overlay(
         before, after = base.get(path), theirs.get(path)
         if before == after:
             continue
-        kind = _kind(classifier, path, before, after)
+        kind = classify_path(classifier, path, before, after)
         laid = _laid(kind, path, before, after, read)
         if laid != before:
             files[path] = laid
@@ -88,7 +88,7 @@ def overlay(
             tests += [path] if before else []
         else:
             taken[path] = kind
-    for path in _in_the_way(base, files):
+    for path in find_obstructed_paths(base, files):
         del files[path]
         taken[path] = "driver"
     named = sorted(taken, key=lambda path: (_ORDER.index(taken[path]), path))
@@ -112,9 +112,10 @@ def told(paths: Sequence[str]) -> tuple[str, ...]:
     return tuple(name for name in names if not scan_text(name, place="name"))
 
 
-def _kind(
+def classify_path(
     classifier: PathClassifier, path: str, before: TreeEntry | None, after: TreeEntry | None
 ) -> Kind:
+    """Return the kind of a path that changes from `before` to `after`."""
     kind = classifier.kind(path)
     modes = {one.mode for one in (before, after) if one is not None}
     # A link may lead anywhere, and a submodule's content is the user's.
@@ -147,7 +148,7 @@ def _keeps_tests(path: str) -> Callable[[bytes, bytes], bytes] | None:
     return next((one.keep_tests for one in ECOSYSTEMS if path.endswith(one.source)), None)
 
 
-def _in_the_way(base: Files, files: Mapping[str, object]) -> list[str]:
+def find_obstructed_paths(base: Files, files: Mapping[str, object]) -> list[str]:
     """New files that stand where the base has a file or a folder that stays.
 
     Some disks take `Makefile` and `makefile` for one.
@@ -184,7 +185,7 @@ def lay_out(
     known = (one.installed(repository.work_tree, tests, environ) for one in ECOSYSTEMS)
     installed = frozenset().union(*filter(None, known))
     found = compose(repository, ours, theirs, bounds, tests, installed)
-    tree = _write(repository, base, found.files)
+    tree = write_tree(repository, base, found.files)
     return TestLayout(
         commit=commits.commit_tree(repository, tree, base, "exam"),
         taken_back=tuple(map(readable, found.taken_back)),
@@ -267,7 +268,9 @@ def classifier_of(
     )
 
 
-def _write(repository: Repository, base: str, files: Mapping[str, TreeEntry | bytes | None]) -> str:
+def write_tree(
+    repository: Repository, base: str, files: Mapping[str, TreeEntry | bytes | None]
+) -> str:
     """Tree of the base with these files over it."""
     git = commits.main_git(repository)
     gone, entries = [], []

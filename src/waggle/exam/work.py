@@ -36,6 +36,7 @@ PLAIN_PROSE = re.compile(
     r"|news|thanks|todo|version|unlicense|copyright|security|credits|release_?notes|manifest\.in)(?:[-_.].*)?",
     re.IGNORECASE,
 )
+_DOCS = re.compile(r"(?:^|/)(?:docs?|documentation|examples?|man|site|website)/", re.IGNORECASE)
 _LOCKS = frozenset(name for one in ECOSYSTEMS for name in one.locks)
 MANIFEST_BYTES_MAX = 256 * 1024
 """A larger one is not read."""
@@ -122,6 +123,16 @@ def merge_manifest(path: str, base: bytes | None, theirs: bytes) -> bytes | None
 def is_test(path: str) -> bool:
     """Tell whether a path is a test, or belongs to tests, by its name."""
     return bool(_TESTS.fullmatch(path))
+
+
+def is_prose(path: str, folders_with_source: frozenset[str]) -> bool:
+    """Return whether `path` is documentation, as opposed to text that a program may load."""
+    name = posixpath.basename(path).lower()
+    suffix = posixpath.splitext(name)[1]
+    if suffix in _PROSE:
+        is_beside_source = not folders_of(path).isdisjoint(folders_with_source)
+        return bool(not is_beside_source or PLAIN_PROSE.fullmatch(name) or _DOCS.search(path))
+    return suffix in {"", ".in"} and bool(PLAIN_PROSE.fullmatch(name))
 
 
 def source_folders(paths: Iterable[str]) -> frozenset[str]:

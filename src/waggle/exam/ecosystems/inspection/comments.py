@@ -1,0 +1,203 @@
+"""Decide whether two versions of a file differ only in comments.
+
+A wrong "yes" would hide a real change, so every doubt is answered with "no": an unknown language,
+a file that does not parse, a comment that a tool obeys, or a construct that the lexer misreads.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import posixpath
+import re
+import warnings
+from collections.abc import Iterator
+from itertools import zip_longest
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+if TYPE_CHECKING:
+    from pygments.lexer import Lexer
+
+SOURCE_BYTES_MAX = 1024 * 1024
+"""Larger files are not parsed."""
+PYTHON_SUFFIXES = (".py", ".pyi")
+
+_PYTHON_DIRECTIVE = re.compile(rb"^#!.*|^[ \t\f]*#.*coding[:=].*")
+_DIRECTIVE = r"^#!|\r(?!\n|$)|[\x85\u2028\u2029]"
+"""An interpreter line, or a character that ends a comment for the compiler but not the lexer."""
+_HEREDOC = r"<<[-~<]?\s*[\"'\\`]?[A-Za-z_]"
+_JS_DIRECTIVE = (
+    r"^///|@(?:ts-|jsx|jest-|vitest-|flow|refresh|deno-|type\b|typedef)|[#@]__[A-Z_]+__"
+    r"|webpack[A-Z]|@vite-|sourceMappingURL|(?:istanbul|[cv]8|node:coverage) (?:ignore|disable)"
+)
+
+
+class Syntax(Struct, frozen=True):
+    """How to find the comments of a language."""
+
+    lexer: str
+    """The name of its Pygments lexer."""
+    directive: str = ""
+    """A pattern of comments that a compiler or runner obeys."""
+    misread: str = ""
+    """A pattern of files in which the lexer may take other text for a comment."""
+    keep_from: str = ""
+    """A pattern from whose first match onwards every comment counts as code."""
+
+
+_C = Syntax("c", r"\\\s*$|\?\?/", keep_from=r'R"')
+_CPP = Syntax("cpp", _C.directive)
+_JAVASCRIPT = Syntax("javascript", _JS_DIRECTIVE, keep_from=r"(?:[(=>?:&]|return)\s*<[A-Za-z>]")
+_TYPESCRIPT = Syntax("typescript", _JS_DIRECTIVE)
+_SHELL = Syntax("bash", r"^#\s*bats\b", keep_from=_HEREDOC)
+_SYNTAXES = {
+    ".go": Syntax(
+        "go",
+        r"^//(?:[a-z0-9]+:\S|line |export |extern |\s*\+build)|^/\*line ",
+        misread=r'(?m)^\s*(?:import\s*\(?\s*)?"C"',  # the comment above it is C code
+        keep_from=r"(?i)(?://|/\*)\s*(?:unordered )?output:",
+    ),
+    ".rs": Syntax("rust"),
+    **dict.fromkeys((".js", ".mjs", ".cjs", ".jsx"), _JAVASCRIPT),
+    **dict.fromkeys((".ts", ".mts", ".cts"), _TYPESCRIPT),
+    ".tsx": Syntax("typescript", _JS_DIRECTIVE, keep_from=_JAVASCRIPT.keep_from),
+    **dict.fromkeys((".c", ".h"), _C),
+    **dict.fromkeys((".cc", ".cpp", ".cxx", ".hh", ".hpp"), _CPP),
+    ".java": Syntax("java", r"\\u"),
+    ".kt": Syntax("kotlin", r"(?s)./\*"),  # block comments nest
+    ".scala": Syntax("scala", r"^//>"),
+    ".cs": Syntax("csharp", keep_from='"""'),
+    ".swift": Syntax("swift", r"swift-tools-version", keep_from=r'"""|#"'),
+    ".rb": Syntax(
+        "ruby",
+        r"(?i)(?:frozen.string.literal|coding|warn.indent|shareable.constant.value)\s*[:=]",
+        keep_from=rf"{_HEREDOC}|__END__",
+    ),
+    ".php": Syntax("php", r"\?>|^#\[|^/\*\*(?s:.*)@(?!param|return|throws|var)", keep_from="<<<"),
+    **dict.fromkeys((".sh", ".bash", ".bats"), _SHELL),
+    ".lua": Syntax("lua"),
+    ".css": Syntax("css"),
+}
+_RUST_DOC = re.compile(r"\s*(?://[/!]|/\*[*!])")
+_RUST_EXAMPLE = re.compile(r"```|~~~")
+_RUST_INDENTED_EXAMPLE = re.compile(r"\s*//[/!](?: {4}| ?\t)")
+
+
+def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
+    """Return whether the two contents of `path` are the same program.
+
+    Python docstrings count as comments, including their doctests, which `inline_tests` compares.
+    """
+    if before == after:
+        return True
+    if max(len(before), len(after)) > SOURCE_BYTES_MAX:
+        return False
+    if path.endswith(PYTHON_SUFFIXES):
+        program = _describe_python(before)
+        return program is not None and program == _describe_python(after)
+    syntax = find_syntax(path)
+    if syntax is None:
+        return False
+    try:
+        programs = [_iterate_code(syntax, content.decode()) for content in (before, after)]
+        return all(old == new for old, new in zip_longest(*programs))
+    except ValueError:  # not UTF-8, or not understood by the lexer
+        return False
+
+
+def find_syntax(path: str) -> Syntax | None:
+    """Return the syntax of `path`, or None if its language is unknown."""
+    return _SYNTAXES.get(posixpath.splitext(path)[1])
+
+
+def iterate_tokens(syntax: Syntax, text: str) -> Iterator[tuple[int, str, str]]:
+    """Yield the offset, kind (comment, string, error or code) and text of each token."""
+    for offset, token, value in _load_lexer(syntax.lexer).get_tokens_unprocessed(f"{text}\n"):
+        yield offset, _get_token_kind(tuple(token)), value
+
+
+def parse_python(source: bytes) -> ast.Module | None:
+    """Return the syntax tree of `source`, or None if this interpreter cannot parse it."""
+    if len(source) > SOURCE_BYTES_MAX:
+        return None
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            return ast.parse(source)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return None
+
+
+@functools.cache
+def _get_token_kind(token_type: tuple[str, ...]) -> str:
+    match token_type:
+        case ("Comment", "Preproc" | "PreprocFile", *_):
+            return "code"
+        case ("Comment", *_) | ("Literal", "String", "Doc", *_):
+            return "comment"
+        case ("Literal", "String", *_):
+            return "string"
+    return "error" if token_type == ("Error",) else "code"
+
+
+@functools.cache
+def _load_lexer(name: str) -> Lexer:
+    from pygments.lexers import get_lexer_by_name
+
+    return get_lexer_by_name(name)
+
+
+def _describe_python(source: bytes) -> tuple[list[bytes], str] | None:
+    """Return the directives and the syntax tree of `source`, without docstrings."""
+    tree = parse_python(source)
+    if tree is None:
+        return None
+    if b"__doc__" not in source:  # otherwise the program reads its docstrings
+        for node in ast.walk(tree):
+            holders = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+            if isinstance(node, holders):
+                node.body = [statement for statement in node.body if not _is_text(statement)]
+    directives = [line for line in source.splitlines()[:2] if _PYTHON_DIRECTIVE.match(line)]
+    try:
+        return directives, ast.dump(tree)
+    except (RecursionError, ValueError):  # nested too deeply, or an enormous integer
+        return None
+
+
+def _is_text(statement: ast.stmt) -> bool:
+    value = statement.value if isinstance(statement, ast.Expr) else None
+    return isinstance(value, ast.Constant) and isinstance(value.value, str)
+
+
+def _iterate_code(syntax: Syntax, text: str) -> Iterator[str]:
+    """Yield the tokens of `text` that are code, and the spacing between them.
+
+    Line breaks and indentation matter in several languages, so only their number is ignored.
+    Raises ValueError if the lexer cannot be trusted with the text.
+    """
+    if syntax.misread and re.search(syntax.misread, text):
+        raise ValueError("Comments may be code in this file.")
+    doubtful = re.search(syntax.keep_from, text) if syntax.keep_from else None
+    directive = re.compile("|".join(filter(None, (_DIRECTIVE, syntax.directive))))
+    gap, started, in_example = "", False, False
+    for offset, kind, value in iterate_tokens(syntax, text):
+        if kind == "error":
+            raise ValueError("The lexer does not understand this file.")
+        is_trusted = doubtful is None or offset + len(value) <= doubtful.start()
+        # A comment marker in the middle of a word may be part of a regular expression or a URL.
+        is_comment = kind == "comment" and (not started or bool(gap) or text[offset - 1] == "\n")
+        if is_comment and syntax.lexer == "rust" and _RUST_DOC.match(value):
+            fences = len(_RUST_EXAMPLE.findall(value))
+            is_comment = not (in_example or fences or _RUST_INDENTED_EXAMPLE.match(value))
+            is_comment = is_comment and value.lstrip().startswith("//")
+            in_example ^= fences % 2 == 1
+        if is_trusted and is_comment and not directive.search(value):
+            gap += "\n" if "\n" in value else " "
+        elif is_trusted and kind == "code" and not value.strip():
+            gap += value
+        else:
+            if gap and started:
+                yield gap[gap.rindex("\n") :] if "\n" in gap else " "
+            yield value
+            gap, started = "", True

@@ -1,0 +1,63 @@
+"""Tests that live in the source file that they test: Rust's test modules and Python's doctests."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from itertools import accumulate
+
+from waggle.exam.ecosystems.inspection.comments import parse_python
+from waggle.exam.ecosystems.rust import inline_tests as rust_tests
+
+_EXAMPLE = re.compile(rb"^[ \t]*(?:[rR]?(?:\"\"\"|'''))?>>>.*(?:\n[ \t]*\S.*)*", re.MULTILINE)
+_Definition = ast.Module | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
+
+
+def extract_inline_tests(path: str, content: bytes) -> bytes:
+    """Return the text of the tests inside the source file `path`; empty if it has none."""
+    if path.endswith(".rs"):
+        text = content.decode(errors="replace")
+        modules = rust_tests.modules(text)
+        return "\n".join(text[module.start : module.end] for module in modules).encode()
+    if path.endswith(".py") and b">>>" in content:
+        docstrings = (content[span] for span in _locate_docstrings(content).values())
+        examples = (example for text in docstrings for example in _EXAMPLE.findall(text))
+        lines = (line.strip().strip(b'"') for example in examples for line in example.splitlines())
+        return b"\n".join(filter(None, lines))
+    return b""
+
+
+def transplant_inline_tests(path: str, *, tests: bytes, code: bytes) -> bytes:
+    """Return the source file `code` with the inline tests of the source file `tests`."""
+    if path.endswith(".rs"):
+        return rust_tests.restore(tests, code)
+    wanted = {name: tests[span] for name, span in _locate_docstrings(tests).items()}
+    spans = sorted(_locate_docstrings(code).items(), key=lambda item: -item[1].start)
+    for name, span in spans:
+        docstring = wanted.get(name, b'""')
+        if b">>>" in docstring or b">>>" in code[span]:
+            code = code[: span.start] + docstring + code[span.stop :]
+    return code
+
+
+def _locate_docstrings(source: bytes) -> dict[str, slice]:
+    """Return the bytes that each docstring of `source` occupies, by qualified name."""
+    tree = parse_python(source)
+    if tree is None:
+        return {}
+    starts = [0, *accumulate(map(len, source.splitlines(keepends=True)))]
+    spans = {}
+    for name, definition in _iterate_definitions("", tree):
+        if ast.get_docstring(definition, clean=False) is not None:
+            node = definition.body[0]
+            end = starts[(node.end_lineno or node.lineno) - 1] + (node.end_col_offset or 0)
+            spans[name] = slice(starts[node.lineno - 1] + node.col_offset, end)
+    return spans
+
+
+def _iterate_definitions(name: str, definition: _Definition) -> Iterator[tuple[str, _Definition]]:
+    yield name, definition
+    for child in definition.body:
+        if isinstance(child, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+            yield from _iterate_definitions(f"{name}.{child.name}", child)

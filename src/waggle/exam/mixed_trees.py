@@ -1,0 +1,118 @@
+"""Commits that mix the work of one commit with the test harness of another.
+
+Everything is read from and written to git's object store; no work tree is touched. All methods
+block, and may be called from several threads.
+"""
+
+from __future__ import annotations
+
+import functools
+import posixpath
+import re
+from collections.abc import Collection, Mapping, Sequence
+
+from waggle.exam import layout, work
+from waggle.exam.changes import Change, ChangeSummary, Content
+from waggle.exam.ecosystems import ECOSYSTEMS
+from waggle.exam.file_tree import FileTree
+from waggle.git.locate import Repository
+from waggle.state.tasks import WorkPaths
+from waggle.worktree import commits
+
+CACHED_COMMITS = 8
+CACHED_BLOBS = 256
+_STANDALONE_TEST = re.compile(
+    "|".join(ecosystem.lone_tests for ecosystem in ECOSYSTEMS if ecosystem.lone_tests)
+)
+
+
+class TreeMixer:
+    """Summarizes changes and builds mixed trees for one set of test commands and work paths."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        commands: Sequence[str],
+        bounds: WorkPaths,
+        environ: Mapping[str, str],
+    ) -> None:
+        self._repository = repository
+        self._commands = tuple(commands)
+        self._bounds = bounds
+        self._environ = environ
+        self._get_blob = functools.lru_cache(CACHED_BLOBS)(self._read_blob)
+        self._get_tree = functools.lru_cache(CACHED_COMMITS)(self._read_tree)
+        self._get_change = functools.lru_cache(CACHED_COMMITS)(self._compare_commits)
+
+    def summarize_change(self, base: str, commit: str) -> ChangeSummary:
+        """Return what `commit` changes against `base`. Both are commit ids."""
+        return self._get_change(base, commit).summarize()
+
+    def combine(self, *, harness: str, work: str) -> str:
+        """Return a commit with the harness of `harness` and everything else of `work`.
+
+        It is `work` itself if the two have the same harness.
+        """
+        return self._write_commit(work, self._get_change(harness, work).list_old_harness())
+
+    def build_probe(self, base: str, commit: str) -> str:
+        """Return a commit with the test files of `commit` and everything else of `base`."""
+        return self._write_commit(base, self._get_change(base, commit).list_new_tests())
+
+    def list_other_test_files(self, commit: str, keep: Collection[str]) -> list[str]:
+        """Return the test files that can be emptied so that a run covers only `keep`.
+
+        A file stays if a kept file or a test helper names it, directly or through another file,
+        since that may be an import.
+        """
+        tree = self._get_tree(commit)
+        standalone = {path for path in tree.paths if _STANDALONE_TEST.fullmatch(path)}
+        others = {path for path in standalone.difference(keep) if tree.is_regular(path)}
+        helpers = [
+            path
+            for path in tree.paths - standalone
+            if posixpath.splitext(path)[1] in work.SOURCE
+            and (work.is_test(path) or path.endswith("conftest.py"))
+            and _is_near(path, keep)
+        ]
+        pending = [*keep, *helpers]
+        while pending and others:
+            names = set(re.findall(r"[\w-]+(?:\.(?:test|spec))?", tree.read_text(pending.pop())))
+            named = {path for path in others if _get_module_name(path) in names}
+            others -= named
+            pending += named
+        return sorted(others)
+
+    @functools.cached_property
+    def _installed_modules(self) -> frozenset[str]:
+        top = self._repository.work_tree
+        found = (
+            ecosystem.installed(top, self._commands, self._environ) for ecosystem in ECOSYSTEMS
+        )
+        return frozenset().union(*filter(None, found))
+
+    def _read_blob(self, blob: str) -> bytes:
+        return commits.blobs(self._repository, [blob])[blob]
+
+    def _read_tree(self, commit: str) -> FileTree:
+        return FileTree(layout.files_of(self._repository, commit), self._get_blob)
+
+    def _compare_commits(self, base: str, commit: str) -> Change:
+        before, after = self._get_tree(base), self._get_tree(commit)
+        return Change(before, after, self._commands, self._bounds, self._installed_modules)
+
+    def _write_commit(self, parent: str, files: Mapping[str, Content]) -> str:
+        if not files:
+            return parent
+        tree = layout.write_tree(self._repository, parent, files)
+        return commits.commit_tree(self._repository, tree, parent, "Mixed tree for a test run")
+
+
+def _get_module_name(path: str) -> str:
+    return posixpath.splitext(posixpath.basename(path))[0]
+
+
+def _is_near(helper: str, tests: Collection[str]) -> bool:
+    """Return whether `helper` is in the directory of one of `tests`, or in one above it."""
+    directory = posixpath.join(posixpath.dirname(helper), "")
+    return any(test.startswith(directory) for test in tests)
