@@ -9,5 +9,7 @@ tending       keeps the branch tested; testing: its tests; last_look: what the l
 merging       two versions of a file, brought together by line; lines: what differs in them
 differences   what differs between commits, many at once; moves: what only has another name
 policy        what the project asks for in .waggle.toml
+commit_message  the agent's message with waggle's trailers
+commit_hooks  runs the user's hooks in the sandbox; git_policy: signing and sign-off
 clearing      takes away folders that nobody needs any more
 """

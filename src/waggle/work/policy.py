@@ -53,6 +53,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
     """The clients that may work here, as `claude` or `codex:MODEL`; none named: any."""
     budget: Budget = Budget()
+    signoff: bool = False
+    """Whether landed commits get the `Signed-off-by` trailer of whoever lands them."""
 
     def needs_person(self, changed: Iterable[str]) -> str:
         """Say why a person has to approve a change of these paths; nothing where nobody has to."""
@@ -202,6 +204,7 @@ def tightened(
         budget=Budget(
             night=_smaller(policy.budget.night, night), task=_smaller(policy.budget.task, task)
         ),
+        signoff=policy.signoff,
     )
 
 

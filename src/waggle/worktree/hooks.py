@@ -1,0 +1,143 @@
+"""The user's commit hooks: where they are, and how a sandboxed checkout gets them."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+from collections.abc import Iterator, Mapping
+
+from msgspec import Struct
+
+from waggle.git.locate import Repository
+from waggle.git.program import Git
+from waggle.worktree import commits, folders
+from waggle.worktree.folders import Worktree
+
+HOOK_NAMES = ("pre-commit", "prepare-commit-msg", "commit-msg")
+"""The hooks that can refuse a commit, in the order in which git runs them."""
+_MANAGER_FILES = (
+    ".husky", ".pre-commit-config.yaml", "lefthook.yml", "lefthook.yaml", ".lefthook.yml",
+    ".lefthook",
+)  # fmt: skip
+"""Tracked paths from which hook managers read what to run."""
+
+
+class CommitHooks(Struct, frozen=True, kw_only=True):
+    """The commit hooks of a repository on this machine."""
+
+    names: tuple[str, ...]
+    """The hooks that exist."""
+    directory: str
+    """Their absolute path on this machine."""
+    checkout_path: str | None
+    """The same directory relative to the top of a checkout; None if it is outside."""
+    definitions: tuple[str, ...]
+    """Paths in the work tree that decide what the hooks do."""
+
+
+def find_commit_hooks(
+    repository: Repository, base: str | None = None, environ: Mapping[str, str] | None = None
+) -> CommitHooks:
+    """Find the hooks that git would run for a commit on `base`, or else in the user's checkout."""
+    git = Git(repository.git_dir, environ=environ)
+    # The last value is waggle's own, which turns hooks off for its git commands.
+    values = git.text("config", "-z", "--type=path", "--get-all", "core.hooksPath").split("\0")[:-2]
+    top = repository.work_tree or repository.git_dir
+    named = os.path.join(top, values[-1]) if values else f"{repository.common_dir}/hooks"
+    directory = os.path.realpath(named)
+    in_git_dir = _relative_path(directory, repository.common_dir)
+    in_work_tree = None if in_git_dir else _work_tree_path(repository, directory)
+    paths = {name: os.path.join(directory, name) for name in HOOK_NAMES}
+    names = {name for name, path in paths.items() if _is_hook(path)}
+    if base and in_work_tree:
+        wanted = (os.path.join(in_work_tree, name) for name in HOOK_NAMES)
+        rows = git.text("ls-tree", "-z", "--full-tree", base, "--", *wanted).split("\0")
+        runnable = (row for row in rows if row.startswith(("100755", commits.LINK)))
+        names |= {os.path.basename(row.partition("\t")[2]) for row in runnable}
+    linked = (_work_tree_path(repository, path) for path in paths.values())
+    own_directory = None if in_work_tree == os.curdir else in_work_tree
+    return CommitHooks(
+        names=tuple(name for name in HOOK_NAMES if name in names),
+        directory=directory,
+        checkout_path=f".git/{in_git_dir}" if in_git_dir else in_work_tree,
+        definitions=tuple(filter(None, (own_directory, *linked, *_MANAGER_FILES))),
+    )
+
+
+def _is_hook(path: str) -> bool:
+    if not (os.path.isfile(path) and os.access(path, os.X_OK)):
+        return False
+    # husky installs a stub for every hook, which runs the script of its name one level up.
+    directory, name = os.path.split(path)
+    is_stub = os.path.basename(directory) == "_" and os.path.exists(f"{directory}/h")
+    return not is_stub or os.path.exists(os.path.join(os.path.dirname(directory), name))
+
+
+def _relative_path(path: str, top: str) -> str | None:
+    relative = os.path.relpath(os.path.realpath(path), os.path.realpath(top))
+    return None if relative.split(os.sep)[0] == os.pardir else relative
+
+
+def _work_tree_path(repository: Repository, path: str) -> str | None:
+    if repository.work_tree is None or _relative_path(path, repository.common_dir):
+        return None
+    return _relative_path(path, repository.work_tree)
+
+
+def digest_hooks(repository: Repository, hooks: CommitHooks, base: str) -> str:
+    """Return a hash that changes when the hooks, or their definitions in `base`, do."""
+    git = commits.main_git(repository)
+    digest = hashlib.sha256(git.run("ls-tree", "--full-tree", base, "--", *hooks.definitions))
+    digest.update(os.fsencode(f"{hooks.directory} {hooks.names}"))
+    for path in _list_files(hooks.directory, recursive=False):
+        with open(path, "rb") as file:
+            digest.update(os.fsencode(path) + hashlib.file_digest(file, "sha256").digest())
+    return digest.hexdigest()
+
+
+def restore_definitions(repository: Repository, hooks: CommitHooks, base: str, commit: str) -> str:
+    """Return `commit` with the hooks' definitions as in `base`: no change picks its own checks."""
+    changed = [
+        change.path
+        for change in commits.file_changes(repository, base, commit)
+        if any(
+            f"{change.path}/".startswith(f"{path}/") or path.startswith(f"{change.path}/")
+            for path in hooks.definitions
+        )
+    ]
+    return commits.without(repository, base, commit, changed)
+
+
+def install_hooks(repository: Repository, hooks: CommitHooks, checkout: Worktree) -> list[str]:
+    """Copy the hook files that a fresh `checkout` lacks; return outside paths that it must see."""
+    # Hooks in `core.hooksPath` often call those in `.git/hooks`.
+    directories = {os.path.join(repository.common_dir, "hooks"): ".git/hooks"}
+    if hooks.checkout_path not in {None, os.curdir}:
+        directories[hooks.directory] = hooks.checkout_path or ""
+    outside = [] if hooks.checkout_path else [hooks.directory]
+    for directory, checkout_path in directories.items():
+        for source in _list_files(directory, recursive=True):
+            path = os.path.join(checkout_path, os.path.relpath(source, directory))
+            if folders.is_free(checkout.tree, path):
+                _install_file(repository, source, checkout, path)
+    targets = [os.path.realpath(os.path.join(hooks.directory, name)) for name in hooks.names]
+    return outside + [path for path in targets if outside and os.path.exists(path)]
+
+
+def _install_file(repository: Repository, source: str, checkout: Worktree, path: str) -> None:
+    destination = os.path.join(checkout.tree, path)
+    os.makedirs(os.path.dirname(destination), exist_ok=True)
+    linked = _work_tree_path(repository, source)
+    if linked and linked != path and os.path.lexists(os.path.join(checkout.tree, linked)):
+        os.symlink(os.path.relpath(linked, os.path.dirname(path)), destination)
+    else:
+        shutil.copy(source, destination)
+
+
+def _list_files(directory: str, *, recursive: bool) -> Iterator[str]:
+    for top, subdirectories, names in os.walk(directory):
+        paths = (os.path.join(top, name) for name in sorted(names) if not name.endswith(".sample"))
+        yield from (path for path in paths if os.path.isfile(path) and os.access(path, os.R_OK))
+        if not recursive:
+            subdirectories.clear()
