@@ -44,7 +44,8 @@ class Pack:
         if oid in self._chains:
             return oid
         chain = self._chains.get(old[0], CHAIN_MAX) + 1
-        if edits and chain <= CHAIN_MAX:
+        # git rejects a delta without instructions, which is what an empty object's would be.
+        if data and edits and chain <= CHAIN_MAX:
             told = b"".join((_varint(old[1]), _varint(len(data)), *_steps(old[1], edits)))
             self._parts += [_head(_EDITED, len(told)), bytes.fromhex(old[0]), zlib.compress(told)]
         else:

@@ -16,6 +16,8 @@ class Folder:
         self.oid = oid
         self._repo = repo
         found = {} if oid == EMPTY_TREE else entries(repo.raw(oid))
+        # Some old tools wrote a directory's mode as 040000.
+        found = {name: (mode.lstrip(b"0"), child) for name, (mode, child) in found.items()}
         rows = {_key(name, mode): _row(name, mode, one) for name, (mode, one) in found.items()}
         self._keys = sorted(rows)
         self._rows = [rows[key] for key in self._keys]

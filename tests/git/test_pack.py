@@ -1,0 +1,55 @@
+"""git reads every pack that waggle writes, and finds the intended objects in it."""
+
+from __future__ import annotations
+
+import os
+import random
+
+import pytest
+from tests.conftest import World
+
+from waggle.base.spans import edit
+from waggle.git.pack import Pack, object_id
+from waggle.git.real import Objects
+from waggle.git.repo import BLOB
+from waggle.git.trees import Folder
+
+SEEDS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
+
+
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_any_series_of_blob_versions_can_be_read_back(world: World, seed: int) -> None:
+    rng, pack = random.Random(seed), Pack()
+    versions = [b"first"]
+    pack.add("blob", versions[0])
+    for _ in range(80):
+        old = versions[-1]
+        start, end = sorted(rng.choice((0, len(old), rng.randint(0, len(old)))) for _ in range(2))
+        new = old[:start] + rng.randbytes(rng.choice((0, 0, 1, 127, 128, 70_000))) + old[end:]
+        pack.add("blob", new, (object_id("blob", old), len(old)), [edit(old, new)])
+        versions.append(new)
+    objects = Objects(world.repository("one", "--bare").common_dir)
+    objects.take(bytes(pack), "--strict")
+    assert [objects.raw(object_id("blob", data)) for data in versions] == versions
+
+
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_directories_can_be_filled_emptied_and_replaced_by_files(world: World, seed: int) -> None:
+    rng, pack = random.Random(seed), Pack()
+    objects = Objects(world.repository("one", "--bare").common_dir)
+    oracle = Objects(world.repository("two", "--bare").common_dir)
+    root, files, trees = Folder(objects), dict[str, bytes](), list[str]()
+    for number in range(60):
+        path = "/".join(rng.choices(("a", "a.b", "c"), k=rng.randint(1, 3)))
+        clears_all = number % 20 == 19
+        for old in list(files):
+            if clears_all or f"{old}/".startswith(f"{path}/") or path.startswith(f"{old}/"):
+                del files[old]
+                root.put(old.encode(), b"", "")
+        if not clears_all and rng.random() < 0.7:
+            files[path] = b"%d" % number
+            root.put(path.encode(), BLOB, pack.add("blob", files[path]))
+        trees.append(root.write(pack))
+        assert trees[-1] == oracle.tree(files)
+    objects.take(bytes(pack), "--strict")
+    assert [objects.raw(tree) for tree in trees] == [oracle.raw(tree) for tree in trees]
