@@ -28,6 +28,7 @@ from waggle.log.entry import Agent, Body, Entry, envelope, registry
 from waggle.log.line import body as encode
 from waggle.log.line import line as put_clock
 from waggle.log.sshsig import public_text, sign
+from waggle.state.agent_questions import RunAnswer, RunQuestion
 from waggle.state.asks import AskEnd
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
@@ -378,6 +379,16 @@ def _answer_end(world: World) -> AskEnd:
     return AskEnd(command="agent", name=name, task=task, tokens=5, cost_microusd=cost)
 
 
+def _run_question(world: World) -> RunQuestion:
+    text = world.random.choice(("EUR or USD?", "two\nlines"))
+    return RunQuestion(task=world.task(), slot=world.random.randrange(1, 3), text=text)
+
+
+def _run_answer(world: World) -> RunAnswer:
+    question = world.random.choice((world.task(), NOWHERE))
+    return RunAnswer(question=question, text="EUR", slot=world.random.choice((None, 2)))
+
+
 def _remark(world: World) -> Remark:
     task, choice = world.task(), world.random.choice
     path, line = choice(((None, None), ("calc.py", None), ("calc.py", 2)))
@@ -489,6 +500,8 @@ GENERATORS: Mapping[type[Body], Callable[[World], Body]] = {
     RunEnd: _end,
     AskEnd: _answer_end,
     Remark: _remark,
+    RunQuestion: _run_question,
+    RunAnswer: _run_answer,
     TreeClaim: _tree_claim,
     TreeCheck: _tree_check,
     ResultBreaks: _breaks,

@@ -3,6 +3,9 @@
 race         several agents on one task; joining: who they are; signals: what others ask
 attempt      one of them; events: what is told of it
 submission   what an agent hands in at the end of its run
+final_message  its last message, whole; reports: the claims, commit message or question in it
+instructions what clients are told after the task; launching: their command line and environment
+resuming     an agent whose question was answered
 noting       that, kept with its time; lanes: how a race went, by agent
 claimed      how many tests pass, as an agent says
 remarked     a result that goes back to its agent; conversations: what a client remembers of them
@@ -13,7 +16,7 @@ keeping      checkpoints, and always one more look at the end
 leftover     what a folder holds and no result has; branches: what was put aside in git
 publish      work becomes a candidate; own_part: without what is another task's
 answering    an agent that is asked something and changes nothing; judging: which value is right;
-             reviewing: whether a result that passes is
+             reviewing: whether a candidate does its task; instruction_files: what it must not obey
 remains      what races leave on this disk
 prompts      prompts of any length; call_function: a Python function as an agent
 """

@@ -5,20 +5,22 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+from collections.abc import Callable
 from datetime import UTC, datetime
 
 from msgspec import Struct
 
 from waggle.agents import clients
-from waggle.agents.attempt import named_files
+from waggle.agents.launching import named_files
 from waggle.agents.logins import Logins, at_home
-from waggle.agents.transcript import TranscriptReader, TranscriptSummary
+from waggle.agents.transcript import TranscriptReader, TranscriptSummary, completed
 from waggle.box import running
 from waggle.box.running import ProcessEnd
 from waggle.exam import exam
 from waggle.exam.exam import TestEnvironment
 from waggle.state.asks import AskEnd
 from waggle.worktree import folders, homes
+from waggle.worktree.folders import Worktree
 
 ANSWER_BYTES_MAX = 256 * 1024
 """So much is read of an answer at most."""
@@ -34,6 +36,7 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     ended: ProcessEnd
     text: str
     """The file that it was to write; where there is none, all that it said."""
+    final_message: str = ""
 
     def bill(self, name: str, task: str | None = None) -> AskEnd:
         """What it took, for the log; `name` says what the agent was."""
@@ -69,11 +72,13 @@ async def ask(  # noqa: PLR0913 - each is one fact about the question
     limit_s: float,
     run: str,
     file: str | None = None,
+    heard: Callable[[ClientAnswer], object] = lambda _answer: None,
 ) -> ClientAnswer:
     """Ask an agent in a layout of `base` in `folder`, which is gone afterwards.
 
     Its output goes to `log`. `run` is what its environment calls the work; `file` is what it can
-    write its answer to, at the top of that layout.
+    write its answer to, at the top of that layout. `heard` gets the answer of every agent that
+    started, even if it fails or this call is cancelled, so that its cost is always counted.
     """
     command = clients.resolve(spec)
     tree = await exam.laid_out(test_env, folder, base)
@@ -101,12 +106,24 @@ async def ask(  # noqa: PLR0913 - each is one fact about the question
         started = await running.start(
             start.argv, cwd=start.cwd, env=start.env, stdin=launch.stdin, log=log, note=note
         )
-        ended = await running.wait(started, limit_s, note, log)
-        running.forget(note)
-        written = homes.beginning(tree.tree, file, ANSWER_BYTES_MAX) if file else None
+        ended = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
+        try:
+            ended = await running.wait(started, limit_s, note, log)
+            running.forget(note)
+        finally:
+            answer = _read_answer(spec, tree, log, ended, file)
+            heard(answer)
     finally:
         logins.leave(tree.home)
         await asyncio.to_thread(folders.remove, folder)
+    return answer
+
+
+def _read_answer(
+    spec: str, tree: Worktree, log: str, ended: ProcessEnd, file: str | None
+) -> ClientAnswer:
+    command = clients.resolve(spec)
+    written = homes.beginning(tree.tree, file, ANSWER_BYTES_MAX) if file else None
     reader = _FullTranscriptReader(command.dialect)
     reader.replay(log)
     if written is not None:
@@ -116,5 +133,12 @@ async def ask(  # noqa: PLR0913 - each is one fact about the question
     else:
         printed = homes.beginning(*os.path.split(log), ANSWER_BYTES_MAX) or b""
         text = printed.decode(errors="replace")
-    told = reader.end(ended.exit)
-    return ClientAnswer(spec=spec, command=command, told=told, ended=ended, text=text)
+    told = completed(reader.end(ended.exit), command.client, tree.home)
+    return ClientAnswer(
+        spec=spec,
+        command=command,
+        told=told,
+        ended=ended,
+        text=text,
+        final_message=reader.final_message.text,
+    )

@@ -7,20 +7,22 @@ import contextlib
 import glob
 import math
 import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import Protocol
 
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import clients, conversations, leftover
+from waggle.agents import clients, conversations, final_message, leftover, reports
 from waggle.agents.claimed import ClaimsReader
+from waggle.agents.conversations import EarlierWork, kept_at, subtract_billed
 from waggle.agents.events import Event, EventName
 from waggle.agents.keeping import Checkpointer, NotSavedError
-from waggle.agents.logins import Logins, at_home
+from waggle.agents.launching import build_start, build_variables
+from waggle.agents.logins import Logins
 from waggle.agents.publish import Claims, Made, publish_commit
-from waggle.agents.remarked import EarlierWork, kept_at
+from waggle.agents.reports import AgentReport
 from waggle.agents.submission import (
     DeliveryResult,
     Publish,
@@ -38,7 +40,6 @@ from waggle.box.starting import ProgramStart
 from waggle.choice import candidates
 from waggle.exam.exam import TEST_S, TestEnvironment
 from waggle.exam.layout import count_removed_tests
-from waggle.exam.typed import leave_in
 from waggle.git.program import GitFailedError
 from waggle.log.entry import Agent
 from waggle.sharing import offered
@@ -46,8 +47,9 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.runs import Ended as Status
 from waggle.state.runs import Run, RunEnd
 from waggle.state.tasks import Task
-from waggle.worktree import commits, folders, homes, reading
+from waggle.worktree import commits, folders, reading
 from waggle.worktree.folders import Worktree
+from waggle.worktree.messages import read_agent_message
 
 CHAIN_BYTES_MAX = 1024 * 1024
 """A candidate whose change is larger than this carries a red flag, unless a race says otherwise."""
@@ -57,12 +59,6 @@ SILENCE_S = 300.0
 """How long a client may wait for the first answer of its model."""
 LISTEN_S = 0.25
 """How often an agent's output is looked at."""
-PORTS = 10
-"""So many ports each agent has for servers of its own."""
-PROMPT_CHARS_MAX = 30_000
-"""A longer prompt does not go into the environment, which has no room for it."""
-REPORT = ".waggle-report.json"
-"""Where in its home folder an agent may say what it thinks of its result; see `Claims`."""
 _PAUSING = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
 """Troubles that end by themselves or by the user's hand: the agent can go on after them."""
 
@@ -126,12 +122,12 @@ class AttemptRunner:
     ) -> None:
         """`publish` takes what came of it; `begun` is a commit with what another run left.
 
-        `earlier` is the result with which it was sent back.
+        `earlier` is what it continues after remarks or an answer.
         """
         self.space = space
         self.task = task
         self.earlier = earlier
-        self.begun = earlier.commit if earlier else begun
+        self.begun = (earlier and earlier.commit) or begun
         self._publish = publish or self._propose
         self.prompt = prompt
         self.run = run
@@ -162,6 +158,9 @@ class AttemptRunner:
         """The conversation that its client was told to continue."""
         self._tokens: int | None = None
         """What that had taken before."""
+        self._billed = TranscriptSummary()
+        """The part of the reader's totals that earlier runs of the conversation recorded."""
+        self._question = ""
 
     def _reader(self, before: TranscriptSummary) -> ClaimsReader:
         top = self.space.repository.work_tree or ""
@@ -184,7 +183,7 @@ class AttemptRunner:
                 folders.add, repository, self.folder, self.base, content=commit or self.begun
             )
         await asyncio.to_thread(self.ground.test_env.box.lend, tree, self.ground.test_env.prepared)
-        if offered.note_lent(self.space, tree) and self.earlier is not None:
+        if offered.note_lent(self.space, tree) and self.earlier and self.earlier.result:
             offered.lay(self.space, tree, self.earlier.result)
         return tree
 
@@ -206,6 +205,8 @@ class AttemptRunner:
                 ended = await self._work(tree)
             else:  # a race was killed after the agent's end and before that was told
                 await self.keeper.last(tree)
+                if ended is not None:
+                    self.reader = await asyncio.to_thread(self._replay_log)
                 ended = ended or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
         except NotSavedError:  # the folder stays, and a resumed race looks again
             leftover.note_unsaved(self.folder)
@@ -214,14 +215,18 @@ class AttemptRunner:
             if interrupted(error):
                 raise
             self._finish("crashed", ended, f"{error.message}. {error.next_step}")
+            await self._keep_conversation(tree)
         else:
+            await self._keep_conversation(tree)  # first: an answer may follow the question at once
             await self._conclude(tree, ended)
-        kept = kept_at(self.space, self.task.id, self.run)
-        await asyncio.to_thread(conversations.keep, self.command.client, tree, kept)
         if self.kept is None and not leftover.of(self.folder):
             await asyncio.to_thread(folders.remove, self.folder)
         running.forget(self.note)
         running.forget(self.outcome)
+
+    async def _keep_conversation(self, tree: Worktree) -> None:
+        kept = kept_at(self.space, self.task.id, self.run)
+        await asyncio.to_thread(conversations.keep, self.command.client, tree, kept)
 
     def _note_outcome(self, ended: ProcessEnd) -> ProcessEnd:
         """Remember how the agent ended until the log tells it: a finished one never runs again."""
@@ -271,72 +276,44 @@ class AttemptRunner:
     def _launch(self, tree: Worktree, *, anew: bool) -> tuple[ProgramStart, bytes]:
         """How the client starts where it works, and its standard input."""
         prompt = self._begin(tree, anew=anew)
-        test_env, top = self.ground.test_env, self.space.repository.work_tree
-        environ = test_env.environ
-        if test_env.box.fenced:  # else it has the user's own home folder
-            self.ground.logins.join(self.command.client, tree.home)
-            environ = {**at_home(environ), **self.ground.logins.variables(self.command.client)}
-        folder, tests = self.task.body.folder or "", self.task.body.tests
-        if not os.path.isdir(os.path.join(tree.tree, folder)):
-            folder = ""  # the user stood in what git does not have
-        launch = clients.launch(
-            msgspec.structs.replace(
-                self.command, argv=from_folder(self.command.argv, tree.tree, folder)
-            ),
-            prompt,
-            boxed=test_env.box.kind == "box",
-            tests=tuple(dict.fromkeys([*tests, *(leave_in(folder, one) for one in tests)])),
-            session=self._talk,
-        )
-        start = test_env.box.enter(
+        test_env = self.ground.test_env
+        home = test_env.box.home_of(tree)
+        return build_start(
+            test_env,
+            self.ground.logins,
             tree,
-            launch.argv,
-            {**environ, **launch.env, **self._variables(tree)},
-            network=True,
+            self.command,
+            self.task,
+            prompt=prompt,
+            session=self._talk,
+            variables=build_variables(self.space.name, self.run, self.by, self.prompt, home),
             door=self.ground.doors.open(self.run, self.by, tree.tree),
-            shown=named_files(launch.argv, top) if top else (),
-            keys=clients.keys(self.command),
-            folder=folder,
         )
-        return start, launch.stdin
 
     def _begin(self, tree: Worktree, *, anew: bool) -> str:
         """Find the conversation to go on with, if there is one; give what the agent is told."""
-        self._talk, earlier = self._resumed(), self.earlier
+        before = TranscriptSummary() if anew else self._replay_log().told
+        self._talk, earlier = before.session, self.earlier
         if anew:
-            self._talk, self.reader = None, self._reader(TranscriptSummary())
-        elif earlier is not None:
-            own_home = self.ground.test_env.box.fenced
-            self._talk = self._talk or earlier.take_up(tree, own_home=own_home)
-        self._tokens = self.reader.told.tokens
-        return earlier.remarks if earlier is not None and self._talk else self.prompt
+            self._billed = before
+        elif earlier is not None and self._talk is None:
+            self._talk = earlier.take_up(tree, own_home=self.ground.test_env.box.fenced)
+            if self._talk:
+                before = self._billed = earlier.billed
+        self.reader, self._tokens = self._reader(before), before.tokens
+        return earlier.message if earlier is not None and self._talk else self.prompt
 
-    def _resumed(self) -> str | None:
-        """The client's conversation of before, so that it goes on; None for a new one."""
-        if not os.path.exists(self.log):
-            return None
-        output.shorten(self.log)  # a killed race's may be as long as it was printed
-        before = self._reader(TranscriptSummary())
-        before.replay(self.log)
-        self.reader = self._reader(before.told)
-        return before.told.session
-
-    def _variables(self, tree: Worktree) -> dict[str, str]:
-        ports = own_ports(self.task.id, self.run.slot)
-        values = {
-            "PORT": str(ports[0]),
-            "WAGGLE_PORTS": f"{ports[0]}-{ports[-1]}",
-            "WAGGLE_PROMPT": self.prompt if len(self.prompt) < PROMPT_CHARS_MAX else None,
-            "WAGGLE_TASK": self.task.id,
-            "WAGGLE_SPACE": self.space.name,
-            "WAGGLE_AGENT": self.by.name,
-            "WAGGLE_RUN": self.run.label,
-            "WAGGLE_MODEL": self.by.model,
-            "WAGGLE_VENDOR": self.by.vendor,
-            "WAGGLE_SESSION": self.by.session,
-            "WAGGLE_REPORT": os.path.join(self.ground.test_env.box.home_of(tree), REPORT),
-        }
-        return {name: value for name, value in values.items() if value is not None}
+    def _replay_log(self) -> ClaimsReader:
+        """Return a reader that has read what this run printed before it was paused or killed."""
+        reader = self._reader(TranscriptSummary())
+        if os.path.exists(self.log):
+            output.shorten(self.log)  # a killed race's may be as long as it was printed
+            reader.replay(self.log)
+        if self.earlier and self.earlier.session and reader.told.session == self.earlier.session:
+            self._billed = self.earlier.billed
+            reader = self._reader(self._billed)
+            reader.replay(self.log)
+        return reader
 
     async def _hear(
         self, offset: int, ended: asyncio.Event, started: asyncio.subprocess.Process
@@ -386,12 +363,22 @@ class AttemptRunner:
         crashed = ended.exit != 0 and not ended.timed_out
         status: Status = "timeout" if ended.timed_out else "crashed" if crashed else "done"
         status = "stopped" if self.halted else status
+        report = self._read_report(tree)
+        if question := await asyncio.to_thread(self._find_question, report, status, whole):
+            self._question = reports.record_question(self.space, self.run, question, self.by)
         if whole is None or not await asyncio.to_thread(self._differs, whole):
             words = f"; it said: {told.last_words}" if told.last_words else ""
             nothing: Status = "empty" if status == "done" else status
             more = f" that a result can have; its folder stays, with {'; '.join(self.left)}"
             self._finish(nothing, ended, f"it changed nothing{more if self.left else words}")
             return
+        await self._submit(
+            whole, await asyncio.to_thread(self._claims, tree, report), status, ended
+        )
+
+    async def _submit(self, whole: str, claims: Claims, status: Status, ended: ProcessEnd) -> None:
+        """Publish the commit `whole`, without files that are too large, and end the run."""
+        told = self.reader.told
         commit, left_out = await asyncio.to_thread(self._fitting, whole)
         flags = await asyncio.to_thread(self._flags, ended, commit)
         if left_out:
@@ -402,10 +389,11 @@ class AttemptRunner:
             made: Made = "blind" if is_blind else "race"
             submission = Submission(
                 commit=commit,
-                claims=self._claims(tree, told),
+                claims=claims,
                 flags=tuple(flags),
                 made=made,
                 unfinished=describe_unfinished(status, ended.exit),
+                question=self._question,
             )
             delivered = await self._publish(submission)
         except WaggleError as error:
@@ -438,9 +426,12 @@ class AttemptRunner:
 
     def _differs(self, commit: str) -> bool:
         """Tell whether a commit is another than the run began with, and than its base."""
-        before = [self.base, *([self.earlier.commit] if self.earlier else [])]
-        trees = [commits.tree_of(self.space.repository, one) for one in (commit, *before)]
-        return trees[0] not in trees[1:]
+        sent_back = self.earlier.commit if self.earlier and self.earlier.must_change else None
+        return not self._has_same_tree(commit, self.base, sent_back)
+
+    def _has_same_tree(self, commit: str, *others: str | None) -> bool:
+        trees = [commits.tree_of(self.space.repository, one) for one in (commit, *others) if one]
+        return trees[0] in trees[1:]
 
     def _fitting(self, commit: str) -> tuple[str, list[str]]:
         """A commit without what is too large for a candidate, and the names of that.
@@ -492,25 +483,54 @@ class AttemptRunner:
         found = candidates.of_author(self.space.fresh(), self.task.id, writer)
         return found[0][0] if found else None
 
-    def _claims(self, tree: Worktree, told: TranscriptSummary) -> Claims:
-        """What the agent reported of itself; a report that cannot be read claims nothing."""
-        claims = Claims()
+    def _read_report(self, tree: Worktree) -> AgentReport:
+        """Return what the agent wrote to $WAGGLE_REPORT; a malformed report claims nothing."""
         try:
-            report = homes.beginning(tree.home, REPORT, homes.FILE_BYTES_MAX)
-            claims = claims if report is None else msgspec.json.decode(report, type=Claims)
-        except msgspec.MsgspecError as error:
+            return reports.read_report(tree.home)
+        except ValueError as error:
             self._say("report_ignored", message=f"its report is not of the form: {error}")
-        confidence = claims.confidence
-        if confidence is not None and not 0 <= confidence <= 100:
-            confidence = None
-        tokens = claims.tokens if claims.tokens is None or claims.tokens >= 0 else None
-        summary = clients.for_others(claims.summary)[:1000] if claims.summary else None
-        return Claims(confidence=confidence, tokens=told.tokens or tokens, summary=summary)
+            return AgentReport()
+
+    def _read_final_message(self) -> str:
+        message = self.reader.final_message.text
+        if self.command.dialect is None:
+            return final_message.drop_echoed_lines(message, self.prompt)
+        return message
+
+    def _find_question(self, report: AgentReport, status: Status, commit: str | None) -> str:
+        """Return what the agent asked before it ended with `status` and `commit`, or ""."""
+        if status == "stopped":
+            return ""
+        message = self._read_final_message()
+        question = final_message.clean_text(report.question or "")
+        question = question or final_message.find_marked_question(message)
+        if question or status != "done":
+            return question
+        if commit is not None and not self._has_same_tree(commit, self.base, self.begun):
+            return ""
+        has_work = commit is not None and self._differs(commit)
+        return message if final_message.asks_something(message, has_work=has_work) else ""
+
+    def _claims(self, tree: Worktree, report: AgentReport) -> Claims:
+        """Return what the agent reported of its change, with its commit message."""
+        text = (report.message or "").strip()
+        text = text or final_message.find_commit_message(self._read_final_message())
+        text = (
+            text or read_agent_message(self.space.repository, tree, self.begun or self.base) or ""
+        )
+        message = reports.prepare_commit_message(self.space, text) if text else ""
+        if message is None:
+            self._say("warning", message="its commit message may hold a secret and was dropped")
+        tokens = subtract_billed(self.reader.told.tokens, self._billed.tokens)
+        return reports.build_claims(report, tokens, message or None)
 
     def _finish(
         self, status: Status, ended: ProcessEnd | None, note: str, candidate: str | None = None
     ) -> None:
         told = self.reader.told
+        if self._question:
+            asks = reports.format_question_note(self.task.id, self._question)
+            note = f"{note}\n{asks}" if status in {"held", "limit"} else asks
         body = RunEnd(
             task=self.task.id,
             slot=self.run.slot,
@@ -520,8 +540,8 @@ class AttemptRunner:
             candidate=candidate,
             note=clients.for_others(note)[:2000],
             until=told.trouble.until_ms if told.trouble else None,
-            tokens=told.tokens,
-            cost_microusd=told.cost_microusd,
+            tokens=subtract_billed(told.tokens, self._billed.tokens),
+            cost_microusd=subtract_billed(told.cost_microusd, self._billed.cost_microusd),
             model=told.model,
             session=told.session,
         )
@@ -533,6 +553,7 @@ class AttemptRunner:
             exit=body.exit,
             duration_ms=body.duration_ms,
             message=note or None,
+            question=self._question or None,
             log=self.log,
         )
 
@@ -552,33 +573,3 @@ def interrupted(error: WaggleError) -> bool:
 
 def _listed(paths: Iterable[str]) -> str:
     return few(list(map(commits.readable, paths)), 5)
-
-
-def own_ports(task: str, slot: int) -> range:
-    """Ports for the servers that a run starts: agents share this machine's network.
-
-    Below those that systems hand out by themselves, and apart for all runs of a race.
-    """
-    first = 20_000 + (int(task[:8], 16) + slot) % 1_000 * PORTS
-    return range(first, first + PORTS)
-
-
-def from_folder(argv: tuple[str, ...], top: str, folder: str) -> tuple[str, ...]:
-    """A command line whose files are named from the top, as it is called in a folder."""
-    if not folder:
-        return argv
-    return tuple(
-        os.path.relpath(word, folder)
-        if (place or os.sep in word)
-        and not os.path.isabs(word)
-        and os.path.isfile(os.path.join(top, word))
-        else word
-        for place, word in enumerate(argv)
-    )
-
-
-def named_files(argv: Sequence[str], top: str) -> list[str]:
-    """Files and folders that a command line names: an agent is to find itself."""
-    words = [word.partition("=")[2] if word.startswith("-") else word for word in argv]
-    paths = [os.path.join(top, word) for word in words if os.sep in word]
-    return [path for path in paths if os.path.exists(path)]

@@ -36,5 +36,7 @@ class Event(Shape, frozen=True, kw_only=True, omit_defaults=True):
     status: Ended | None = None
     command: str | None = None
     message: str | None = None
+    question: str | None = None
+    """The whole question, if the run ended because its agent asked one."""
     log: str | None = None
     """Where the whole output lies on this device."""

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec import Struct
+from msgspec.structs import replace
 
-from waggle.agents import conversations, prompts
+from waggle.agents import prompts, resuming
+from waggle.agents.conversations import EarlierWork, continue_run
 from waggle.choice import candidates
 from waggle.git.locate import Repository
 from waggle.space import LocalSpace
@@ -20,7 +21,6 @@ from waggle.state.runs import Run, runs
 from waggle.state.tasks import Task
 from waggle.worktree import commits
 from waggle.worktree.change import as_told
-from waggle.worktree.folders import Worktree
 
 LINE_CHARS_MAX = 200
 _ANEW = """{task}
@@ -39,34 +39,6 @@ _REMARKS = """A person has looked at {whose} result and remarks:
 The files are as in that result. Change what is asked for, and leave the rest as it is."""
 
 
-class EarlierWork(Struct, frozen=True, kw_only=True):
-    """What a run goes on from: a result, and the conversation of the run that made it."""
-
-    result: str
-    commit: str
-    remarks: str
-    """What its agent is told, who knows the rest."""
-    session: str | None
-    """The client's own name for the conversation; None where another agent is to go on."""
-    kept: str
-    """Where the conversation is kept."""
-
-    def take_up(self, tree: Worktree, *, own_home: bool) -> str | None:
-        """Let the client find its conversation in a run's folder; give its name if it is there.
-
-        Without an `own_home` it has it in the user's.
-        """
-        if self.session is None:
-            return None
-        found = conversations.give(self.kept, tree)
-        return self.session if found or not own_home else None
-
-
-def kept_at(space: LocalSpace, task: str, run: Run) -> str:
-    """Where the conversation of a run is kept."""
-    return space.notes(task, f"{run.label}.conversation")
-
-
 def maker(space: LocalSpace, task: str, candidate: str) -> Run | None:
     """The run of this device that made a result; None where there is none."""
     mine = runs(space.fresh(), task, space.replica)
@@ -78,8 +50,22 @@ def maker(space: LocalSpace, task: str, candidate: str) -> Run | None:
 def beginning(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork | None]:
     """What a run's agent is told who comes anew, and what the run goes on from.
 
-    None where it is a first try, and no remarks have sent a result back.
+    None for a first try, which follows neither remarks nor an answer.
     """
+    chain = resuming.trace_questions(space, run)
+    if not chain:
+        return _begin_with_remarks(space, task, run)
+    prompt, first = _begin_with_remarks(space, task, chain[0][0])
+    results = [first.result if first else None, *(asker.candidate for asker, _ in chain)]
+    result = next(filter(None, reversed(results)), None)
+    commit = candidates.origin(space.fresh(), result).commit if result else None
+    # Only its own questions: those of other agents in the race would reveal their work.
+    questions = [question for _, question in chain]
+    earlier = resuming.plan_race_resumption(space, run, questions[-1], result, commit)
+    return prompt + resuming.format_answers(questions), earlier
+
+
+def _begin_with_remarks(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork | None]:
     whole = prompts.whole(space, task)
     said = remarks.sent_back(space.fresh(), task.id, space.replica, run.slot)
     if not said:
@@ -87,16 +73,10 @@ def beginning(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork
     result, before = said[0].candidate, maker(space, task.id, said[0].candidate)
     made = candidates.origin(space.fresh(), result)
     base, commit = run.base or task.body.base or "", made.commit or ""
-    is_same = before is not None and before.command == run.command
     listed = _listed(space.repository, commit, said)
     change = as_told(space.repository, base, commit)
-    earlier = EarlierWork(
-        result=result,
-        commit=commit,
-        remarks=_REMARKS.format(whose="your", remarks=listed),
-        session=before.session if before is not None and is_same else None,
-        kept=kept_at(space, task.id, before) if before is not None else "",
-    )
+    continued = continue_run(space, before, run, _REMARKS.format(whose="your", remarks=listed))
+    earlier = replace(continued, result=result, commit=commit, must_change=True)
     told = _REMARKS.format(whose="that", remarks=listed)
     return f"{_ANEW.format(task=whole, change=change)}{told}", earlier
 

@@ -20,6 +20,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import acp_events
+from waggle.agents.final_message import FinalMessage
 from waggle.base.clock import NAME_CHARS_MAX
 from waggle.worktree import homes
 
@@ -121,6 +122,7 @@ class TranscriptReader:
         self._skipping = False
         self._lines: deque[str] = deque(maxlen=LAST_LINES)
         self._steps: dict[str, tuple[int, int | None]] = {}
+        self.final_message = FinalMessage(client, has_events=self._read is not None)
         self.answered = False
         """Whether its model has."""
         self._before = before or TranscriptSummary()
@@ -133,6 +135,7 @@ class TranscriptReader:
         if self._skipping and lines:
             self._skipping = False
             del lines[0]
+        self.final_message.add_lines(lines)
         if self._client is None:  # of plain text only the last lines count
             lines = [line for line in lines if line.strip(_BLANK)][-LAST_LINES:]
         for line in lines:
@@ -211,12 +214,14 @@ class TranscriptReader:
     def says(self, words: object) -> str:
         """Take the client's sentence as its last words so far."""
         self.answered = True
+        self.final_message.add_message(str(words))
         self.ends_with(words)
         return plain(words)
 
     def does(self, tool: str, given: Mapping[str, Any]) -> str:
         """A call of a tool in plain words."""
         self.answered = True
+        self.final_message.close_message()
         self.know(trouble=None)
         for names, verb, fields in _TOOLS:
             if tool.lower() in names:

@@ -170,7 +170,7 @@ SECTIONS = (
     ("Begin", "race web stop demo init status doctor bug"),
     ("Judge results", "choose show diff transcript question check vote approve reject ruling"),
     ("Take them, or send them back", "apply remark combine"),
-    ("Many tasks", "plan task tasks work next land cost pause resume render import"),
+    ("Many tasks", "plan task tasks work answer next land cost pause resume render import"),
     ("Agents, and what they know", "prime publish checkpoint fact join beat leave members mcp"),
     ("Other devices", "sync up share files held release"),
     ("Once, on all devices together", "once lock ask effects ledger"),

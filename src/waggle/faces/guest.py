@@ -32,7 +32,7 @@ from waggle.ops.call import Call
 from waggle.ops.operation import AnyOperation, InRace, Tool, find
 from waggle.ops.race.doors import looked_path
 from waggle.space import LocalSpace
-from waggle.state import facts, remarks, runs, task_lists, tasks
+from waggle.state import agent_questions, facts, remarks, runs, task_lists, tasks
 from waggle.state.folds import FOLDS
 from waggle.view.view import json_array
 from waggle.worktree import reading
@@ -73,7 +73,8 @@ class Guest(Struct, frozen=True, kw_only=True):
         return None
 
 
-_VEIL = "".join(owner.VEIL for owner in (runs, facts, tasks, remarks, candidates, rulings, fold))
+_VEILED = (runs, agent_questions, facts, tasks, remarks, candidates, rulings, fold)
+_VEIL = "".join(owner.VEIL for owner in _VEILED)
 """The view's tables without what rivals wrote since the race began, and without all results but the
 viewer's own. SQLite looks a name up among the temporary ones first, so no query can forget it."""
 _HINT = re.compile(r"INDEXED BY \w+")

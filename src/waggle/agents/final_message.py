@@ -1,0 +1,188 @@
+"""An agent's final message: collecting it whole, and finding a question or commit message in it.
+
+Everything here is pure. The text was written by an agent and is untrusted.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Iterator, Sequence
+
+from waggle.base.words import visible
+
+QUESTION_MARKER = "QUESTION:"
+COMMIT_MARKER = "COMMIT MESSAGE:"
+MESSAGE_CHARS_MAX = 64 * 1024
+PLAIN_LINES_MAX = 400
+"""The final message of a command that prints plain text is at most its last lines."""
+ASKING_LINES_MAX = 30
+"""A question without a marker must be in this many last lines of prose."""
+LINE_CHARS_MAX = 2000
+"""Only the end of a longer line is searched for a question without a marker."""
+
+_ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
+_FENCE = re.compile(r"\s*(```|~~~)[^`]*$")
+_QUESTION_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}QUESTION[*_]{0,2}:(?:\*\*|__)?")
+_COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*\*|__)?")
+_AIDER_USAGE = re.compile(r"^Tokens: \S+ sent.*$", re.MULTILINE)
+_NOTHING = re.compile(r"\W*(none|no|n/?a|no questions?|nothing)?\W*", re.IGNORECASE)
+_CODE_OR_URL = re.compile(r"`[^`]*`|\b\w+://\S*[^\s?.,)]")
+_NOT_PROSE = re.compile(
+    r"\s*(>|\$ |#!|//|\?\?|@@|[\w.]*(error|exception|warning|fatal)\b[^:]{0,20}:)", re.IGNORECASE
+)
+_SENTENCE_END = re.compile(r"(?<=[.!?])[*_)]*\s+(?![a-z])|(?<=[\u3002\uff1f])")
+_QUESTION_END = re.compile(r"[\w)\"'%$\u20ac*] ?\?[!?]*[*_)]*$|[\uff1f\u061f]$")
+_INTERROGATIVE = re.compile(
+    r"\W*(which|what|where|when|who|why|how|should|shall|do|does|did|is|are|can|could|would|will"
+    r"|may|must)\s[^?]*\w[^?]*\?(\s|$)",
+    re.IGNORECASE,
+)
+_CODE_SIGNS = re.compile(r"[={}\\|^]|\w\(|::|->|\w: [A-Z]\w*\?$")
+_REQUEST = re.compile(
+    r"\bplease (clarify|specify|confirm|advise|tell me|choose|decide)\b"
+    r"|\b(let me know|tell me) (which|whether|what|how|where)\b"
+    r"|\bI need (to know|you to (clarify|specify|confirm|choose|decide)"
+    r"|(a |your |some )?(clarification|decision))\b",
+    re.IGNORECASE,
+)
+_COURTESY = re.compile(
+    r"\b(anything|something) (else|more|further)\b|\bwhat else\b"
+    r"|\bany (other |more |further )?(questions|feedback|thoughts)\b"
+    r"|\b(how|what) (else )?(can|may) I (help|assist|do for)\b"
+    r"|\b(does|did|do) (that|this|it|these) "
+    r"(help|make sense|answer|work for you|(look|sound) \w+\?)"
+    r"|^\W*(sounds? good|makes? sense|looks? good|all good|ok(ay)?|right|what'?s next)\W*$"
+    r"|\b(need|like|want) (any )?(more|further|other|additional) (help|assistance|changes)\b"
+    r"|\blet me know (what you think|how it goes)\b|\bwhat do you think\?",
+    re.IGNORECASE,
+)
+_OFFER = re.compile(
+    r"\b(would you like|want) me to\b|\b(should|shall|can) I (also|now|commit|push|open)\b",
+    re.IGNORECASE,
+)
+
+
+class FinalMessage:
+    """Collects the last message of a client's model, or else the end of the plain output."""
+
+    def __init__(self, dialect: str | None, *, has_events: bool) -> None:
+        self._dialect = dialect
+        self._has_events = has_events
+        self._lines: deque[bytes] = deque(maxlen=PLAIN_LINES_MAX)
+        self._message = ""
+        self._is_open = False
+
+    def add_lines(self, lines: Sequence[bytes]) -> None:
+        """Keep the `lines` of output that are not events."""
+        for line in lines[-PLAIN_LINES_MAX:]:
+            if not (self._has_events and line.startswith(b"{")):
+                self._lines.append(line.lstrip(b"\0")[-MESSAGE_CHARS_MAX:])
+
+    def add_message(self, text: str) -> None:
+        """Keep a message of the model; Gemini CLI sends each one in pieces."""
+        before = self._message if self._is_open and self._dialect == "gemini" else ""
+        self._message, self._is_open = (before + text)[-MESSAGE_CHARS_MAX:], True
+
+    def close_message(self) -> None:
+        """Note that the model called a tool, so its next text starts a new message."""
+        self._is_open = False
+
+    @property
+    def text(self) -> str:
+        """The final message, with its line breaks and without control characters."""
+        text = self._message or b"\n".join(self._lines).decode(errors="replace")
+        if self._dialect == "aider":  # it prints its usage after each reply
+            text = _AIDER_USAGE.split(text)[-2:][0]
+        return clean_text(text[-MESSAGE_CHARS_MAX:])
+
+
+def clean_text(text: str) -> str:
+    """Return `text` with its line breaks, but without anything that could control a terminal."""
+    lines = _ANSI_ESCAPE.sub("", text).splitlines()
+    return "\n".join(visible(line).rstrip() for line in lines).strip()
+
+
+def drop_echoed_lines(message: str, prompt: str) -> str:
+    """Return `message` without the lines that only repeat a line of `prompt`."""
+    echoed = {line.strip() for line in prompt.splitlines() if not _FENCE.match(line)} - {""}
+    return "\n".join(line for line in message.split("\n") if line.strip() not in echoed).strip()
+
+
+def find_marked_question(message: str) -> str:
+    """Return everything after the first `QUESTION:` that starts a line outside a code block."""
+    lines = message.split("\n")
+    for index, line in _enumerate_outside_fences(lines):
+        if marker := _QUESTION_LINE.match(line):
+            first_line = line[marker.end() :].strip()
+            question = "\n".join([first_line, *lines[index + 1 :]]).strip()
+            if not _NOTHING.fullmatch(first_line or question):
+                return question
+    return ""
+
+
+def asks_something(message: str, *, has_work: bool = False) -> bool:
+    """Return whether `message` asks its reader for something, other than out of courtesy.
+
+    If the agent `has_work` to show, an offer to do more is a courtesy too.
+    """
+    lines = [line for _, line in _enumerate_outside_fences(message.split("\n")) if line.strip()]
+    for line in lines[-ASKING_LINES_MAX:]:
+        if _NOT_PROSE.match(line):
+            continue
+        for sentence in _SENTENCE_END.split(_CODE_OR_URL.sub("it", line[-LINE_CHARS_MAX:])):
+            is_courtesy = _is_courtesy(sentence) or (has_work and _OFFER.search(sentence))
+            if not is_courtesy and _is_question(sentence.strip()):
+                return True
+    return False
+
+
+def _is_courtesy(sentence: str) -> bool:
+    offers_choice = re.search(r"\bor (something|anything) else\b", sentence, re.IGNORECASE)
+    return bool(_COURTESY.search(sentence)) and not offers_choice
+
+
+def _is_question(sentence: str) -> bool:
+    if _INTERROGATIVE.match(sentence) or _REQUEST.search(sentence):
+        return True
+    has_words = " " in sentence or not sentence.isascii()
+    return has_words and bool(_QUESTION_END.search(sentence)) and not _CODE_SIGNS.search(sentence)
+
+
+def find_commit_message(message: str) -> str:
+    """Return the text of the last `COMMIT MESSAGE:` block in `message`, or "" if it has none.
+
+    The block ends with its code fence if it is in one, else at a question or the message's end.
+    """
+    lines = message.split("\n")
+    starts = [index for index, line in enumerate(lines) if _COMMIT_LINE.match(line)]
+    if not starts:
+        return ""
+    start = starts[-1]
+    is_fenced = start not in dict(_enumerate_outside_fences(lines))
+    first_line = _COMMIT_LINE.sub("", lines[start], count=1).strip()
+    block = "\n".join([first_line, *lines[start + 1 :]]).strip().split("\n")
+    if not is_fenced and _FENCE.match(block[0]):
+        block, is_fenced = block[1:], True
+    end_pattern = _FENCE if is_fenced else _QUESTION_LINE
+    end = next((index for index, line in enumerate(block) if end_pattern.match(line)), len(block))
+    paragraphs = "\n".join(block[:end]).strip().split("\n\n")
+    if len(paragraphs) > 1 and not is_fenced and _is_sign_off(paragraphs[-1]):
+        del paragraphs[-1]
+    return re.sub(r"\A`([^`\n]+)`$", r"\1", "\n\n".join(paragraphs), flags=re.MULTILINE)
+
+
+def _is_sign_off(paragraph: str) -> bool:
+    """Return whether `paragraph` addresses the reader instead of describing the change."""
+    is_polite = _COURTESY.search(paragraph) or _OFFER.search(paragraph)
+    return paragraph.lower().startswith("let me know") or bool(is_polite and "?" in paragraph)
+
+
+def _enumerate_outside_fences(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
+    """Yield the lines that are not in a fenced code block, with their indexes."""
+    is_inside = False
+    for index, line in enumerate(lines):
+        if _FENCE.match(line):
+            is_inside = not is_inside
+        elif not is_inside:
+            yield index, line

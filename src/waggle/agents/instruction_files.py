@@ -1,0 +1,62 @@
+"""Files that coding clients obey or run on startup; a reviewer gets them as in the base."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+
+from waggle.base.globs import matched
+from waggle.exam.layout import files_of
+from waggle.git.locate import Repository
+from waggle.worktree import commits
+from waggle.worktree.change import KINDS
+
+_GLOBS = (
+    *(glob for kind in KINDS if "coding agents" in kind.words for glob in kind.globs),
+    "**/.env",  # Gemini CLI and Aider load it, and it can name another model server
+    "**/.aider*",
+)
+_IMPORT = re.compile(r"(?<![\w`])@([\w./-]*\w)")
+_SETTINGS_SUFFIXES = (".json", ".jsonc", ".toml", ".yml", ".yaml")
+
+
+def list_changed_instructions(repository: Repository, base: str, commit: str) -> list[str]:
+    """Return the paths that differ between `base` and `commit` and that a client would obey.
+
+    That includes what the instruction files of `base` link to, import, or name as a hook or server.
+    """
+    changed = [change.path for change in commits.file_changes(repository, base, commit)]
+    files = files_of(repository, base)
+    obeyed = {path for path in (*files, *changed) if _is_instruction_file(path)}
+    unread = obeyed & files.keys()
+    while unread:
+        readable = [path for path in unread if files[path].mode != commits.SUBMODULE]
+        contents = commits.blobs(repository, [files[path].blob for path in readable])
+        targets: set[str] = set()
+        for path in readable:
+            text = contents[files[path].blob].decode(errors="replace")
+            is_link = files[path].mode == commits.LINK
+            targets.update(_list_references(path, text, changed, is_link=is_link))
+        directories = tuple(f"{target}/" for target in targets)
+        found = {path for path in (*files, *changed) if f"{path}/".startswith(directories)}
+        unread = (found - obeyed) & files.keys()
+        obeyed |= found
+    return [path for path in changed if path in obeyed]
+
+
+def _is_instruction_file(path: str) -> bool:
+    # A symbolic link can stand in for a whole directory such as .claude.
+    return bool(matched([path, f"{path}/file"], _GLOBS))
+
+
+def _list_references(
+    path: str, text: str, changed: Sequence[str], *, is_link: bool
+) -> Iterator[str]:
+    """Yield the paths that the instruction file `path` with the content `text` pulls in."""
+    if not is_link and path.endswith(_SETTINGS_SUFFIXES):
+        words = set(re.findall(r"[\w./-]+", text))
+        yield from (name for name in changed if any(f"/{w}".endswith(f"/{name}") for w in words))
+        return
+    for target in [text] if is_link else _IMPORT.findall(text):
+        yield posixpath.normpath(posixpath.join(posixpath.dirname(path), target))

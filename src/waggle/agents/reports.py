@@ -1,0 +1,86 @@
+"""What an agent reports at the end of its run: claims, a commit message, or a question."""
+
+from __future__ import annotations
+
+import msgspec
+
+from waggle.agents import clients, final_message
+from waggle.agents.publish import Claims
+from waggle.base.words import short
+from waggle.choice.candidates import MESSAGE_CHARS_MAX
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.agent_questions import QUESTION_CHARS_MAX, RunQuestion, find_question
+from waggle.state.runs import Run
+from waggle.worktree import homes
+
+REPORT = ".waggle-report.json"
+"""The file in an agent's home directory that $WAGGLE_REPORT names."""
+SUMMARY_CHARS_MAX = 1000
+_CUT = "\n[...]\n"
+
+
+class AgentReport(Claims, frozen=True, kw_only=True):
+    """The JSON object that an agent may write to $WAGGLE_REPORT."""
+
+    question: str | None = None
+
+
+def read_report(home: str) -> AgentReport:
+    """Return the report in the directory `home`; raise ValueError if it is malformed."""
+    data = homes.beginning(home, REPORT, homes.FILE_BYTES_MAX)
+    try:
+        return AgentReport() if data is None else msgspec.json.decode(data, type=AgentReport)
+    except msgspec.MsgspecError as error:
+        raise ValueError(str(error)) from error
+
+
+def build_claims(report: AgentReport, tokens: int | None, message: str | None) -> Claims:
+    """Return the valid claims of `report`; the `tokens` that its client counted take precedence."""
+    confidence = report.confidence
+    if confidence is not None and not 0 <= confidence <= 100:
+        confidence = None
+    claimed_tokens = report.tokens if report.tokens is None or report.tokens >= 0 else None
+    summary = clients.for_others(report.summary)[:SUMMARY_CHARS_MAX] if report.summary else None
+    return Claims(
+        confidence=confidence, tokens=tokens or claimed_tokens, summary=summary, message=message
+    )
+
+
+def prepare_commit_message(space: LocalSpace, text: str) -> str | None:
+    """Return `text` as it can be stored with a candidate, or None if it may hold a secret."""
+    message = clients.for_others(final_message.clean_text(text))
+    stored = message[:MESSAGE_CHARS_MAX].rstrip()
+    return None if _may_hold_secret(space, message, stored) else stored
+
+
+def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
+    """Append the question `text` of `run` to the log, once, and return it as it was stored."""
+    question = clients.for_others(text)
+    stored = shorten_text(question, QUESTION_CHARS_MAX)
+    if _may_hold_secret(space, question, stored):
+        stored = (
+            "The agent's question looks like it holds a secret, so it was not stored. On the device"
+            f" that ran the agent, `waggle transcript {short(run.task)}` shows what it said."
+        )
+    known = find_question(space.fresh(), run.task, space.replica, run.slot)
+    if known is None or known.text != stored:  # a killed process may have recorded it already
+        space.append(Draft(body=RunQuestion(task=run.task, slot=run.slot, text=stored)), by)
+    return stored
+
+
+def format_question_note(task: str, question: str) -> str:
+    """Return a run's note on one line, with the command first so that no cut hides it."""
+    return f"asks (reply with `waggle answer {short(task)} TEXT`): {' '.join(question.split())}"
+
+
+def shorten_text(text: str, chars_max: int) -> str:
+    """Return `text` with its middle left out if it is longer than `chars_max`."""
+    if len(text) <= chars_max:
+        return text
+    half = (chars_max - len(_CUT)) // 2
+    return f"{text[:half]}{_CUT}{text[-half:]}"
+
+
+def _may_hold_secret(space: LocalSpace, *texts: str) -> bool:
+    return any(space.suspects(text, place="report") for text in set(texts))
