@@ -101,12 +101,14 @@ from waggle.ops.task.claims import Released, Taken
 from waggle.ops.task.lists import ClaimShape, TaskDetail, TaskRows
 from waggle.ops.task.shapes import ConflictShape, Lost, TaskRow, TaskShape, WriteShape
 from waggle.ops.task.tasks import TaskAdded, TaskList, TaskWritten
+from waggle.ops.work.answering import Answered, ResumedRun
 from waggle.ops.work.cost import CostOf, Costs
 from waggle.ops.work.morning import Morning, Resting, WaitingTask
 from waggle.ops.work.pausing import Paused
 from waggle.ops.work.plan import Planned, ProposedShape
 from waggle.ops.work.remarking import SentBack
 from waggle.ops.work.work import Worked
+from waggle.state.agent_questions import RunAnswer, RunQuestion
 from waggle.state.asks import AskEnd
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
@@ -132,6 +134,7 @@ __all__ = [
     "Admit",
     "AgentShape",
     "Answer",
+    "Answered",
     "AppliedShape",
     "Approved",
     "AskEnd",
@@ -257,10 +260,13 @@ __all__ = [
     "ResultBreaks",
     "ResultChosen",
     "ResultLanded",
+    "ResumedRun",
     "Ruled",
     "Ruling",
+    "RunAnswer",
     "RunEnd",
     "RunPlan",
+    "RunQuestion",
     "RunShape",
     "SaveList",
     "SaveRow",

@@ -515,9 +515,7 @@ class AttemptRunner:
         """Return what the agent reported of its change, with its commit message."""
         text = (report.message or "").strip()
         text = text or final_message.find_commit_message(self._read_final_message())
-        text = (
-            text or read_agent_message(self.space.repository, tree, self.begun or self.base) or ""
-        )
+        text = text or read_agent_message(self.space.repository, tree, self.base)
         message = reports.prepare_commit_message(self.space, text) if text else ""
         if message is None:
             self._say("warning", message="its commit message may hold a secret and was dropped")

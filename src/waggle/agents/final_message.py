@@ -28,6 +28,7 @@ _COMMIT_LINE = re.compile(r" {0,3}(?:#+ )?[*_]{0,2}COMMIT MESSAGE[*_]{0,2}:(?:\*
 _AIDER_USAGE = re.compile(r"^Tokens: \S+ sent.*$", re.MULTILINE)
 _NOTHING = re.compile(r"\W*(none|no|n/?a|no questions?|nothing)?\W*", re.IGNORECASE)
 _CODE_OR_URL = re.compile(r"`[^`]*`|\b\w+://\S*[^\s?.,)]")
+_URL_WITH_QUESTION_MARK = re.compile(r"\b\w+://\S*\?(?!\S)")
 _NOT_PROSE = re.compile(
     r"\s*(>|\$ |#!|//|\?\?|@@|[\w.]*(error|exception|warning|fatal)\b[^:]{0,20}:)", re.IGNORECASE
 )
@@ -35,7 +36,7 @@ _SENTENCE_END = re.compile(r"(?<=[.!?])[*_)]*\s+(?![a-z])|(?<=[\u3002\uff1f])")
 _QUESTION_END = re.compile(r"[\w)\"'%$\u20ac*] ?\?[!?]*[*_)]*$|[\uff1f\u061f]$")
 _INTERROGATIVE = re.compile(
     r"\W*(which|what|where|when|who|why|how|should|shall|do|does|did|is|are|can|could|would|will"
-    r"|may|must)\s[^?]*\w[^?]*\?(\s|$)",
+    r"|may|must)\s[^?]*\w[^?]*\?[*_)]*(\s|$)",
     re.IGNORECASE,
 )
 _CODE_SIGNS = re.compile(r"[={}\\|^]|\w\(|::|->|\w: [A-Z]\w*\?$")
@@ -130,7 +131,9 @@ def asks_something(message: str, *, has_work: bool = False) -> bool:
     for line in lines[-ASKING_LINES_MAX:]:
         if _NOT_PROSE.match(line):
             continue
-        for sentence in _SENTENCE_END.split(_CODE_OR_URL.sub("it", line[-LINE_CHARS_MAX:])):
+        # A question mark that ends a URL may belong to it: then the wording has to ask as well.
+        prose = _URL_WITH_QUESTION_MARK.sub("{url}?", line[-LINE_CHARS_MAX:])
+        for sentence in _SENTENCE_END.split(_CODE_OR_URL.sub("it", prose)):
             is_courtesy = _is_courtesy(sentence) or (has_work and _OFFER.search(sentence))
             if not is_courtesy and _is_question(sentence.strip()):
                 return True

@@ -25,9 +25,9 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         f"You do not need to commit. End your final message with a line `{COMMIT_MARKER}` followed"
         f" by the commit message for your change. {commit_rules}".strip(),
         (
-            "Nobody is watching this session. If you cannot continue without a decision, end your final"
-            f" message with a line that starts with `{QUESTION_MARKER}` instead. You will be resumed"
-            " with the answer."
+            "Nobody is watching this session. If you cannot continue without a decision, end your"
+            f" final message with a line that starts with `{QUESTION_MARKER}` instead. You will be"
+            " resumed with the answer."
         ),
     ]
     return "\n\n---\n\n" + "\n".join(f"- {rule}" for rule in rules if rule)

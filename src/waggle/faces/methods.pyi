@@ -46,6 +46,7 @@ from waggle.ops.race.transcript import Transcript
 from waggle.ops.task.claims import Released, Taken
 from waggle.ops.task.lists import TaskDetail, TaskRows
 from waggle.ops.task.tasks import TaskAdded, TaskList, TaskWritten
+from waggle.ops.work.answering import Answered
 from waggle.ops.work.cost import Costs
 from waggle.ops.work.pausing import Paused
 from waggle.ops.work.plan import Planned
@@ -863,3 +864,12 @@ class MethodGroup:
         key: str | None = ...,
     ) -> Stats:
         """Show how often things went wrong here by the log, beside what keeps each from doing harm."""
+    def answer(
+        self,
+        task: TaskLike,
+        text: str,
+        *,
+        by: str | Agent | None = ...,
+        key: str | None = ...,
+    ) -> Answered:
+        """Answer an agent's question, so that it resumes its task. A worker resumes a task of the queue. An agent that asked in a race is resumed immediately."""

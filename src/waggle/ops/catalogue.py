@@ -88,6 +88,7 @@ OPERATIONS = {
     "files log": "ops.files.files:files_log",
     "files restore": "ops.files.files:files_restore",
     "stats": "ops.log.stats:stats",
+    "answer": "ops.work.answering:answer",
 }
 TOOLS = {
     "task_add": "task add",

@@ -148,7 +148,7 @@ def _select_questions(call: Call, task: Task) -> list[AgentQuestion]:
     of_task = [asked for asked in known if asked.task == task.id]
     if call.first_write is not None:  # a repeated --key
         first = call.recorded(call.first_write, RunAnswer)
-        return [asked for asked in of_task if asked.id == first.question]
+        return [asked for asked in of_task if asked.answer == first.text]
     queue_runs = {(run.replica, run.slot) for run in worked(db) if run.task == task.id}
     unanswered = [asked for asked in of_task if asked.answer is None]
     answerable = [

@@ -1,0 +1,152 @@
+"""An agent asks in a race, and `waggle answer` resumes it."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+import pytest
+from tests.race.field import FIX, TEST, Field
+
+from waggle.faces.guest import RestrictedSpace
+from waggle.faces.machine import outside
+from waggle.git.locate import find
+from waggle.state.agent_questions import QUESTION_CHARS_MAX, list_questions
+from waggle.state.folds import FOLDS
+
+QUESTION = "Which currency?\n\n" + "\n".join(f"- option {n}: {'x' * 100}" for n in range(30))
+SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7bC0eF3hJ6"
+WRITE_FIX = f"open('calc.py', 'w').write({FIX!r})\n"
+CLIENT = f"""#!{sys.executable} -S
+import json, os, sys
+path = os.path.expanduser("~/.claude/projects/here/talk.jsonl")
+os.makedirs(os.path.dirname(path), exist_ok=True)
+with open(path, "a+" if "--resume" in sys.argv else "w+") as file:
+    file.write(json.dumps(sys.stdin.read()) + "\\n")
+    file.seek(0)
+    prompts = [json.loads(row) for row in file]
+text = "QUESTION: Round " + str(len(prompts)) + "?"
+if len(prompts) == 1:
+    open("partial.txt", "w").write("begun")
+if len(prompts) == 3:
+    {WRITE_FIX}
+    json.dump(prompts, open("prompts.json", "w"))
+    text = "Done.\\n\\nCOMMIT MESSAGE:\\nFix add\\n\\nIt subtracted."
+message = dict(content=[dict(type="text", text=text)])
+print(json.dumps(dict(type="assistant", session_id="talk", message=message)))
+usage = dict(m=dict(inputTokens=100 * len(prompts)))
+print(json.dumps(dict(type="result", total_cost_usd=len(prompts), modelUsage=usage)))
+"""
+"""Asks twice, then finishes. Like Claude Code, it reports the whole conversation's cost."""
+
+
+def install_client(field: Field) -> None:
+    """Put the scripted client on PATH as `claude`."""
+    path = field.agents / "claude"
+    path.write_text(CLIENT)
+    path.chmod(0o755)
+    field.env["PATH"] = f"{field.agents}:{field.env['PATH']}"
+
+
+def write_report(**fields: str) -> str:
+    """Return Python that writes `fields` to $WAGGLE_REPORT."""
+    return f"import os\nopen(os.environ['WAGGLE_REPORT'], 'w').write({json.dumps(fields)!r})\n"
+
+
+def test_a_client_resumes_its_conversation_and_each_turn_is_billed_once(field: Field) -> None:
+    install_client(field)
+    raced = field.race("--agent", "claude", "--test", TEST, status=10)
+    task = raced.result["task"]
+    assert f"`waggle answer {task[:8]}" in raced.run()["note"]
+    kinds = [entry["kind"] for entry in reversed(field.json("log", "--limit", "0")["entries"])]
+    assert kinds.index("run.question") < kinds.index("candidate.publish") < kinds.index("run.end")
+
+    again = field.waggle("answer", task, "EUR")
+    assert again.status == 10
+    assert "  Round 2?" in again.out
+    done = field.waggle("answer", task, "cents", "--json")
+    assert done.status == 0, done
+    commit = done.result["resumed"][0]["result"]["commit"]
+    assert field.content(commit, "partial.txt") == "begun"
+    _, second, third = json.loads(field.content(commit, "prompts.json"))
+    assert "EUR" in second
+    assert "cents" in third
+    assert "make the test pass" not in second + third
+    assert field.entries("candidate.publish")[-1]["message"] == "Fix add\n\nIt subtracted."
+    bills = [(end["tokens"], end["cost_microusd"]) for end in field.entries("run.end")]
+    assert bills == [(100, 1_000_000)] * 3
+    assert "already answered" in field.refused("answer", task, "USD")[1]["message"]
+
+
+def test_each_way_to_ask_is_stored_whole_and_rivals_see_only_their_own(field: Field) -> None:
+    scripts = {
+        "reports": write_report(question=QUESTION),
+        "marks": f"print('I looked.')\nprint({'QUESTION: ' + QUESTION!r})",
+        "implies": "print('EUR or USD?')",
+        "long": "print('QUESTION: start', 'word ' * 4000, 'end')",
+        "leaks": f"print('QUESTION: Is {SECRET} the token?')",
+        "polite": WRITE_FIX + "print('Fixed. Should I look at sub too?')",
+        "crashes": "print('What now?')\nraise SystemExit(1)",
+    }
+    agents = [word for item in scripts.items() for word in ("--agent", field.agent(*item))]
+    raced = field.race(*agents, "--test", TEST)
+    asked = {event["agent"]: event["question"] for event in raced.events if event.get("question")}
+    assert sorted(entry["text"] for entry in field.entries("run.question")) == sorted(
+        asked.values()
+    )
+    assert asked.keys() == {"reports", "marks", "implies", "long", "leaks"}
+    assert asked["reports"] == asked["marks"] == QUESTION
+    assert len(asked["long"]) <= QUESTION_CHARS_MAX
+    assert (asked["long"][:5], asked["long"][-3:]) == ("start", "end")
+    assert SECRET not in json.dumps(field.json("log", "--limit", "0"))
+
+    space = RestrictedSpace(find(str(field.top), {}), "main", FOLDS, outside())
+    try:
+        assert list_questions(space.fresh(), ["another device"]) == []
+        space.viewer, space.race = f"{space.replica}/implies", raced.result["task"]
+        visible = list_questions(space.fresh(), [space.replica])
+        assert [question.text for question in visible] == ["EUR or USD?"]
+    finally:
+        space.close()
+
+
+def test_a_plain_command_gets_the_task_and_its_own_exchange_once(field: Field) -> None:
+    script = (
+        "import sys\nprompt = sys.stdin.read()\n"
+        "if 'in cents' not in prompt:\n    print('QUESTION: NAME asks?')\n    sys.exit()\n"
+        f"open('prompt.txt', 'w').write(prompt)\n{WRITE_FIX}{field.mark('resumed')}"
+    )
+    ann, bob = (field.agent(name, script.replace("NAME", name)) for name in ("ann", "bob"))
+    task = field.race("--agent", ann, "--agent", bob, "--test", TEST, status=10).result["task"]
+    assert field.refused("answer", task, " ")[1]["code"] == "usage"
+    assert field.refused("answer", task, f"use {SECRET}")[1]["code"] == "held"
+    first, repeated = (
+        field.waggle("answer", task, "in cents", "--key", "once", "--json").result for _ in range(2)
+    )
+    assert field.marked("resumed") == 2
+    assert repeated["questions"] == first["questions"]
+    (run,) = (run for run in first["resumed"] if run["agent"] == "ann.2")
+    prompt = field.content(run["result"]["commit"], "prompt.txt")
+    assert prompt.startswith("make the test pass")
+    assert "ann asks?" in prompt
+    assert "bob" not in prompt
+
+
+@pytest.mark.parametrize(
+    ("script", "message"),
+    [
+        (write_report(message="Fix add"), "Fix add"),
+        (
+            "import os\nos.system('git -c user.name=a -c user.email=a@b commit -qam \"Fix add\"')",
+            "Fix add",
+        ),
+        (f"print('COMMIT MESSAGE: Use {SECRET}')", None),
+    ],
+)
+def test_the_commit_message_is_kept_unless_it_holds_a_secret(
+    field: Field, script: str, message: str | None
+) -> None:
+    raced = field.race("--agent", field.agent("fixer", WRITE_FIX + script), "--test", TEST)
+    (candidate,) = field.entries("candidate.publish")
+    assert candidate.get("message") == message
+    assert field.refused("answer", raced.result["task"], "EUR")[1]["code"] == "not_found"
