@@ -11,5 +11,6 @@ differences   what differs between commits, many at once; moves: what only has a
 policy        what the project asks for in .waggle.toml
 commit_message  the agent's message with waggle's trailers
 commit_hooks  runs the user's hooks in the sandbox; git_policy: signing and sign-off
+landing       signs what leaves the branch and moves the target; pull_request_branch: `land --as`
 clearing      takes away folders that nobody needs any more
 """

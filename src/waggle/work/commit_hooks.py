@@ -24,6 +24,7 @@ from waggle.base.words import lasted, printable
 from waggle.box import tools
 from waggle.box.running import ProcessEnd
 from waggle.exam import exam
+from waggle.exam.environments import EnvironmentCache
 from waggle.exam.exam import TestEnvironment
 from waggle.git.locate import Repository
 from waggle.work.commit_message import append_trailers, clean_message, list_waggle_trailers
@@ -110,11 +111,18 @@ def describe_commit_rules(repository: Repository) -> str:
 
 
 async def run_commit_hooks(
-    test_env: TestEnvironment, base: str, commit: str, message: str, folder: str, log: str
+    test_env: TestEnvironment,
+    base: str,
+    commit: str,
+    message: str,
+    folder: str,
+    log: str,
+    environments: EnvironmentCache | None = None,
 ) -> HookOutcome:
     """Run the commit hooks on the change from `base` to `commit` with the whole `message`.
 
-    `folder` is a scratch directory, which is removed afterwards, and `log` gets the output.
+    `folder` is a scratch directory, which is removed afterwards, and `log` gets the output. If
+    hooks have to run, `environments` provides the set-up of `commit`, or raises `SetupError`.
     """
     repository = test_env.repository
     hooks = await asyncio.to_thread(find_commit_hooks, repository, base, test_env.environ)
@@ -124,6 +132,8 @@ async def run_commit_hooks(
     accepted = await asyncio.to_thread(_AcceptedChange, repository, hooks, base, commit, signoff)
     text = accepted.look_up(clean_message(message))
     if text is None:
+        if environments is not None:
+            test_env = await environments.prepare(commit)
         signed_off = append_trailers(message, [signoff] if signoff else [])
         try:
             outcome = await _run_hooks(test_env, hooks, base, commit, signed_off, folder, log)

@@ -67,10 +67,10 @@ def find(repository: Repository, named: str, environ: Mapping[str, str]) -> Targ
     if remote is not None:
         _fetch(repository, remote, name, environ)
         ref = f"refs/remotes/{remote}/{name}"
-        if commit := _commit(git, ref):
+        if commit := find_commit(git, ref):
             return Target(name=name, remote=remote, ref=ref, commit=commit)
     ref = f"refs/heads/{name}"
-    if commit := _commit(git, ref):
+    if commit := find_commit(git, ref):
         return Target(name=name, remote=None, ref=ref, commit=commit)
     raise WaggleError(
         "not_found",
@@ -80,7 +80,8 @@ def find(repository: Repository, named: str, environ: Mapping[str, str]) -> Targ
     )
 
 
-def _commit(git: Git, ref: str) -> str:
+def find_commit(git: Git, ref: str) -> str:
+    """Return the commit of `ref`, or "" if there is none."""
     return git.text("rev-parse", "--verify", "--quiet", f"{ref}^{{commit}}", ok=(0, 1, 128))
 
 
@@ -149,7 +150,7 @@ def checked_out(repository: Repository, ref: str) -> str | None:
 def show_next(repository: Repository, tip: str) -> None:
     """Point `waggle/next` at the branch's tip, unless somebody works on it."""
     git = main_git(repository)
-    if _commit(git, NEXT) != tip and checked_out(repository, NEXT) is None:
+    if find_commit(git, NEXT) != tip and checked_out(repository, NEXT) is None:
         git.run("update-ref", "--no-deref", "-m", "waggle: what stands next", NEXT, tip)
 
 

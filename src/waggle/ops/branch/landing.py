@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
@@ -9,31 +10,39 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short
-from waggle.choice import candidates
+from waggle.base.words import counted, few, printable, short
+from waggle.choice.verdicts import format_verdict
+from waggle.exam.environments import EnvironmentCache
 from waggle.git.locate import Repository
 from waggle.git.program import Git
-from waggle.log.entry import called
+from waggle.ops import boxes
 from waggle.ops.branch.exchanging import exchange
+from waggle.ops.branch.pull_request_text import build_pull_request_text, summarize_tests
 from waggle.ops.branch.shapes import BranchShape, branch_shape, show_branch
 from waggle.ops.call import Call
-from waggle.ops.choice import ranking
 from waggle.ops.choice.checking import own_tests
 from waggle.ops.files.with_result import with_result
 from waggle.ops.operation import arg, operation, opt
 from waggle.ops.work.suites import open_tests
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
+from waggle.state.branch import checks as tree_checks
 from waggle.state.tasks import Task
+from waggle.view.trust import believed
 from waggle.work import last_look, policy, target
 from waggle.work.branch import step_of
+from waggle.work.git_policy import requires_signature
+from waggle.work.landing import apply_git_policy, land_commits
 from waggle.work.laying import Collision, Layer, MemoryTree, NewCommit, write
-from waggle.work.model import Work
+from waggle.work.model import TaskResult, Work
 from waggle.work.picture import Picture, look
-from waggle.work.reading import read_work
+from waggle.work.pull_request_branch import check_branch_name, find_own_branch, update_branch
+from waggle.work.reading import read_work, tests_digest
 from waggle.work.target import Target, WorkSettings
 from waggle.work.testing import tell_failing
 from waggle.worktree import commits
+
+_FIND_CULPRIT = "`waggle work` finds the candidate at fault; `waggle reject ID` takes one out."
 
 
 def settings(call: Call) -> WorkSettings:
@@ -93,24 +102,40 @@ class Landed(Shape, frozen=True, kw_only=True):
     """Whether a remote has it; else it is in this repository alone."""
     taken_back: tuple[str, ...] = ()
     """Results that had landed, were rejected since, and are reversed."""
+    signed: bool = False
+    """Whether the commits were signed, as `commit.gpgsign` requires."""
+    tested: bool = True
+    """False if the project has no test command."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on `commit` and are excused because the target failed them too."""
+    awaiting_review: int = 0
+    """How many candidates stay behind because they wait for review."""
 
 
 def _show_landed(result: Landed) -> Iterator[str]:
-    many = f"{len(result.results)} result{'s' * (len(result.results) != 1)}"
-    if result.before is None:
-        where = "pushed" if result.pushed else "made here"
-        yield f"branch {result.branch} {where}: {many} at {result.commit[:12]}"
-        yield "text for its pull request:"
-        yield ""
-        yield from result.text.splitlines()
-        return
-    if result.before == result.commit:
-        yield f"{result.branch} has all that counts"
-        return
-    many += f", {few(list(map(short, result.taken_back)), 3)} taken back" * bool(result.taken_back)
-    yield f"{result.branch} moved to {result.commit[:12]}, as it was tested: {many}"
-    if result.pushed:
-        yield f"`git pull` brings it into your files; {result.before[:12]} is where it stood"
+    changes = counted(len(result.results), "candidate")
+    if result.taken_back:
+        changes += f", {few(list(map(short, result.taken_back)), 3)} reverted"
+    if result.signed:
+        changes += ", signed"
+    if result.text:
+        action = "pushed" if result.pushed else "created here"
+        if result.before is not None:
+            action = "is up to date" if result.before == result.commit else "updated"
+        yield f"Branch {result.branch} {action} at {result.commit[:12]}: {changes}."
+    elif result.before == result.commit:
+        yield f"Nothing to land: {result.branch} is up to date, so nothing was pushed."
+    else:
+        before = (result.before or "")[:12]
+        yield f"{result.branch} moved from {before} to {result.commit[:12]}: {changes}."
+        yield summarize_tests(result.already_failing, tested=result.tested)
+        if result.pushed:
+            yield "Run `git pull` to update your checkout."
+    if result.awaiting_review:
+        waiting = counted(result.awaiting_review, "candidate")
+        yield f"Still waiting for review: {waiting}. See `waggle status`."
+    if result.text:
+        yield from ("Text for its pull request:", "", *result.text.splitlines())
 
 
 @operation(
@@ -129,65 +154,163 @@ def land(
     as_: Annotated[
         str | None, opt("push it as a branch of this name, for a pull request", "NAME")
     ] = None,
+    no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
 ) -> Landed:
     """Move your branch to exactly what was tested, or not at all.
 
-    With `--as NAME`, a new branch gets one result, or all, and the text for a pull request.
+    The commits pass your commit hooks, and are signed and signed off if git is set up for that.
+    With `--as NAME`, a branch gets one candidate, or all, and the text for a pull request.
     """
     if as_ is not None:
-        return _put_on(call, as_, what)
+        check_branch_name(call.repository, as_)
     exchange(call, {})  # what was rejected on another device must not land
-    picture = picture_of(call, what or "")
-    before, name = picture.target.commit, picture.target.name
+    if as_ is not None:
+        return _push_branch(call, as_, what, run_hooks=not no_verify)
+    picture = _take_tested_picture(call, what or "")
+    if not picture.branch.placed:
+        return _report_nothing(picture)
+    commit = _move_target(
+        call, picture.target, picture.tip, settings(call), run_hooks=not no_verify
+    )
+    last_look.has_landed(call.repository.store_dir, commit)
+    for candidate in picture.branch.results:
+        with_result(call, candidate)
+    return replace(_report_branch(call, picture), commit=commit)
+
+
+def _report_branch(call: Call, picture: Picture) -> Landed:
+    """Describe a landing of the whole branch in `picture` with its own commit ids."""
+    return replace(
+        _report_nothing(picture),
+        commit=picture.tip,
+        results=list(picture.branch.results),
+        taken_back=picture.branch.taken_back,
+        signed=requires_signature(call.repository, call.environ),
+        tested=bool(settings(call).tests),
+    )
+
+
+def _report_nothing(picture: Picture) -> Landed:
+    return Landed(
+        branch=picture.target.name,
+        commit=picture.target.commit,
+        before=picture.target.commit,
+        results=[],
+        text="",
+        pushed=picture.target.remote is not None,
+        already_failing=picture.already_failing,
+        awaiting_review=_count_awaiting_review(picture),
+    )
+
+
+def _count_awaiting_review(picture: Picture, included: Sequence[str] = ()) -> int:
+    """Count the open tasks with a candidate in review, apart from those of `included`."""
+    work = picture.work
+    tasks = {candidate.task for candidate in work.results.values() if candidate.awaits_review}
+    tasks -= {*picture.branch.taken, *(work.results[candidate].task for candidate in included)}
+    return sum(task in work.tasks and not work.tasks[task].dropped for task in tasks)
+
+
+def _take_tested_picture(call: Call, onto: str) -> Picture:
+    """Return a picture whose branch may land, testing it first if necessary."""
+    picture = picture_of(call, onto)
+    _check_landable(picture)
+    if not picture.branch.placed or picture.is_tested or not settings(call).tests:
+        return picture
+    _run_tests(call, settings(call), picture.target.commit, picture.tip, picture.branch.results)
+    # A passing run is not enough: the fold also compares the number of tests.
+    exchange(call, {})
+    fresh = picture_of(call, onto)
+    _check_landable(fresh)
+    if fresh.is_tested:
+        return fresh
+    if fresh.tip != picture.tip:
+        raise WaggleError(
+            "busy",
+            f"nothing landed: {fresh.target.name} or the queue changed while the tests ran",
+            "Repeat the command to test the branch as it is now.",
+        )
+    raise WaggleError(
+        "failed",
+        "nothing landed: the branch runs fewer tests than the target and its candidates add up to",
+        _FIND_CULPRIT,
+    )
+
+
+def _check_landable(picture: Picture) -> None:
     if picture.branch.stuck:
         raise WaggleError(
             "failed",
             f"nothing landed: {picture.branch.stuck}",
             "Take it out by hand (`git revert`), or approve the result again.",
         )
-    if picture.branch.placed:
-        if not picture.is_tested:
-            _need_passing(call, settings(call), before, picture.tip, len(picture.branch.placed))
-        target.move(call.repository, picture.target, picture.tip, call.environ)
-        last_look.has_landed(call.repository.store_dir, picture.tip)
-        for one in picture.branch.results:
-            with_result(call, one)
-    return Landed(
-        branch=name,
-        commit=picture.tip,
-        before=before,
-        results=list(picture.branch.results),
-        text="",
-        pushed=picture.target.remote is not None,
-        taken_back=picture.branch.taken_back,
+    for candidate in picture.branch.results:
+        _check_accepted(picture.work.results[candidate])
+
+
+def _check_accepted(candidate: TaskResult) -> None:
+    """Raise `failed` if the verdict is against `candidate` and the operator has not approved it."""
+    if candidate.approved or candidate.verdict is None or candidate.verdict.is_accepted:
+        return
+    name, verdict = short(candidate.id), printable(format_verdict(candidate.verdict), 300)
+    raise WaggleError(
+        "failed",
+        f"nothing landed: candidate {name} is not accepted ({verdict})",
+        f"Read `waggle diff {name}`, run `waggle approve {name}` or"
+        f" `waggle reject {name} --reason TEXT`, then `waggle land`.",
     )
 
 
-def _need_passing(call: Call, known: WorkSettings, onto: str, tip: str, many: int) -> None:
-    """Run the tests on what is to land; raise `failed` where they fail."""
-    if not known.tests:
-        return
-    call.tell("testing", f"{many} result{'s' * (many != 1)} on the branch")
-    check = call.run(_tested(call, onto, tip, known))
+def _run_tests(
+    call: Call, known: WorkSettings, base: str, tip: str, candidates: Sequence[str]
+) -> None:
+    """Test `tip` against `base` and record the outcome. Raise `failed` if the tests fail."""
+
+    async def test_tip() -> TreeCheck:
+        tests = await open_tests(call, known, base, "land")
+        return await tests.of_branch(base, tip)
+
+    call.tell("testing", f"{counted(len(candidates), 'candidate')} on the branch")
+    check = call.run(test_tip())
     call.space.append(Draft(body=check), call.by)
     if check.exit:
         raise WaggleError(
-            "failed",
-            f"nothing landed: {tell_failing(check.failing)} on the branch",
-            "`waggle work` finds the result that does it; `waggle reject RESULT` takes one out.",
+            "failed", f"nothing landed: {tell_failing(check.failing)} on the branch", _FIND_CULPRIT
         )
 
 
-async def _tested(call: Call, onto: str, tip: str, known: WorkSettings) -> TreeCheck:
-    tests = await open_tests(call, known, onto, "land")
-    return await tests.of_branch(onto, tip)
+def _open_environments(call: Call, known: WorkSettings) -> tuple[EnvironmentCache, str]:
+    """Return the environments for commit hooks, and the directory in which these run."""
+    folder = os.path.join(call.worktrees, call.space.replica[:12], "land")
+    environments = EnvironmentCache(
+        boxes.test_env(call, boxes.BoxOptions()),
+        known.setup,
+        folder,
+        call.space.notes("land"),
+        lambda message: call.tell("testing", message),
+    )
+    return environments, folder
+
+
+def _move_target(
+    call: Call, onto: Target, tip: str, known: WorkSettings, *, run_hooks: bool = True
+) -> str:
+    environments, folder = _open_environments(call, known)
+    return call.run(
+        land_commits(
+            environments.base_env,
+            onto,
+            tip,
+            call.environ,
+            folder,
+            environments=environments,
+            run_hooks=run_hooks,
+        )
+    )
 
 
 def land_result(call: Call, task: Task, entry: str) -> Landed:
-    """Put a race's result onto the branch that the user stands on, as it was tested.
-
-    Where that branch has moved since the race began, it is tested anew.
-    """
+    """Land a race's candidate on the user's current branch, retesting it if that has moved."""
     repository = call.repository
     ref = Git(repository.git_dir).text("symbolic-ref", "--quiet", "HEAD", ok=(0, 1, 128))
     if not ref:
@@ -196,58 +319,72 @@ def land_result(call: Call, task: Task, entry: str) -> Landed:
             "you stand on no branch, so there is none to land on",
             "`waggle apply` puts the result into your files.",
         )
-    before, tests = commits.head_commit(repository), task.body.tests
-    tip = _laid(read_work(call.space, tests), repository, before, [entry])
-    if before != task.body.base:
-        _need_passing(call, WorkSettings(tests=tests, setup=task.body.setup), before, tip, 1)
+    known = WorkSettings(tests=task.body.tests, setup=task.body.setup)
+    before, work = commits.head_commit(repository), read_work(call.space, known.tests)
+    tip = _laid(work, repository, before, [entry])
+    _check_accepted(work.results[entry])
+    if before != task.body.base and known.tests:
+        _run_tests(call, known, before, tip, [entry])
     name = ref.removeprefix("refs/heads/")
-    target.move(
-        repository, Target(name=name, remote=None, ref=ref, commit=before), tip, call.environ
-    )
+    commit = _move_target(call, Target(name=name, remote=None, ref=ref, commit=before), tip, known)
     with_result(call, entry)
-    return Landed(branch=name, commit=tip, before=before, results=[entry], text="", pushed=False)
+    return Landed(branch=name, commit=commit, before=before, results=[entry], text="", pushed=False)
 
 
 # --- on a branch of its own ----------------------------------------------------------------------
 
 
-def _put_on(call: Call, name: str, what: str | None) -> Landed:
-    """Put one result with what it stands on, or all that stands on the branch, on a new branch."""
-    repository, ref = call.repository, f"refs/heads/{name}"
-    git = commits.main_git(repository)
-    if git.call("check-ref-format", ref, ok=(0, 1))[0]:
-        raise WaggleError("invalid", f"{name!r} is no name for a branch", "Nothing was made.")
-    picture = picture_of(call)
+def _push_branch(call: Call, name: str, what: str | None, *, run_hooks: bool) -> Landed:
+    """Put the candidate `what` with its dependencies, or else all of them, on the branch `name`."""
+    repository = call.repository
     if what is None:
-        tip, results = picture.tip, list(picture.branch.results)
+        picture = _take_tested_picture(call, "")
+        planned = _report_branch(call, picture)
     else:
-        entry = call.candidate(what)
-        results = [*_needed(picture, entry), entry]
-        tip = _laid(picture.work, repository, picture.target.commit, results)
-    there = git.text("rev-parse", "--verify", "--quiet", ref, ok=(0, 1, 128))
-    if there and there != tip:
-        raise WaggleError(
-            "would_lose",
-            f"there is a branch {name} already, at {there[:12]}; it was not touched",
-            "Name another one.",
+        picture = picture_of(call)
+        planned = _select_candidate(call, picture, call.candidate(what))
+    if planned.commit == picture.target.commit:
+        return replace(_report_nothing(picture), pushed=False)
+    branch = find_own_branch(repository, picture.target, name, planned.commit, call.environ)
+    environments, folder = _open_environments(call, settings(call))
+    commit = call.run(
+        apply_git_policy(
+            environments.base_env,
+            picture.target.commit,
+            planned.commit,
+            call.environ,
+            folder,
+            environments=environments,
+            run_hooks=run_hooks,
+            previous_tip=branch.commit,
         )
-    git.run("update-ref", ref, tip)
-    remote = picture.target.remote
-    if remote is not None:
-        trouble = target.push(repository, remote, {ref: tip}, call.environ)
-        if trouble is not None:
-            raise WaggleError(
-                "unreachable",
-                f"branch {name} is here, but {remote} did not take it: {trouble.text}",
-                f"Push it yourself: `git push {remote} {name}`.",
-            )
-    return Landed(
-        branch=name,
+    )
+    summary = summarize_tests(planned.already_failing, tested=planned.tested)
+    text = build_pull_request_text(call, picture.work, planned.results, planned.taken_back, summary)
+    update_branch(repository, branch, commit, call.environ)
+    return replace(planned, branch=name, commit=commit, before=branch.commit, text=text)
+
+
+def _select_candidate(call: Call, picture: Picture, candidate: str) -> Landed:
+    """Merge `candidate` and its dependencies onto the target, and test that tree if necessary."""
+    if candidate in picture.branch.landed:
+        return _report_nothing(picture)
+    repository, base, known = call.repository, picture.target.commit, settings(call)
+    candidates = [*_needed(picture.with_review(), candidate), candidate]
+    tip = _laid(picture.work, repository, base, candidates)
+    tree = commits.tree_of(repository, tip)
+    if known.tests and tree not in picture.work.passing:
+        _run_tests(call, known, base, tip, candidates)
+    db = call.space.fresh()
+    checks = tree_checks(db, tests_digest(known.tests), believed(db, call.space.replica))
+    passed = [check for check in checks if check.tree == tree and not check.exit]
+    return replace(
+        _report_branch(call, picture),
         commit=tip,
-        before=None,
-        results=results,
-        text=_text(call, results),
-        pushed=remote is not None,
+        results=candidates,
+        taken_back=(),
+        already_failing=tuple(dict.fromkeys(name for check in passed for name in check.failing)),
+        awaiting_review=_count_awaiting_review(picture, candidates),
     )
 
 
@@ -292,21 +429,3 @@ def _step(work: Work, entry: str, laid: MemoryTree) -> NewCommit | None:
             "Nothing was made. `waggle work` lets an agent fit it in.",
         )
     return step_of(work.tasks[one.task], one, changes) if changes else None
-
-
-def _text(call: Call, results: Sequence[str]) -> str:
-    """The text for a pull request: what was done, by whom, and why these results."""
-    rows = []
-    for entry in results:
-        task = call.task(candidates.task_of(call.space.fresh(), entry))
-        found = ranking.outcome_of(call.space, task.id)
-        author = next(
-            (one.candidate.author for one in found.places if one.candidate.id == entry), ""
-        )
-        rows.append(f"## {printable(task.body.title, 200)}\n")
-        if task.body.prompt:
-            rows.append(f"{task.body.prompt}\n")
-        who = f"{short(entry)} by {called(author, call.space.replica)}"
-        rivals = len(found.places) - 1
-        rows.append(f"{who}; {rivals} other result{'s' * (rivals != 1)}. {found.said}.\n")
-    return "\n".join(rows)
