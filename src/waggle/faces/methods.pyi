@@ -768,10 +768,11 @@ class MethodGroup:
         what: CandidateLike | None = ...,
         *,
         as_: str | None = ...,
+        no_verify: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
-        """Move your branch to exactly what was tested, or not at all. With `--as NAME`, a new branch gets one result, or all, and the text for a pull request."""
+        """Move your branch to exactly what was tested, or not at all. The commits pass your commit hooks, and are signed and signed off if git is set up for that. With `--as NAME`, a branch gets one candidate, or all, and the text for a pull request."""
     def combine(
         self,
         first: CandidateLike,
