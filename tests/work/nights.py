@@ -119,7 +119,7 @@ class Night:
         found = self.layer.difference(empty, commit)
         assert found is not None
         return {
-            path: (self.layer.content(new) or b"").decode()
+            path: self.layer.objects.raw(new.blob).decode()
             for path, (_, new) in found.files.items()
             if new is not None
         }

@@ -6,11 +6,13 @@ import random
 import subprocess
 from collections.abc import Iterable, Mapping
 from itertools import permutations
+from pathlib import Path
 
 import pytest
 from tests.conftest import World
 from tests.race.field import NESTED
 
+from waggle.base.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.program import MissingObjectError
 from waggle.work.laying import Collision, Layer, NewCommit, PathChange, write
@@ -79,6 +81,8 @@ def yard(world: World) -> Yard:
 
 LONG = "".join(f"line {number}\n" for number in range(9))
 OTHER = LONG.replace("line 7", "other")
+MANY = [LONG.replace("line", f"file {number}, line") for number in range(40)]
+MODULE = '[submodule "s"]\n\tpath = s\n\turl = ../s\n'
 CASES: dict[str, tuple[tuple[Files, ...], Files | tuple[str, ...]]] = {
     "both add to a list": (({"a": "1\n"}, {"a": "1\n2\n"}, {"a": "1\n3\n"}), {"a": "1\n2\n3\n"}),
     "both change a line": (({"a": "1\n"}, {"a": "2\n"}, {"a": "3\n"}), ("a",)),
@@ -96,7 +100,7 @@ CASES: dict[str, tuple[tuple[Files, ...], Files | tuple[str, ...]]] = {
     ),
     "a folder where a file came": (
         ({"x": "1\n"}, {"x": "1\n", "d": "2\n"}, {"x": "1\n", "d/a/b": "3\n"}),
-        ("d/a/b",),
+        ("d",),
     ),
     "a folder becomes a file": (
         ({"d/a": "1\n", "b": "1\n"}, {"d/a": "1\n", "b": "2\n"}, {"d": "1\n", "b": "1\n"}),
@@ -114,10 +118,55 @@ CASES: dict[str, tuple[tuple[Files, ...], Files | tuple[str, ...]]] = {
         ({"a": LONG}, {"d/b": LONG + "more\n"}, {"a": OTHER}),
         {"d/b": OTHER + "more\n"},
     ),
-    "renamed twice": (({"a": LONG}, {"b": LONG}, {"c": LONG}), ("c",)),
+    "renamed twice": (({"a": LONG}, {"b": LONG}, {"c": LONG}), ("a", "b", "c")),
     "git's own folder": (
         ({"a": "1\n"}, {"a": "1\n", "b": "1\n"}, {"a": "1\n", "d/.GIT/hooks/x": "1\n"}),
         ("d/.GIT/hooks/x",),
+    ),
+    "an edited directory is removed": (
+        ({"d/a": "1\n", "d/b": "2\n"}, {"d/a": "1\n"}, {"d/b": "2\n"}),
+        {},
+    ),
+    "a file is added to a renamed directory": (
+        ({"d/a": LONG}, {"e/a": LONG}, {"d/a": LONG, "d/new": "1\n"}),
+        ("e/new",),
+    ),
+    "a directory with a new file is renamed": (
+        ({"d/a": LONG}, {"d/a": LONG, "d/new": "1\n"}, {"e/a": LONG}),
+        ("e/new",),
+    ),
+    "one deletes what the other renamed": (({"a": LONG}, {"b": LONG}, {}), ("b",)),
+    "many files are renamed": (
+        (
+            {f"old{n}": text for n, text in enumerate(MANY)},
+            {f"new{n}": f"{text}more\n" for n, text in enumerate(MANY)},
+            {f"old{n}": f"first\n{text}" for n, text in enumerate(MANY)},
+        ),
+        {f"new{n}": f"first\n{text}more\n" for n, text in enumerate(MANY)},
+    ),
+    "attributes follow a rename": (
+        (
+            {"a": LONG, "d/.gitattributes": "* merge=union\n"},
+            {"d/b": LONG.replace("line 7", "ours"), "d/.gitattributes": "* merge=union\n"},
+            {"a": OTHER, "d/.gitattributes": "* merge=union\n"},
+        ),
+        {"d/b": LONG.replace("line 7", "ours\nother"), "d/.gitattributes": "* merge=union\n"},
+    ),
+    "a change does not choose its own attributes": (
+        ({"a": "1\n"}, {"a": "2\n"}, {"a": "3\n", ".gitattributes": "* merge=union\n"}),
+        ("a",),
+    ),
+    "git's own directory in an overlapping change": (
+        ({"a": "1\n"}, {"a": "1\n2\n"}, {"a": "0\n1\n", "git~1/x": "1\n"}),
+        ("git~1/x",),
+    ),
+    "git's own directory behind a backslash": (({}, {"a\\.git": "1\n"}), ("a\\.git",)),
+    ".gitmodules is a link": (({}, {"120000 .gitmodules": "a"}), (".gitmodules",)),
+    ".gitmodules is a directory": (({}, {".gitmodules/a": "1\n"}), (".gitmodules/a",)),
+    ".gitmodules is valid": (({}, {".gitmodules": MODULE}), {".gitmodules": MODULE}),
+    ".gitmodules has an option for a URL": (
+        ({}, {".gitmodules": MODULE.replace("../s", "--s")}),
+        (".gitmodules",),
     ),
     "odd names": (
         ({"a": "1\n"}, {"a": "1\n", "é'b": "1\n"}, {"a": "1\n", ".gitignore": "1\n"}),
@@ -134,7 +183,7 @@ def test_a_change_finds_what_others_made_of_its_files(yard: Yard, name: str) -> 
 
 def results(chance: random.Random, count: int) -> tuple[Files, list[Files]]:
     """Give a base, and versions of it that change other files, or other lines of one."""
-    base = {f"d{n % 3}/{n}": f"{n}\n" for n in range(12)} | {"all": LONG * 3}
+    base = {f"d{n % 3}/{n}": f"{n}\n" for n in range(12)} | {"all": "".join(MANY[:3])}
     versions = list[Files]()
     for number in range(count):
         rows = base["all"].splitlines(keepends=True)
@@ -241,3 +290,75 @@ def test_commits_are_the_same_whatever_git_is_told_and_outlive_its_cleaning(worl
         assert not yard.git("for-each-ref", "refs/heads")
         assert write(yard.repository, start, steps) == made[-1]
     assert made[0] == made[1]
+
+
+def test_merging_the_same_changes_again_starts_no_process(
+    yard: Yard, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    base, versions = results(random.Random(3), 3)
+    extra = [{**base, "all": "conflict\n"}, {**base, ".gitattributes": "* text\n"}]
+    start, *commits = yard.commits([base, *versions, *extra])
+
+    def merge_all() -> list[object]:
+        yard.layer.read_ahead((start, commit) for commit in commits)
+        tree = yard.layer.onto(start)
+        return [tree.lay(start, commit) for commit in commits]
+
+    first = merge_all()
+    assert Collision(("all",)) in first
+    monkeypatch.delattr(subprocess, "Popen")
+    assert merge_all() == first
+
+
+def test_the_users_settings_and_merge_drivers_play_no_part(
+    yard: Yard, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    mark, settings, union = tmp_path / "driver-ran", tmp_path / "config", tmp_path / "attributes"
+    union.write_text("* merge=union\n")
+    settings.write_text(
+        f'[merge "custom"]\ndriver = touch {mark}\n[core]\nattributesFile = {union}\n'
+    )
+    yard.git("config", "include.path", str(settings))
+    Path(yard.repository.git_dir, "info").mkdir(exist_ok=True)
+    Path(yard.repository.git_dir, "info", "attributes").write_text(union.read_text())
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", str(settings))
+    monkeypatch.setenv("GIT_CONFIG_PARAMETERS", "'merge.default'='union'")
+    versions = [{".gitattributes": "a merge=custom\n", "a": text, "b": text} for text in "123"]
+    assert yard.lay(*versions) == ("a", "b")
+    assert not mark.exists()
+
+
+COMMIT_TAIL = b"author a <a@b.invalid> 1 +0000\ncommitter a <a@b.invalid> 1 +0000\n\nx\n"
+
+
+def test_a_malformed_change_is_refused_and_leaves_the_tree_as_it_was(yard: Yard) -> None:
+    start = yard.commit({"a": "1\n"})
+    objects = yard.layer.objects
+    blob, directory = objects.blob(b"2\n"), objects.tree({"x": b"1\n"})
+
+    def commit_entries(*rows: tuple[str, str]) -> str:
+        data = b"".join(b"%b\0%b" % (head.encode(), bytes.fromhex(oid)) for head, oid in rows)
+        return objects.commit(f"tree {objects.write('tree', data)}\n".encode() + COMMIT_TAIL)
+
+    tree = yard.layer.onto(start)
+    for damaged in (
+        commit_entries(("100644 a", blob), ("100644 missing", "1" * 40)),
+        commit_entries(("100644 a", directory)),
+        commit_entries(("100644 a", blob), ("40000 missing", "1" * 40)),
+        objects.blob(b"\xff" * 50),
+    ):
+        with pytest.raises(WaggleError):
+            tree.lay(start, damaged)
+    for invalid in (
+        commit_entries(("100644 b", blob), ("40000 b", directory)),
+        commit_entries(("40000 ..", directory)),
+        commit_entries(("160000 s", "0" * 40)),
+    ):
+        assert isinstance(tree.lay(start, invalid), Collision)
+    assert not tree.files
+    # A tree that gives one name to a file and a directory never passes that on.
+    both = commit_entries(("100644 a", objects.blob(b"1\n")), ("40000 a", directory))
+    for base in (start, yard.commit({"a/x": "1\n"})):
+        changes = yard.layer.onto(base).lay(base, both)
+        if not isinstance(changes, Collision):
+            assert len(yard.files(write(yard.repository, base, [step(changes)])[0].commit)) == 1

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator, Sequence
+from functools import partial
 from hashlib import sha1
 
 from waggle.git.repo import Kind
@@ -28,7 +29,8 @@ def object_id(kind: Kind, data: bytes) -> str:
 class Pack:
     """A pack that grows; its bytes are for `git index-pack --stdin`."""
 
-    def __init__(self) -> None:
+    def __init__(self, compression: int = zlib.Z_DEFAULT_COMPRESSION) -> None:
+        self._compress = partial(zlib.compress, level=compression)
         self._parts: list[bytes] = []
         self._chains: dict[str, int] = {}
         """What is in here: upon how many edited objects each one lies."""
@@ -47,9 +49,9 @@ class Pack:
         # git rejects a delta without instructions, which is what an empty object's would be.
         if data and edits and chain <= CHAIN_MAX:
             told = b"".join((_varint(old[1]), _varint(len(data)), *_steps(old[1], edits)))
-            self._parts += [_head(_EDITED, len(told)), bytes.fromhex(old[0]), zlib.compress(told)]
+            self._parts += [_head(_EDITED, len(told)), bytes.fromhex(old[0]), self._compress(told)]
         else:
-            self._parts += [_head(_NUMBERS[kind], len(data)), zlib.compress(data)]
+            self._parts += [_head(_NUMBERS[kind], len(data)), self._compress(data)]
             chain = 0
         self._chains[oid] = chain
         return oid

@@ -26,6 +26,14 @@ class Folder:
         self._below: dict[bytes, Folder] = {}
         """The folders in it that were looked into."""
 
+    def copy(self) -> Folder:
+        """Return an independent folder with the same content."""
+        other = Folder(self._repo)
+        other.oid, other._keys, other._rows = self.oid, self._keys.copy(), self._rows.copy()
+        other._changed = self._changed.copy()
+        other._below = {name: folder.copy() for name, folder in self._below.items()}
+        return other
+
     def put(self, path: bytes, mode: bytes, oid: str) -> None:
         """Put a file, or what else has a mode, at a path; take it away where there is no id."""
         name, inside, rest = path.partition(b"/")

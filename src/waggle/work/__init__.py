@@ -6,8 +6,8 @@ planning      who tries a task next; attempts: one agent at it; handover: half-d
 branch        which results count, in which order; laying: them on one another; target: under them
 doubles       tasks that several devices made of one line
 tending       keeps the branch tested; testing: its tests; last_look: what the last look showed
-merging       two versions of a file, brought together by line; lines: what differs in them
-differences   what differs between commits, many at once; moves: what only has another name
+merging       overlapping changes, merged by git; insertions at the same place are both kept
+differences   what differs between commits, many at once; tree_reader: looks up paths in them
 policy        what the project asks for in .waggle.toml
 commit_message  the agent's message with waggle's trailers
 commit_hooks  runs the user's hooks in the sandbox; git_policy: signing and sign-off

@@ -209,7 +209,7 @@ class _BranchBuilder:
         laid, changed = self.laid.copy(), {}
         for entry in reversed(out):
             one = self.work.results[entry]
-            changes = laid.lay(one.commit, one.base)
+            changes = laid.revert(one.base, one.commit)
             if isinstance(changes, Collision):
                 return f"collides in {_listed(changes.paths)}"
             changed.update({change.path: change for change in changes})

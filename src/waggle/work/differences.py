@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
 from typing import NamedTuple
 
-from waggle.base.errors import WaggleError
-from waggle.git.program import EMPTY_TREE, Git
-from waggle.git.real import Objects
-from waggle.git.repo import TREE, Repo
+from waggle.base.errors import DamagedError, WaggleError
+from waggle.base.ids import is_hex
+from waggle.git.program import EMPTY_TREE, Git, MissingObjectError
+from waggle.git.real import OID_CHARS, Objects
+from waggle.git.repo import TREE, Kind, Repo
 from waggle.worktree.commits import ABSENT, CHANGED_MAX, DEPTH_MAX, FILES_MAX
 
 _TREE = TREE.decode().zfill(len(ABSENT))
@@ -51,12 +51,6 @@ class TreeDiff:
     def __init__(self, files: Mapping[str, Sides]) -> None:
         self.files = files
         """By path: from the top, with `/`; bytes that are no UTF-8 are surrogates."""
-
-    @cached_property
-    def left_folders(self) -> frozenset[str]:
-        """The folders, each ended by `/`, of files that only the first commit has."""
-        left = [path for path, (_, new) in self.files.items() if new is None]
-        return frozenset(folder for path in left for folder in above(path))
 
 
 def above(path: str) -> Iterator[str]:
@@ -100,28 +94,55 @@ def differences(repo: Objects, pairs: Sequence[Pair]) -> list[TreeDiff | None]:
 
 def tree_of(repo: Repo, commit: str) -> str:
     """Tree of a commit; raise MissingObjectError."""
-    return repo.raw(commit)[5:45].decode()
+    kind, data = repo.read(commit)
+    tree = data[5:45].decode(errors="replace")
+    if kind != "commit" or not is_hex(tree, OID_CHARS):
+        raise malformed_object(commit, "commit")
+    return tree
+
+
+def malformed_object(oid: str, kind: Kind) -> DamagedError:
+    """Return the error for an object that is not a valid one of its `kind`."""
+    return DamagedError(
+        "damaged",
+        f"the object {oid[:12]} is not a valid {kind}",
+        "Nothing was merged. `git fsck` shows what is wrong with it.",
+    )
+
+
+def list_changed_files(git: Git, old_tree: str, new_tree: str) -> dict[str, File | None]:
+    """Return what `new_tree` has at each changed path; the difference must be of bounded size."""
+    options = ("-r", "-z", "--no-abbrev", "--no-renames", "--ignore-submodules=none")
+    fields = git.run("diff-tree", *options, old_tree, new_tree).split(b"\0")
+    return {
+        path.decode(errors="surrogateescape"): _entry(path, row.decode())[1][1]
+        for row, path in zip(fields[::2], fields[1::2], strict=False)
+    }
 
 
 def _compared(git: Git, pairs: Sequence[Pair]) -> dict[Pair, list[_Entry]]:
     """Names that differ between two trees, for each pair."""
     asked = "".join(f"{old} {new}\n" for old, new in pairs).encode()
-    how = ("--stdin", "-z", "--no-abbrev", "--no-renames")
+    how = ("--stdin", "-z", "--no-abbrev", "--no-renames", "--ignore-submodules=none")
     fields = git.run("diff-tree", *how, data=asked).split(b"\0")
-    found: dict[Pair, list[_Entry]] = {pair: [] for pair in pairs}
+    found: dict[Pair, list[_Entry]] = {}
     entries = list[_Entry]()
-    for meta, name in zip(fields[::2], fields[1::2], strict=False):
-        heads, colon, row = meta.rpartition(b":")
+    for meta, name in zip(fields[::2], [*fields[1::2], b""], strict=True):
+        heads, colon, row = meta.partition(b":")
         for head in heads.decode().split("\n")[:-1]:
             old, new = head.split(" ")
-            entries = found[old, new]
-        entries.append(_entry(name, (colon + row).decode()))
+            entries = found[old, new] = []
+        if row:
+            entries.append(_entry(name, (colon + row).decode()))
+    for old, new in pairs:
+        if (old, new) not in found:  # git skips a pair that it cannot read, and still exits with 0
+            raise MissingObjectError(f"{old} or {new}")
     return found
 
 
 def _entry(name: bytes, row: str) -> _Entry:
     mode, new_mode, blob, new_blob, _ = row[1:].split(" ")
-    sides = _file(mode, blob), _file(new_mode, new_blob)
+    sides = parse_file(mode, blob), parse_file(new_mode, new_blob)
     if _TREE not in {mode, new_mode}:
         return name, sides, None
     return (
@@ -131,7 +152,8 @@ def _entry(name: bytes, row: str) -> _Entry:
     )
 
 
-def _file(mode: str, blob: str) -> File | None:
+def parse_file(mode: str, blob: str) -> File | None:
+    """Return the file of a tree entry with a six-digit `mode`, or None if it has no file."""
     if mode in {ABSENT, _TREE}:
         return None
     if mode.startswith("100"):  # old versions of git kept more of a file's permissions

@@ -1,75 +1,89 @@
-"""Changes laid onto a tree, one after another.
+"""Merge changes into a tree in memory, one after another, and write a commit for each.
 
-No work tree, no index: a tree is a commit, and the files that are different from it by now.
+The outcome is that of `git merge`. A change that cannot interact with the tree's other changes is
+applied directly; every other change is merged by git (merging.py).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+import zlib
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
+from hashlib import sha256
 
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.spans import edit
+from waggle.git.fsck import GITLINK, find_missing_blobs, is_forbidden_path, needs_fsck, passes_fsck
 from waggle.git.host import join_small
 from waggle.git.locate import Repository
 from waggle.git.pack import Pack, object_id
 from waggle.git.private import private_ref
-from waggle.git.program import TooLargeError
+from waggle.git.program import ZERO, MissingObjectError, TooLargeError
 from waggle.git.real import Objects
+from waggle.git.scratch import has_merge_tree, open_scratch
 from waggle.git.trees import Folder
 from waggle.log.frame import commit_bytes
-from waggle.work.differences import File, Pair, TreeDiff, above, differences, tree_of
-from waggle.work.merging import merge
-from waggle.work.moves import moves
+from waggle.work.differences import File, Pair, Sides, TreeDiff, above, differences, tree_of
+from waggle.work.merging import (
+    MERGED_BYTES_MAX,
+    Collision,
+    MergeResult,
+    PathChange,
+    Resolver,
+    keep_both_insertions,
+    merge_trees,
+    remove_insertion,
+)
+from waggle.work.tree_reader import TreeReader
 
-MERGED_BYTES_MAX = 8 * 1024 * 1024
-"""Larger files are not merged by line: nobody wrote them by hand."""
+__all__ = [
+    "Collision", "Layer", "MemoryTree", "NewCommit", "PathChange", "WrittenCommit", "write",
+]  # fmt: skip
 
-
-MOVES_MAX = 10
-"""So many times a file is followed to another name."""
-
-
-class PathChange(Struct, frozen=True, kw_only=True):
-    """What is at a path from now on: a file, or nothing."""
-
-    path: str
-    """From the top, with `/`; bytes that are no UTF-8 are surrogates."""
-    file: File | None
-    data: bytes | None = None
-    """The content of a file that was merged here: git need not have it yet."""
-
-
-class Collision(Struct, frozen=True):
-    """Where a change does not go together with what is there."""
-
-    paths: tuple[str, ...]
+CACHED_BYTES_MAX = 256 * 1024 * 1024
+"""The approximate memory for the results of git's merges; the least recently used go first."""
+CACHED_CHECKS_MAX = 4096
+CACHED_ROOTS_MAX = 4
+_PATH_OVERHEAD_BYTES = 512
+_WHOLE_CHANGE = Collision((".",))
 
 
 class Layer:
-    """What differs between the commits of a repository: that never changes, so it is kept."""
+    """A cache of the differences, trees and merges of one repository, none of which can change."""
 
     def __init__(self, repository: Repository) -> None:
-        self._objects = Objects(repository.common_dir)
+        self.objects = Objects(repository.common_dir)
+        self.trees = TreeReader(self.objects)
         self._known: dict[Pair, TreeDiff | None] = {}
-        self._moves: dict[Pair, dict[str, str]] = {}
+        self._complete: set[Pair] = set()
+        """The differences whose new blobs are known to exist."""
+        self._merges: dict[bytes, MergeResult] = {}
+        self._cached_bytes = 0
+        self._passes_fsck = lru_cache(CACHED_CHECKS_MAX)(passes_fsck)
+        self._read_folder = lru_cache(CACHED_ROOTS_MAX)(Folder)
 
     def onto(self, commit: str) -> MemoryTree:
-        """Tree that begins as that of a commit."""
+        """Return a tree that starts as the tree of `commit`."""
         return MemoryTree(self, commit)
 
+    def open_root(self, commit: str) -> Folder:
+        """Return an editable copy of the root directory of `commit`."""
+        return self._read_folder(self.objects, tree_of(self.objects, commit)).copy()
+
     def read_ahead(self, pairs: Iterable[Pair]) -> None:
-        """Learn what differs between many pairs of commits at once, which is quicker."""
+        """Compare many pairs of commits in one batch, which is faster than one by one."""
         wanted = [pair for pair in dict.fromkeys(pairs) if pair not in self._known]
-        # One of them may not be here whole: who asks for that one is told so.
+        # If an object is missing, whoever asks for the affected pair gets the error.
         with suppress(WaggleError):
-            self._known.update(zip(wanted, differences(self._objects, wanted), strict=True))
+            self._known.update(zip(wanted, differences(self.objects, wanted), strict=True))
+            self._find_missing_blobs(wanted)
 
     def touched(self, before: str, after: str) -> frozenset[str]:
-        """Paths that differ between two commits.
+        """Return the paths that differ between two commits.
 
         Raises `limit` where they are too many to look through, and as `difference` does.
         """
@@ -83,200 +97,247 @@ class Layer:
         return frozenset(found.files)
 
     def difference(self, before: str, after: str) -> TreeDiff | None:
-        """What differs between two commits, None where it is too much to look through.
+        """Return what differs between two commits, or None if it is too much to list.
 
-        Raises MissingObjectError or GitFailedError where git lacks something of them.
+        Raises WaggleError if an object is missing or corrupt.
         """
         pair = before, after
         if before == after:
             return TreeDiff({})
         if pair not in self._known:
-            self._known[pair] = differences(self._objects, [pair])[0]
+            self._known[pair] = differences(self.objects, [pair])[0]
         return self._known[pair]
 
-    def moves(self, before: str, after: str) -> dict[str, str]:
-        """New path of files that were renamed between two commits, by the old one."""
-        pair, found = (before, after), self.difference(before, after)
-        if pair not in self._moves:
-            self._moves[pair] = moves(found.files, self.content) if found else {}
-        return self._moves[pair]
+    def require_blobs(self, pair: Pair) -> None:
+        """Raise MissingObjectError unless every file that a known difference brings exists."""
+        if pair not in self._complete and (missing := self._find_missing_blobs([pair])):
+            raise MissingObjectError(min(missing))
 
-    def content(self, file: File) -> bytes | None:
-        """A file's content; None where it is nothing to merge by line."""
-        if not file.mode.startswith("100"):
-            return None
-        try:
-            return self._objects.raw(file.blob, MERGED_BYTES_MAX)
-        except TooLargeError:  # nobody merges that by line
-            return None
+    def _find_missing_blobs(self, pairs: Sequence[Pair]) -> set[str]:
+        blobs = {
+            pair: {new.blob for _, new in diff.files.values() if new and new.mode != GITLINK}
+            for pair in pairs
+            if (diff := self._known.get(pair))
+        }
+        missing = find_missing_blobs(self.objects, set[str]().union(*blobs.values()))
+        self._complete.update(pair for pair, oids in blobs.items() if missing.isdisjoint(oids))
+        return missing
+
+    def is_valid_file(self, change: PathChange) -> bool:
+        """Tell whether git accepts the name, type and content of the file that `change` writes."""
+        path, file = change.path, change.file
+        if file is None:
+            return True
+        if is_forbidden_path(path) or file.blob == ZERO:
+            return False
+        return not needs_fsck(path) or self._passes_fsck(
+            self.objects, path, file.mode, file.blob, change.data
+        )
+
+    def merge_once(self, key: bytes, merge: Callable[[], MergeResult]) -> MergeResult:
+        """Return the result cached under `key`, calling `merge` if there is none."""
+        result = self._merges.pop(key, None)
+        if result is None:
+            result = merge()
+            self._cached_bytes += _estimate_size(result)
+        while self._merges and self._cached_bytes > CACHED_BYTES_MAX:
+            self._cached_bytes -= _estimate_size(self._merges.pop(next(iter(self._merges))))
+        self._merges[key] = result
+        return result
+
+
+def _estimate_size(result: MergeResult) -> int:
+    if isinstance(result, Collision):
+        return _PATH_OVERHEAD_BYTES * len(result.paths)
+    return _PATH_OVERHEAD_BYTES + sum(
+        _PATH_OVERHEAD_BYTES + len(change.data or b"") for change in result
+    )
 
 
 class MemoryTree:
-    """A tree in memory."""
+    """The tree of a commit, plus the changes that were merged into it."""
 
     def __init__(self, layer: Layer, commit: str) -> None:
         self.layer = layer
         self.commit = commit
-        """What it began as."""
+        """The commit that the tree started as."""
         self.files: dict[str, PathChange] = {}
-        """What is different by now, by path."""
-        self.folders: set[str] = set()
-        """Where that is; each ends with `/`."""
-        self.went: dict[str, Pair] = {}
-        """Between which commits a file went that is not there any more."""
+        """The changes since then, by path."""
+        self._directories: set[str] = set()
+        """The directories that contain those paths; each ends with `/`."""
+        self._history = commit.encode()
+        """A digest of the commit and of the changes merged so far, which identifies the tree."""
 
     def copy(self) -> MemoryTree:
-        """Tree of its own that begins as this one is."""
+        """Return an independent tree with the same content."""
         other = MemoryTree(self.layer, self.commit)
-        other.files, other.folders = self.files.copy(), self.folders.copy()
-        other.went = self.went.copy()
+        other.files, other._directories = self.files.copy(), self._directories.copy()
+        other._history = self._history
         return other
 
-    def lay(self, before: str, after: str) -> tuple[PathChange, ...] | Collision:
-        """Lay the change from one commit to another onto this tree; give what changed here.
+    def lay(self, before: str, after: str) -> MergeResult:
+        """Merge the change from commit `before` to commit `after`, and return what changed here.
 
-        Nothing does where all of it is there already. On a collision the tree stays as it was.
-        Raises MissingObjectError or GitFailedError where git lacks something of the commits.
+        The result is empty if the tree has the whole change already. On a conflict the tree stays
+        as it was. It also does when a missing or corrupt object raises WaggleError.
         """
-        since = self.layer.difference(self.commit, before)
+        return self._merge_change(before, after, keep_both_insertions)
+
+    def revert(self, before: str, after: str) -> MergeResult:
+        """Undo the change from `before` to `after`; the result and the errors are as for `lay`.
+
+        Unlike `git revert`, this can remove an insertion that `lay` put next to another one.
+        """
+        return self._merge_change(after, before, remove_insertion)
+
+    def _merge_change(self, before: str, after: str, resolve: Resolver) -> MergeResult:
         change = self.layer.difference(before, after)
-        if since is None or change is None:
-            return Collision((".",))
-        laying, collided = _ChangeMerge(self, since, change, (before, after)), list[str]()
-        # What goes comes first: it may have another name now.
-        order = sorted(change.files.items(), key=lambda one: (one[1][1] is not None, one[0]))
-        for path, sides in order:
-            if path not in laying.found and not laying.takes(path, *sides):
-                collided.append(path)
-        collided += laying.in_the_way()
-        if collided:
-            return Collision(tuple(sorted({*collided})))
-        for path, one in laying.found.items():
-            self.files[path] = one
-            if one.file:
-                self.folders.update(above(path))
-            else:
-                self.went[path] = before, after
-        return tuple(laying.found.values())
-
-
-class _ChangeMerge:
-    """One change on its way into a tree."""
-
-    def __init__(self, laid: MemoryTree, since: TreeDiff, change: TreeDiff, pair: Pair) -> None:
-        self._laid = laid
-        self._layer = laid.layer
-        self._since = since
-        self._change = change
-        self._pair = pair
-        self._gone: set[str] = set()
-        """What the change takes away and is not here any more."""
-        self.found: dict[str, PathChange] = {}
-
-    def takes(self, path: str, old: File | None, new: File | None) -> bool:
-        """Lay one file, and tell whether it goes together with what is here."""
-        now, place, base, theirs = self._now(path, old), path, old, new
-        if now.file == new:
-            self._gone.update([path] * (new is None))
-            return True
-        if now.file == old:
-            self.found[path] = PathChange(path=path, file=new)
-            # A file that the change only renames must still be here under one of its names.
-            return old is not None or not (
-                _is_git_own(path) or (self._gone and self._origin(path) in self._gone)
-            )
-        if old is None:  # something is here; perhaps both come of a file that was renamed
-            base = self._change.files[self._origin(path) or path][0]
-        elif new is None:  # it goes, but was changed here: perhaps it only has another name
-            place = self._layer.moves(*self._pair).get(path, path)
-            theirs = self._change.files[place][1]
-            self.found[path] = PathChange(path=path, file=None)
-        elif now.file is None:  # it went here, perhaps to another place
-            place = self._went_to(path)
-            now = self._now(place, None)
-        return self._merge(place, base, now, theirs)
-
-    def _merge(self, place: str, base: File | None, now: PathChange, theirs: File | None) -> bool:
-        """Bring two versions of a file together, and tell whether that was possible."""
-        ours = now.file
-        if not (base and ours and theirs) or not (
-            base.is_plain and ours.is_plain and theirs.is_plain
-        ):
-            return False
-        if place != now.path and self._now(place, None).file:
-            return False
-        mode = theirs.mode if ours.mode == base.mode else ours.mode
-        if ours.blob == base.blob:
-            merged = PathChange(path=place, file=File(mode, theirs.blob))
-        elif theirs.blob in {base.blob, ours.blob}:
-            merged = PathChange(path=place, file=File(mode, ours.blob), data=now.data)
+        if change is None:
+            return _WHOLE_CHANGE
+        if not change.files:
+            return ()
+        self.layer.require_blobs((before, after))
+        incoming = [PathChange(path=path, file=new) for path, (_, new) in change.files.items()]
+        if invalid := self._find_invalid(incoming):
+            return invalid
+        history = sha256(self._history + f"{before}{after}{resolve.__name__}".encode()).digest()
+        result: MergeResult
+        if all(self._is_independent(*item, before, after) for item in change.files.items()):
+            result = tuple(new for new in incoming if new.file != self._find_file(new.path))
         else:
-            read = self._layer.content
-            old, new = read(base), read(theirs)
-            here = read(ours) if now.data is None else now.data
-            if old is None or here is None or new is None:
-                return False
-            data = merge(old, here, new)
-            if data is None:
-                return False
-            merged = PathChange(path=place, file=File(mode, object_id("blob", data)), data=data)
-        if merged.file != ours or place != now.path:
-            self.found[place] = merged
-        return True
+            result = self.layer.merge_once(
+                history, lambda: self._merge_with_git(before, after, change, resolve)
+            )
+        if isinstance(result, Collision) or not result:
+            return result
+        for new in result:
+            self.files[new.path] = new
+            self._directories.update(above(new.path))
+        self._history = history
+        return result
 
-    def _now(self, path: str, old: File | None) -> PathChange:
-        """What is at a path; `old` is what the change began with."""
-        there = self._laid.files.get(path)
-        return there or PathChange(path=path, file=self._since.files.get(path, (old, old))[0])
-
-    def _origin(self, path: str) -> str | None:
-        """Name that a new file of the change had before, if it had one."""
-        moved = self._layer.moves(*self._pair)
-        return next((old for old, new in moved.items() if new == path), None)
-
-    def _went_to(self, path: str) -> str:
-        """Name that a file has here, which the change knows by another one."""
-        for _ in range(MOVES_MAX):
-            pair = self._laid.went.get(path) or (self._pair[0], self._laid.commit)
-            path = self._layer.moves(*pair).get(path, "")
-            if self._now(path, None).file:
-                break
-        return "" if path in self._change.files else path
-
-    def in_the_way(self) -> list[str]:
-        """Files that would lie where a folder is, or in what is a file."""
-        return [
-            path
-            for path, one in self.found.items()
-            if one.file
-            and (any(self._is_file(up[:-1]) for up in above(path)) or self._is_folder(f"{path}/"))
+    def _find_invalid(self, changes: Sequence[PathChange]) -> Collision | None:
+        """Find files that git refuses, or that a malformed tree put inside another file."""
+        written = {change.path for change in changes if change.file}
+        paths = [
+            change.path
+            for change in changes
+            if not self.layer.is_valid_file(change)
+            or (change.file and any(parent[:-1] in written for parent in above(change.path)))
         ]
+        return Collision(tuple(sorted(paths))) if paths else None
 
-    def _is_file(self, path: str) -> bool:
-        """Tell whether a path is a file here, as far as here differs from where the change began.
+    # --- reading ---------------------------------------------------------------------------
 
-        Where it does not, the change itself has made way for what it adds.
-        """
-        one = self.found.get(path) or self._laid.files.get(path)
-        return one.file is not None if one else self._since.files.get(path, (None,))[0] is not None
+    def _find_file(self, path: str) -> File | None:
+        change = self.files.get(path)
+        return change.file if change else self.layer.trees.find_file(self.commit, path)
 
-    def _is_folder(self, folder: str) -> bool:
-        if folder not in self._laid.folders and folder not in self._since.left_folders:
-            return False
-        return any(
-            path.startswith(folder) and self._is_file(path)
-            for path in {*self._laid.files, *self._since.files}
+    def _has_directory(self, directory: str) -> bool:
+        """Tell whether any file is in `directory`, which ends with `/`."""
+        listing = self.layer.trees.list_directory(self.commit, directory)
+        if directory not in self._directories:
+            return bool(listing.files or listing.directories)
+        return (
+            any(self._find_file(directory + name) for name in listing.files)
+            or any(self._has_directory(f"{directory}{name}/") for name in listing.directories)
+            or any(new.file and path.startswith(directory) for path, new in self.files.items())
         )
 
+    def _is_obstructed(self, path: str) -> bool:
+        """Tell whether `path` is a directory, or one of its parents is a file."""
+        return self._has_directory(f"{path}/") or any(
+            self._find_file(directory[:-1]) for directory in above(path)
+        )
 
-# What git itself refuses as a name, on one system or another (read-cache.c, verify_path).
-_IGNORED = re.compile("[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]")
-_GIT_OWN = re.compile(r"(?i)(\.git|git~1)[ .]*(:.*)?|\.{0,2}")
+    # --- merging ---------------------------------------------------------------------------
+
+    def _is_independent(self, path: str, sides: Sides, before: str, after: str) -> bool:
+        """Tell whether git would certainly take the new version of `path` and do nothing else.
+
+        A rename of a file matters only if the other side touched its old or new path. A rename of
+        a directory matters only if one side removed the directory and the other added to it.
+        """
+        (old, new), current, trees = sides, self._find_file(path), self.layer.trees
+        if old and new:
+            return current in sides
+        if current != old:
+            return False
+        if new:
+            return not self._is_obstructed(path) and all(
+                self._has_directory(directory) or not trees.find_directory(before, directory)
+                for directory in above(path)
+            )
+        return all(
+            trees.find_directory(after, directory) or self._is_unchanged(directory, before)
+            for directory in above(path)
+        )
+
+    def _is_unchanged(self, directory: str, since: str) -> bool:
+        find = self.layer.trees.find_directory
+        is_touched = directory in self._directories
+        return not is_touched and find(self.commit, directory) == find(since, directory)
+
+    def _merge_with_git(
+        self, before: str, after: str, change: TreeDiff, resolve: Resolver
+    ) -> MergeResult:
+        """Let git merge a change, and check that the resulting tree is valid."""
+        since = self.layer.difference(self.commit, before)
+        if since is None:
+            return _WHOLE_CHANGE
+        objects = self.layer.objects
+        ours, pack = self._pack_tree(before, change)
+        stored = {file.blob for file, _ in since.files.values() if file}
+        stored |= {file.blob for _, file in change.files.values() if file}
+        stored |= {new.file.blob for new in self.files.values() if new.file and new.data is None}
+        paths = [*change.files]
+        if any(old and not self._find_file(path) for path, (old, _) in change.files.items()):
+            paths += [*since.files, *self.files]  # the file may have been renamed to any of these
+        try:
+            attributes = self._read_attributes(paths)
+        except TooLargeError:
+            return _WHOLE_CHANGE
+        with open_scratch(objects.common_dir) as scratch:
+            base, theirs = tree_of(objects, before), tree_of(objects, after)
+            scratch.prepare_merge(pack, base, ours, theirs, attributes)
+            result = merge_trees(scratch, ours, stored, resolve)
+        if isinstance(result, Collision):
+            return result
+        return self._find_invalid(result) or result
+
+    def _pack_tree(self, before: str, change: TreeDiff) -> tuple[str, Pack]:
+        """Return the id of this tree, and a pack of the objects that git needs to merge into it."""
+        objects, pack = self.layer.objects, Pack(zlib.Z_NO_COMPRESSION)
+        root = self.layer.open_root(self.commit)
+        needs_every_blob = not has_merge_tree(objects.common_dir)
+        for path, new in self.files.items():
+            _put_change(root, new)
+            # merge-tree reads only the files that both sides touched and possible rename targets.
+            if new.data is not None and (
+                needs_every_blob
+                or path in change.files
+                or not self.layer.trees.find_file(before, path)
+            ):
+                pack.add("blob", new.data)
+        return root.write(pack), pack
+
+    def _read_attributes(self, paths: Iterable[str]) -> Mapping[str, bytes]:
+        """Return the contents of this tree's .gitattributes files that apply to `paths`."""
+        contents = dict[str, bytes]()
+        for directory in {"", *(directory for path in paths for directory in above(path))}:
+            path = f"{directory}.gitattributes"
+            file = self._find_file(path)
+            if file and file.is_plain and not is_forbidden_path(path):
+                data = self.files[path].data if path in self.files else None
+                if data is None:
+                    data = self.layer.objects.raw(file.blob, MERGED_BYTES_MAX)
+                contents[path] = data
+        return contents
 
 
-def _is_git_own(path: str) -> bool:
-    """Tell whether some system would take part of a path for `.git`, or for a way up."""
-    return any(_GIT_OWN.fullmatch(_IGNORED.sub("", name)) for name in path.split("/"))
+def _put_change(root: Folder, change: PathChange) -> None:
+    mode, blob = change.file or ("", "")
+    root.put(change.path.encode(errors="surrogateescape"), mode.encode(), blob)
 
 
 # --- commits -------------------------------------------------------------------------------------
@@ -324,8 +385,7 @@ def write(repository: Repository, onto: str, steps: Sequence[NewCommit]) -> list
             if one.data is not None:
                 _add_merged(pack, one.data, merged.get(one.path))
                 merged[one.path] = one.data
-            mode, blob = one.file or ("", "")
-            top.put(one.path.encode(errors="surrogateescape"), mode.encode(), blob)
+            _put_change(top, one)
         tree = top.write(pack)
         before = pack.add("commit", _commit(step, tree, before))
         written.append(WrittenCommit(before, tree))
