@@ -17,7 +17,7 @@ from waggle.choice.candidates import Brought, Candidate
 from waggle.choice.checks import Check
 from waggle.choice.question import Answer, Value
 from waggle.choice.rulings import Rejection, Ruling
-from waggle.choice.verdicts import VerdictRecord
+from waggle.choice.verdicts import Verdict, VerdictRecord
 from waggle.choice.votes import Vote
 from waggle.exam.final_checks import BroughtTest
 from waggle.faces.web.serve import PageClosed
@@ -29,11 +29,12 @@ from waggle.ops.branch.landing import Landed
 from waggle.ops.branch.shapes import BranchShape, NotFitting, TaskStanding
 from waggle.ops.call import Durable
 from waggle.ops.choice.applying import AppliedShape, Difference
-from waggle.ops.choice.approving import Rejected
+from waggle.ops.choice.approving import Approvals, Decision, Rejected
 from waggle.ops.choice.checking import Checked, CheckShape
 from waggle.ops.choice.choosing import CheckpointShape, MadeRemark, Ruled, Shown, ShownRun
 from waggle.ops.choice.publishing import CheckpointSaved, Published
 from waggle.ops.choice.question import Asked, QuestionShape, SideShape
+from waggle.ops.choice.review_diff import ReviewDiff
 from waggle.ops.choice.shapes import CandidateShape, Choice, FailedCheck, PlaceShape
 from waggle.ops.choice.voting import Voted
 from waggle.ops.device.bug import BugReport
@@ -136,6 +137,7 @@ __all__ = [
     "Answer",
     "Answered",
     "AppliedShape",
+    "Approvals",
     "Approved",
     "AskEnd",
     "Asked",
@@ -167,6 +169,7 @@ __all__ = [
     "CostOf",
     "Costs",
     "Counts",
+    "Decision",
     "DecreeShape",
     "Decreed",
     "Diagnosis",
@@ -261,6 +264,7 @@ __all__ = [
     "ResultChosen",
     "ResultLanded",
     "ResumedRun",
+    "ReviewDiff",
     "Ruled",
     "Ruling",
     "RunAnswer",
@@ -306,6 +310,7 @@ __all__ = [
     "Trouble",
     "Trust",
     "Value",
+    "Verdict",
     "VerdictRecord",
     "Verified",
     "Vote",

@@ -98,7 +98,7 @@ def test_what_is_rejected_wins_no_choice_until_it_is_approved(call: Call) -> Non
     assert last.why == "the operator rejected it: ids must be text"
     assert reject(two, three) == {task: None}
     assert ranking.outcome_of(call.space, task).status == "open"
-    approving.approve.run(call, approving.approve.request(result=left))
+    approving.approve.run(call, approving.approve.request(result=(left,)))
     assert winner(call.space, task) == left
     assert ranking.outcome_of(call.space, task).status == "decided"
     assert reject(left) == {task: None}

@@ -49,11 +49,8 @@ def lane(page: Page, name: str) -> Locator:
 
 
 def told(page: Page) -> Locator:
-    """What came of the last form; what takes long is looked up when it has ended."""
-    ended = page.get_by_role("link", name="It has ended")
-    expect(page.locator(".told.done").or_(ended)).to_be_visible()
-    if ended.count():
-        ended.click()
+    """What came of the last form; the page reloads when it has ended."""
+    expect(page.locator(".told.done")).to_be_visible(timeout=60_000)
     return page.locator(".told.done")
 
 

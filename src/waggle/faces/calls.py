@@ -50,6 +50,12 @@ def input_schema(tool: Tool) -> Schema:
     return {**made, "required": whole["required"]} if whole.get("required") else made
 
 
+_UNDESCRIBED = frozenset(
+    {"verdict", "decision", "approved", "best_candidate", "queue_state", "queue_reason"}
+)
+"""Fields that results carry but output schemas omit: the list of tools has a token budget."""
+
+
 def output_schema(tool: Tool) -> Schema:
     """Schema of a tool's structured result, `tool.depth` levels deep."""
     whole, definitions = _derive(find(tool.operation).result)
@@ -98,7 +104,9 @@ def _short(schema: Schema, definitions: dict[str, Schema], depth: int) -> Schema
         made["items"] = _short(schema["items"], definitions, depth)
     if depth and schema.get("properties"):
         made["properties"] = {
-            name: _short(one, definitions, depth - 1) for name, one in schema["properties"].items()
+            name: _short(one, definitions, depth - 1)
+            for name, one in schema["properties"].items()
+            if name not in _UNDESCRIBED
         }
     return made
 

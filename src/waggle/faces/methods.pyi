@@ -16,7 +16,7 @@ from waggle.ops.branch.landing import Landed
 from waggle.ops.branch.shapes import BranchShape
 from waggle.ops.call import Call
 from waggle.ops.choice.applying import AppliedShape, Difference
-from waggle.ops.choice.approving import Rejected
+from waggle.ops.choice.approving import Approvals, Rejected
 from waggle.ops.choice.checking import Checked
 from waggle.ops.choice.choosing import Ruled, Shown
 from waggle.ops.choice.publishing import CheckpointSaved, Published
@@ -785,13 +785,13 @@ class MethodGroup:
         """Lay two results on one another, and test what comes of it as a result of its own."""
     def approve(
         self,
-        result: CandidateLike,
+        result: CandidateLike | Sequence[CandidateLike],
         *,
         reason: str = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
-    ) -> Ruled:
-        """Decide for a result as the operator; it takes a rejection back, too."""
+    ) -> Approvals:
+        """Approve candidates as the operator, all or none, and release the tasks held behind them. This runs no agent and no test. It also undoes a rejection."""
     def reject(
         self,
         results: CandidateLike | Sequence[CandidateLike],
@@ -800,7 +800,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Rejected:
-        """Let results count no more, as the operator: the next best of their tasks take their place."""
+        """Reject candidates as the operator: the next best one takes over, or the task is retried."""
     def pause(
         self,
         *,

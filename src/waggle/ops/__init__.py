@@ -3,6 +3,9 @@
 operation    what an operation is
 call         one call: who, where, on which space
 catalogue    where each operation is
+agent_names  refuses an agent's name that could mean several candidates
+refreshing   a new snapshot of the queue after a decision
+verdict_text verdicts and questions as lines of text
 boxes        the box that commands run programs in
 
 Each folder has the operations of one subject:

@@ -380,10 +380,12 @@ class Call:
             return find_task(db, race) if race else task
         raise WaggleError("not_found", "there is no task yet", "Add one: `waggle task add TITLE`.")
 
-    def task_or_candidate(self, words: str | None) -> tuple[Task, str | None]:
+    def task_or_candidate(
+        self, words: str | None, *, newest: bool = False
+    ) -> tuple[Task, str | None]:
         """The task that words name, as `task` does; or a candidate's, with the candidate.
 
-        Without any words, the newest task that has results.
+        Without any words, the newest task that has results. `newest` is as for `candidate`.
         """
         from waggle.choice.candidates import task_of
 
@@ -392,14 +394,15 @@ class Call:
         except WaggleError as error:
             if error.code not in {"not_found", "invalid"} or words is None:
                 raise
-            candidate = self.candidate(words)
+            candidate = self.candidate(words, newest=newest)
             return self.task(task_of(self.space.fresh(), candidate)), candidate
 
-    def candidate(self, words: str, task: str | None = None) -> str:
+    def candidate(self, words: str, task: str | None = None, *, newest: bool = False) -> str:
         """The whole id of a candidate: named by an abbreviated id, or by its agent's name.
 
         A name means the agent's candidate for `task`; without one, for the task that is meant
-        where none is named.
+        where none is named. Raises `ambiguous` if the name could also mean a candidate of another
+        task, unless `newest` is set: only commands that decide nothing may guess.
         """
         from waggle.choice import candidates
         from waggle.choice.ballot import named_candidate
@@ -421,6 +424,10 @@ class Call:
                 ) from error
             if named is None:
                 raise
+            if not (task or newest or self.racing or self.environ.get("WAGGLE_TASK")):
+                from waggle.ops.agent_names import refuse_ambiguous_name
+
+                refuse_ambiguous_name(self.space, words, named)
             return named
 
     @property

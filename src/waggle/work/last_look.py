@@ -65,6 +65,20 @@ def last(store_dir: str) -> LastLook | None:
     return read_note(os.path.join(store_dir, _NOTE), LastLook)
 
 
+def find_task(store_dir: str, task: str) -> SeenTask | None:
+    """Return the state of `task` in the last snapshot, or None if it was not part of one."""
+    seen = last(store_dir)
+    return seen.tasks.get(task) if seen else None
+
+
+def read_version(store_dir: str) -> int:
+    """Return a number that changes whenever a snapshot is stored."""
+    try:
+        return os.stat(os.path.join(store_dir, _NOTE)).st_mtime_ns
+    except FileNotFoundError:
+        return 0
+
+
 def result_of(store_dir: str, task: str, *, landed: bool = False) -> str | None:
     """The result that stands on the branch for a task, as last seen, or that has `landed`."""
     seen = last(store_dir)

@@ -31,7 +31,7 @@ OpenCall: TypeAlias = Callable[[str | None], AbstractContextManager[Call]]
 """Gives a call with a key, or without."""
 FORMS = frozenset(
     {
-        "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
+        "answer", "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
         "fact retract", "land", "members admit", "members distrust", "members trust", "pause",
         "question", "reject", "release", "remark", "resume", "stop", "task add", "task edit",
         "task release", "task remove",
@@ -215,7 +215,7 @@ def _ruling(
 ) -> Mapping[str, Sequence[str]]:
     """Fields of a ruling as an operation takes them; raise `invalid` where no result is chosen."""
     if not any(fields["of"]):
-        raise WaggleError("invalid", "no result was chosen", "Choose one; nothing was done.")
+        raise WaggleError("invalid", "no candidate is selected", "Select one; nothing was done.")
     name = next(one for one in _RESULT if one in words)
     rest = {key: said for key, said in fields.items() if key in {*words, *_OURS}}
     return {**rest, name: fields["of"]}

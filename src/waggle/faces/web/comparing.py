@@ -17,6 +17,7 @@ from waggle.choice import candidates, checks, votes
 from waggle.choice.ballot import Standing
 from waggle.choice.checks import CHANGED, RIVALS, CheckResult
 from waggle.choice.outcome import Outcome, Place
+from waggle.choice.verdicts import Verdict
 from waggle.exam import exam, single_tests
 from waggle.faces import machine
 from waggle.faces.web import matrix, sides
@@ -27,11 +28,13 @@ from waggle.log.entry import called
 from waggle.ops.call import Call
 from waggle.ops.choice import choosing, ranking
 from waggle.ops.choice.applying import files_of
+from waggle.ops.choice.review_diff import list_review_diffs
 from waggle.ops.overview.needs import Need
 from waggle.ops.task.lists import task_show
 from waggle.state.runs import Run, runs
 from waggle.state.tasks import Task, some
 from waggle.view.trust import believed
+from waggle.work import last_look
 from waggle.worktree import applied
 from waggle.worktree.change import line_counts
 from waggle.worktree.commits import readable
@@ -71,6 +74,8 @@ class ResultRow(Struct, frozen=True, kw_only=True):
     model: str = ""
     slot: int | None = None
     """Of its agent's run on this device, where its transcript is."""
+    verdict: Verdict | None = None
+    approved: bool = False
 
 
 class Count(Struct, frozen=True):
@@ -109,6 +114,8 @@ def page(call: Call, asked: PageRequest) -> PageView:
     chosen, laid = _chosen(asked, rows, against), matrix.laid_out(columns)
     compared = _compared(call, asked, task, [rows[n] for n in chosen])
     titled = TITLES_MAX // max(len(laid.columns), 1)
+    seen = None if names_hidden else last_look.find_task(call.space.store_dir, task.id)
+    standings = [] if names_hidden else [place.candidate for place in found.places]
     return PageView(
         template="task.html",
         title=task.body.title,
@@ -129,6 +136,8 @@ def page(call: Call, asked: PageRequest) -> PageView:
             "spot": asked.get("at"),
             "about": _spot(asked, compared),
             "question": None if names_hidden else _question(asked, task),
+            "agent_asks": seen.why if seen and seen.state == "needs_input" else "",
+            "diffs": {diff.candidate: diff for diff in list_review_diffs(call, standings, seen)},
             "opinions": () if names_hidden else _opinions(call, groups),
             "has_runs": bool(runs(call.space.fresh(), task.id)),
             "applied": None if names_hidden else _applied(call, task),
@@ -185,6 +194,8 @@ def _rows(
                 cost_microusd=run.cost_microusd if run else None,
                 model=(run.used_model or run.model or "") if run else "",
                 slot=mine.get(run.candidate) if run else None,
+                verdict=first.verdict,
+                approved=first.ruled > 0,
             )
         )
     return rows

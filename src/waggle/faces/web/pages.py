@@ -11,15 +11,16 @@ from msgspec import Struct
 from waggle.agents import race
 from waggle.base.clock import millis
 from waggle.base.files import read_note, write_note
-from waggle.base.words import clock
+from waggle.base.words import clock, counted
 from waggle.choice.records import JudgedResult, judged_results
 from waggle.faces.web.shifts import shifts
 from waggle.faces.web.site import PageRequest, PageView
 from waggle.log.entry import called
 from waggle.ops.branch.landing import next_
-from waggle.ops.branch.shapes import BranchShape, TaskStanding
+from waggle.ops.branch.shapes import BranchShape, TaskStanding, list_unfinished
 from waggle.ops.call import Call
 from waggle.ops.choice import ranking
+from waggle.ops.choice.review_diff import read_review_diff
 from waggle.ops.fact.facts import fact_conflicts, fact_search
 from waggle.ops.log.log import log as read_log
 from waggle.ops.log.log import said
@@ -34,10 +35,12 @@ from waggle.work import last_look
 from waggle.work.target import settings_of
 from waggle.worktree.change import size
 
-BOARD = ("waiting", "ready", "running", "review", "done", "failed")
+BOARD = ("waiting", "ready", "running", "needs_input", "review", "done", "failed")
 CARDS_MAX = 100
 """So many tasks of a state are shown; the others are counted."""
 ROWS_MAX = 200
+DIFFS_MAX = 50
+"""The overview shows the test diffs of this many candidates in review."""
 SIZED_MAX = 100
 """Of so many results on the branch it is said how much they change."""
 
@@ -51,6 +54,9 @@ def morning(call: Call, asked: PageRequest) -> PageView:
     begin = min((millis(one.ended_at) - one.duration_ms for one in ended), default=now_ms)
     new = [one for one in ended if millis(one.ended_at) > looked_ms]
     groups, tried = _by_state(call, asked), {one.task for one in new}
+    in_review = work.for_you if work else []
+    held = work.held if work and in_review else []
+    listed = {task.task: task.title for task in (*in_review, *held)}
     return PageView(
         template="morning.html",
         title="Morning",
@@ -60,7 +66,13 @@ def morning(call: Call, asked: PageRequest) -> PageView:
             "needs": asked.needs,
             "work": work,
             "running": groups["running"],
-            "waiting": groups["waiting"],
+            "diffs": {
+                task.result: read_review_diff(call, task.result, task.verdict)
+                for task in in_review[:DIFFS_MAX]
+                if task.result
+            },
+            "held_behind": listed,
+            "waiting": [task for task in groups["waiting"] if task.task not in listed],
             "ready": groups["ready"],
             "done": [one for one in groups["done"] if one.task in tried],
             "shifts": shifts(ended, begin, now_ms),
@@ -106,12 +118,24 @@ def _headline(found: Needs, work: Morning | None) -> str:
         many = len(found.wrong)
         wrong = f"{many} thing{'s' * (many != 1)} went wrong"
         return f"{commits}. {wrong}." if ready else f"{wrong}."
+    if work and (work.for_you or work.questions):
+        return _format_decisions(work)
     if ready:
         return f"{commits} to land."
     if found.waits:
         many = len(found.waits)
         return f"{many} thing{'s wait' if many != 1 else ' waits'} for you."
     return "Nothing waits for you."
+
+
+def _format_decisions(work: Morning) -> str:
+    """Count the reviews and questions that wait, and the commits that do not."""
+    counts = (
+        (len(work.for_you), "candidate", "to review"),
+        (len(work.questions), "question", "to answer"),
+        (work.to_land, "commit", "ready to land"),
+    )
+    return f"{', '.join(f'{counted(n, noun)} {what}' for n, noun, what in counts if n)}."
 
 
 class Moving(Struct, frozen=True):
@@ -137,7 +161,7 @@ def _standing(call: Call, asked: PageRequest) -> Iterator[tuple[str, str, str, s
     known = seen.tasks if seen else {}
     rows = task_list(call, all_=True, limit=5 * CARDS_MAX).tasks
     titles = {one.id: one.title for one in rows}
-    waiting = {one.task for one in asked.needs.waits}
+    waiting = {one.task for one in asked.needs.waits if one.kind not in {"input", "review"}}
     for one in rows:
         if one.removed:
             continue
@@ -204,7 +228,7 @@ def branch(call: Call, _asked: PageRequest) -> PageView:
     values: dict[str, object] = {"branch": None}
     if settings_of(call.space.store_dir) is not None:  # else no agent has worked on tasks here
         found = next_(call)
-        values = {"branch": found, "tree": _tree(call, found)}
+        values = {"branch": found, "tree": _tree(call, found), "others": list_unfinished(found)}
     return PageView(template="next.html", title="Next", nav="next", values=values)
 
 

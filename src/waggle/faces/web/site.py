@@ -18,8 +18,10 @@ from waggle.faces import machine
 from waggle.faces.library import Space
 from waggle.faces.web.acts import Acts
 from waggle.log.entry import called
+from waggle.ops import verdict_text
 from waggle.ops.call import Call
 from waggle.ops.overview.needs import Need, Needs, in_doubt, needs
+from waggle.work import last_look
 
 if TYPE_CHECKING:
     from waggle.log.chain import Head
@@ -83,6 +85,13 @@ class Site:
         )
         self._templates.filters.update(short=short, called=self._called, amount=amount)
         self._templates.globals.update(root=self.root, project=self.name, fresh_key=self._key)
+        self._templates.globals.update(
+            verdict_label=verdict_text.format_label,
+            verdict_reason=verdict_text.format_reason,
+            verdict_caveat=verdict_text.format_caveat,
+            verdict_evidence=verdict_text.format_evidence,
+            verdict_counts=verdict_text.format_counts,
+        )
 
     def close(self) -> None:
         """Stop what is under way, and close the space."""
@@ -130,7 +139,8 @@ class Site:
     def needs(self, call: Call) -> Needs:
         """What needs the person; looked up anew after each change, and every few seconds."""
         call.space.fresh()
-        mark = dict(call.space.view.admitted()), machine.now_ms() // 5000
+        snapshot = last_look.read_version(call.space.store_dir)
+        mark = dict(call.space.view.admitted()), snapshot, machine.now_ms() // 5000
         with self._lock:
             if machine.now_ms() > self._asked_ledger_ms + LEDGER_MS:
                 self._asked_ledger_ms = machine.now_ms()

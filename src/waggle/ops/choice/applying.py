@@ -108,7 +108,7 @@ def diff(
     text: Annotated[bool, opt("show pictures and archives as text, too")] = False,
 ) -> Difference:
     """Show what a candidate changes, against its base or another candidate."""
-    wanted, named = call.task_or_candidate(candidate)
+    wanted, named = call.task_or_candidate(candidate, newest=True)
     one = standing(call, named) if named else leading(call, wanted)
     task = candidates.task_of(call.space.fresh(), one.id)
     if not named:
@@ -204,6 +204,7 @@ def _show(result: AppliedShape) -> Iterator[str]:
         yield f"! both versions stand, marked, in {few(result.conflicts, NAMED_MAX)}: choose there"
     for path in result.submodules:
         yield f"! submodule {printable(path)} stays as it is: the candidate has another commit"
+    yield f"this is candidate {short(result.candidate)} of task {short(result.task)}"
     yield "nothing was committed: `git status` shows it, `waggle apply --undo` takes it back"
 
 
@@ -280,7 +281,7 @@ def _wanted(
 ) -> tuple[Standing, tuple[str, ...]]:
     """Candidate to apply, and what the caller should know of it."""
     if candidate:
-        return standing(call, candidate, task and call.task(task).id), ()
+        return standing(call, call.candidate(candidate, task and call.task(task).id)), ()
     found, named = call.task_or_candidate(task)
     if named:
         return standing(call, named), ()
@@ -324,7 +325,7 @@ def _close(call: Call, task: str, candidate: str) -> str | None:
 
 
 def _undo(call: Call, task: str | None) -> AppliedShape:
-    found, named = call.task_or_candidate(task) if task else (None, None)
+    found, named = call.task_or_candidate(task, newest=True) if task else (None, None)
     with applied.records(call.repository) as folder:
         last = applied.latest(folder, found.id if found else None, named)
         if last is None:

@@ -15,11 +15,14 @@ from waggle.choice import candidates, rulings, votes
 from waggle.choice.ballot import Standing
 from waggle.choice.outcome import Outcome
 from waggle.choice.rulings import Ruling
+from waggle.choice.verdicts import NAMES_MAX
 from waggle.log import statements
 from waggle.log.entry import called
 from waggle.ops.call import Call, Durable
 from waggle.ops.choice import last_shown, ranking, shapes
+from waggle.ops.choice.review_diff import ReviewDiff, format_review_diff, list_review_diffs
 from waggle.ops.operation import TASK, Arg, RacedTaskArg, ReasonOpt, Tool, arg, operation, opt
+from waggle.ops.refreshing import refresh_snapshot
 from waggle.state.remarks import place_of, remarks
 from waggle.state.runs import Run, RunStatus, checkpoints, runs
 from waggle.state.tasks import Task
@@ -151,14 +154,22 @@ class Ruled(Shape, frozen=True, kw_only=True):
     landed: str | None = None
     """Another result of the task, which has landed and stays until it is rejected."""
     durable: Durable = Durable()
+    title: str = ""
+    """The task's title."""
 
 
 def show_ruled(result: Ruled) -> Iterator[str]:
     what = short(result.candidate) if result.candidate else "none of the candidates"
     yield f"ruled for {what}; it beats every rule"
+    yield f"this decides task {short(result.task)} {quoted(result.title, 120)}"
     if result.landed:
-        old = short(result.landed)
-        yield f"{old} has landed and stays until you `waggle reject {old} --reason TEXT`"
+        yield format_landed_rival(result.landed)
+
+
+def format_landed_rival(candidate: str) -> str:
+    """Say that a ruling does not remove a `candidate` that has landed."""
+    name = short(candidate)
+    return f"{name} has landed and stays until you `waggle reject {name} --reason TEXT`"
 
 
 @operation(
@@ -193,6 +204,24 @@ def rule(
     call: Call, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruled:
     """Sign a ruling for a candidate, or for none, and append it."""
+    written, body = call.append(sign_ruling(call, key, task, candidate, reason))
+    call.space.seal()
+    landed = find_landed_rival(call, task, body.candidate)
+    refresh_snapshot(call)
+    return Ruled(
+        ruling=written.id,
+        task=body.task,
+        title=call.task(body.task).body.title,
+        candidate=body.candidate,
+        landed=landed,
+        durable=Durable(frame=True),
+    )
+
+
+def sign_ruling(
+    call: Call, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
+) -> Ruling:
+    """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
     space = call.space
     unsigned = Ruling(
         task=task,
@@ -202,17 +231,13 @@ def rule(
         operator="",
         signature="",
     )
-    body = statements.sign(key, unsigned, unsigned.said(space.name))
-    written, body = call.append(body)
-    space.seal()
-    landed = last_look.result_of(space.store_dir, task, landed=True)
-    return Ruled(
-        ruling=written.id,
-        task=body.task,
-        candidate=body.candidate,
-        landed=landed if landed != body.candidate else None,
-        durable=Durable(frame=True),
-    )
+    return statements.sign(key, unsigned, unsigned.said(space.name))
+
+
+def find_landed_rival(call: Call, task: str, candidate: str | None) -> str | None:
+    """Return the candidate of `task` that has landed, unless that is `candidate`."""
+    landed = last_look.result_of(call.space.store_dir, task, landed=True)
+    return landed if landed != candidate else None
 
 
 # --- show ----------------------------------------------------------------------------------------
@@ -272,15 +297,22 @@ class Shown(Shape, frozen=True, kw_only=True):
     """What the user's own tools would obey or run, by candidate."""
     remarks: list[MadeRemark] = msgspec.field(default_factory=list)
     """With what its results went back to their agents, the earliest first."""
+    in_review: list[ReviewDiff] = msgspec.field(default_factory=list)
+    """The candidates that wait for approval, with their changes to test files."""
+    review_reason: str = ""
+    """Why the queue holds a candidate of this task in review."""
 
 
 def _show_shown(result: Shown) -> Iterator[str]:
     yield f"task {short(result.task)}  {printable(result.title)}"
     if result.prompt != result.title:
         yield from (f"  {printable(row)}" for row in result.prompt.splitlines()[:20])
+    if result.review_reason:
+        yield f"in review: {printable(result.review_reason, 2000)}"
     for one in result.candidates:
         author = printable(one.author or "(hidden)", 40)
         yield f"  {short(one.id)}  {author:<20} {one.tested}"
+        yield from (f"      {row}" for row in shapes.show_verdict(one, NAMES_MAX))
         if one.summary:
             yield f"      {quoted(one.summary, shapes.SAID_MAX)}"
         for said in (said for said in result.remarks if said.candidate == one.id):
@@ -291,6 +323,8 @@ def _show_shown(result: Shown) -> Iterator[str]:
         yield from (f"      {row}" for row in shapes.show_obeyed(result.obeyed.get(one.id, ())))
         failed = [failure for failure in result.failures if failure.candidate == one.id]
         yield from shapes.show_failures(failed, "      ")
+        for diff in (diff for diff in result.in_review if diff.candidate == one.id):
+            yield from (f"      {row}" for row in format_review_diff(diff))
     for run in result.runs:
         note = f": {printable(str(run['note']), 120)}" if run["note"] else ""
         yield f"  run {run['slot']}  {run['agent']:<20} {run['status']}{note}"
@@ -310,7 +344,7 @@ def _show_shown(result: Shown) -> Iterator[str]:
         takes=(Arg("id", "task or candidate id; default your newest with results"),),
         name="candidates",
         fixed=(("blind", True),),
-        hidden=("runs", "checkpoints", "failures", "remarks"),
+        hidden=("runs", "checkpoints", "failures", "remarks", "in_review", "review_reason"),
         depth=1,
     ),
     in_race="results",
@@ -328,13 +362,15 @@ def show(
     blind: Annotated[bool, opt("hide authors, claims and votes, to judge the work alone")] = False,
 ) -> Shown:
     """Show a task with its candidates, runs and checkpoints, or one candidate."""
-    db, (task, wanted) = call.space.fresh(), call.task_or_candidate(id_)
+    db, (task, wanted) = call.space.fresh(), call.task_or_candidate(id_, newest=True)
     every = ranking.ballot_of(call.space, task.id).standings
     standings = [one for one in every if wanted in (None, one.id)]
     # Runs and checkpoints bear the names of agents.
     listed, saved = ([], []) if blind else (runs(db, task.id), checkpoints(db, task.id))
     own = runs(db, task.id, call.space.replica)
     logs = {run.slot: call.space.notes(task.id, f"{run.label}.log") for run in own}
+    seen = last_look.find_task(call.space.store_dir, task.id)
+    in_review = [] if blind else list_review_diffs(call, standings, seen)
     return Shown(
         task=task.id,
         title=task.body.title,
@@ -350,6 +386,8 @@ def show(
         else shapes.failures(call, task.id, [one.id for one in standings if one.exams.failed]),
         obeyed={one.id: found for one in standings[:NAMED_MAX] if (found := obeyed_of(call, one))},
         remarks=[] if blind else _remarks(call, task, {one.id for one in standings}),
+        in_review=in_review,
+        review_reason=seen.why if in_review and seen and seen.state == "review" else "",
     )
 
 

@@ -52,7 +52,7 @@ def _ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str | No
 
 def standing(call: Call, words: str, task: str | None = None) -> Standing:
     """Candidate, named by an id or by its agent, with all that this device knows of it."""
-    entry = call.candidate(words, task)
+    entry = call.candidate(words, task, newest=True)
     return ballot_of(call.space, candidates.task_of(call.space.fresh(), entry)).of(entry)
 
 

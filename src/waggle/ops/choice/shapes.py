@@ -7,6 +7,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from typing import Literal
 
 import msgspec
 
@@ -25,7 +26,9 @@ from waggle.choice.rules import (
     rejections,
     tested,
 )
+from waggle.choice.verdicts import Verdict
 from waggle.ops.call import Call
+from waggle.ops.verdict_text import NAMES_SHOWN, format_verdict_lines
 from waggle.worktree.change import Obeyed
 
 PATHS_SHOWN = 5
@@ -59,6 +62,10 @@ class CandidateShape(Shape, frozen=True, kw_only=True):
     flags: tuple[str, ...]
     summary: str | None
     at: str
+    verdict: Verdict | None = None
+    """Whether it does its task, with the evidence; None if no trusted device has judged it."""
+    decision: Literal["approved", "rejected"] | None = None
+    """The operator's decision on it."""
 
 
 def candidate_shape(standing: Standing, *, blind: bool = False) -> CandidateShape:
@@ -72,6 +79,9 @@ def candidate_shape(standing: Standing, *, blind: bool = False) -> CandidateShap
     flags = standing.flags
     if standing.voice.key == STRANGERS:  # else they are waggle's own words
         flags = tuple(f"says of itself {quoted(flag, SAID_MAX)}" for flag in flags)
+    verdict = standing.verdict
+    if blind and verdict is not None:
+        verdict = msgspec.structs.replace(verdict, approved_by="")  # That is a vote.
     return CandidateShape(
         id=standing.id,
         author=None if blind else standing.name,
@@ -98,7 +108,25 @@ def candidate_shape(standing: Standing, *, blind: bool = False) -> CandidateShap
         flags=(*flags, tested(standing)) if standing.exams.void else flags,
         summary=None if blind else standing.summary,
         at=when(standing.at),
+        verdict=verdict,
+        decision=None if blind else find_decision(standing),
     )
+
+
+def find_decision(standing: Standing) -> Literal["approved", "rejected"] | None:
+    """Return the operator's decision on a candidate, if there is one."""
+    if standing.rejected is not None:
+        return "rejected"
+    return "approved" if standing.ruled > 0 else None
+
+
+def show_verdict(candidate: CandidateShape, names_max: int = NAMES_SHOWN) -> Iterator[str]:
+    """Yield the verdict of `candidate` and its evidence, with at most `names_max` names a line."""
+    approved = candidate.decision == "approved"
+    lines = format_verdict_lines(candidate.verdict, accepted=approved, names_max=names_max)
+    for number, line in enumerate(lines):
+        is_overruled = number == 0 and candidate.decision == "rejected"
+        yield f"rejected by the operator; it was {line}" if is_overruled else line
 
 
 class PlaceShape(Shape, frozen=True, kw_only=True):
@@ -158,7 +186,7 @@ def show_taken_back(one: CandidateShape) -> Iterator[str]:
     """Name what a candidate changed and its tests ran without."""
     if one.taken_back:
         yield f"! taken back for the tests: {few(one.taken_back, PATHS_SHOWN)}"
-    if one.edited_tests:
+    if one.edited_tests and not (one.verdict and one.verdict.edited_tests):
         yield f"! edits tests, the base's ran: {few(one.edited_tests, PATHS_SHOWN)}"
 
 
@@ -177,6 +205,7 @@ def show_choice(choice: Choice) -> Iterator[str]:
         if one.confidence is not None:
             facts.append(f"says {one.confidence} %")
         yield f"{place.rank:3}. {names[one.id]:<20} {', '.join(facts)}"
+        yield from (f"       {row}" for row in show_verdict(one))
         for flag in one.flags:
             yield f"       ! {printable(flag)}"
         yield from (f"       {row}" for row in show_taken_back(one))

@@ -17,6 +17,7 @@ from waggle.base.shape import Shape
 from waggle.base.words import few, short, when_ms
 from waggle.choice import candidates, question, rulings, votes
 from waggle.choice.outcome import Outcome
+from waggle.choice.verdicts import Verdict
 from waggle.exam.asking import OpenQuestion
 from waggle.ledger import requests
 from waggle.log.entry import called
@@ -26,7 +27,7 @@ from waggle.ops.choice.question import ASKED
 from waggle.ops.member.agents import present_agents
 from waggle.ops.once.effects import effects
 from waggle.ops.overview.overview import WINDOW
-from waggle.ops.work.morning import Morning, morning
+from waggle.ops.work.morning import Morning, WaitingTask, morning
 from waggle.state import runs, task_lists
 from waggle.state.facts import FACTS, Fact
 from waggle.state.fields import result
@@ -37,7 +38,7 @@ from waggle.store.held_drafts import listing
 
 Kind = Literal[
     "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",
-    "effect", "fact", "task", "secret",
+    "effect", "fact", "task", "secret", "input",
 ]  # fmt: skip
 WRONG = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
 """What went wrong; all else waits for a word."""
@@ -71,6 +72,8 @@ class Need(Shape, frozen=True, kw_only=True):
     """What an answer replaces, where more than one stands."""
     holds_up: int = 0
     """How many tasks wait for it."""
+    verdict: Verdict | None = None
+    """Of the candidate that `of` names."""
 
 
 class Needs(Shape, frozen=True, kw_only=True):
@@ -119,15 +122,23 @@ def in_doubt(call: Call) -> tuple[Need, ...]:
 
 
 def _of_work(work: Morning | None) -> Iterator[Need]:
-    for kind, tasks in (("failed", work.failed), ("review", work.for_you)) if work else ():
-        for one in tasks[:EACH_MAX]:
+    if work is None:
+        return
+    groups: dict[Kind, list[WaitingTask]] = {
+        "failed": work.failed[:EACH_MAX],
+        "input": work.questions,
+        "review": work.for_you,
+    }
+    for kind, tasks in groups.items():
+        for one in tasks:
             yield Need(
-                kind="failed" if kind == "failed" else "review",
+                kind=kind,
                 of=one.result or one.task,
                 title=one.title,
                 why=one.why,
                 task=one.task,
                 holds_up=one.holds_up,
+                verdict=one.verdict,
             )
 
 
@@ -165,7 +176,9 @@ def _result(call: Call, title: str, found: Outcome, *, is_ruled: bool) -> Iterat
         why = few(said, 2) or f"{len(against)} voted against it"
         yield Need(kind="objection", of=leader.id, title=title, why=why, task=task)
         return
-    yield Need(kind="leads", of=leader.id, title=title, why=found.said, task=task)
+    yield Need(
+        kind="leads", of=leader.id, title=title, why=found.said, task=task, verdict=leader.verdict
+    )
 
 
 def _asked(call: Call, title: str, found: Outcome) -> Need | None:

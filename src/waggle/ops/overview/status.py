@@ -12,7 +12,8 @@ from collections.abc import Iterator, Sequence
 from waggle.base.errors import WaggleError
 from waggle.base.shape import Shape
 from waggle.base.words import counted, printable, short, when_ms
-from waggle.choice.candidates import has_any
+from waggle.choice.candidates import has_any, origin
+from waggle.choice.verdicts import Verdict
 from waggle.git.private import may_have, private_among, private_patterns
 from waggle.ops.call import Call
 from waggle.ops.choice import ranking
@@ -20,6 +21,7 @@ from waggle.ops.files.looking import look
 from waggle.ops.member.agents import present_agents
 from waggle.ops.operation import operation
 from waggle.ops.overview.overview import WINDOW, count_candidates, unvoted
+from waggle.ops.verdict_text import format_label
 from waggle.ops.work.morning import Morning, morning, show_morning
 from waggle.space import LocalSpace
 from waggle.state.facts import FACTS
@@ -75,6 +77,12 @@ class LatestRace(Shape, frozen=True, kw_only=True):
     """Whose result leads."""
     taken: str | None
     """Whose result it was called done with, by `apply` or by a person."""
+    verdict: Verdict | None = None
+    """The verdict on the result that was taken, or else on the leader."""
+    approved: bool = False
+    """Whether the operator approved that result."""
+    queued: bool = False
+    """Whether the queue made its results."""
 
 
 class StatusShape(Shape, frozen=True, kw_only=True):
@@ -113,13 +121,9 @@ class StatusShape(Shape, frozen=True, kw_only=True):
 
 
 def _show(result: StatusShape) -> Iterator[str]:
-    morning_rows = show_morning(result.work) if result.work else ()
-    for line in (
-        *morning_rows,
-        *_show_logs(result),
-        *_show_remotes(result.remotes),
-        *_show_work(result),
-    ):
+    if result.work:
+        yield from show_morning(result.work)
+    for line in (*_show_logs(result), *_show_remotes(result.remotes), *_show_work(result)):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
 
 
@@ -179,12 +183,16 @@ def _race(call: Call) -> LatestRace | None:
     found = ranking.outcome_of(call.space, task.id)
     taken = result(fields_of(db, task.id))
     names = {place.candidate.id: place.candidate.name for place in found.places}
+    shown = next((at.candidate for at in found.places if at.candidate.id == taken), found.winner)
     return LatestRace(
         task=task.id,
         title=task.body.title,
         state=task.state,
         leads=found.winner.name if found.winner else None,
         taken=names.get(taken, short(taken)) if taken else None,
+        verdict=shown.verdict if shown else None,
+        approved=bool(shown and shown.ruled > 0),
+        queued=any(origin(db, candidate).worked for candidate in names),
     )
 
 
@@ -243,8 +251,11 @@ def _show_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
 
 def _show_results(result: StatusShape) -> Iterator[str]:
     candidates = result.candidates
-    if result.race is not None:
-        yield _race_words(result.race)
+    race = result.race
+    if race is not None and race.queued and result.work is not None:
+        return  # The queue's rows say what to do with its candidates, and that is not voting.
+    if race is not None:
+        yield _race_words(race)
     newest = f" (of the newest {WINDOW})" if candidates.older else ""
     if candidates.open:
         of = f"{candidates.open} for {counted(candidates.tasks, 'open task')}{newest}"
@@ -261,7 +272,11 @@ def _race_words(race: LatestRace) -> str:
         how = f"{race.state}, and no result was taken"
     else:
         how = f"{printable(race.leads, 20)} leads" if race.leads else "no result passes"
-    return f"{short(race.task)} {printable(race.title, 24)}: {how}: `waggle choose`"
+    if race.verdict is not None:
+        how += f" ({format_label(race.verdict, accepted=race.approved or bool(race.taken))})"
+    ending = f": {how}: `waggle choose`"
+    room = max(8, min(24, COLUMNS - len(ending) - len(short(race.task)) - 1))
+    return f"{short(race.task)} {printable(race.title, room)}{ending}"
 
 
 def _show_work(result: StatusShape) -> Iterator[str]:

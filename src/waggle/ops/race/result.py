@@ -24,8 +24,10 @@ from waggle.ops.choice.shapes import (
     show_obeyed,
     show_taken_back,
 )
+from waggle.ops.verdict_text import format_evidence, format_label, format_reason
 from waggle.state.runs import RunStatus
 
+COLUMNS = 80
 PLACES_SHOWN = 5
 OUTPUT_SHOWN = 6
 """So many last lines of the nearest result's tests, where none passes."""
@@ -117,11 +119,14 @@ def _places(result: RaceResult) -> Iterator[str]:
     failures = {name: of_agents.get(run.agent) for name, run in runs.items()}
     for place in shown:
         one, run = place.candidate, runs.get(place.candidate.id)
-        facts = [one.tested, result.changes.get(one.id, ""), *_took(run)]
-        yield f"  {place.rank}  {names[one.id]:<{wide}}  {', '.join(filter(None, facts))}"
+        label = format_label(one.verdict) if one.verdict else ""
+        facts = [label, one.tested, result.changes.get(one.id, ""), *_took(run)]
+        yield _fit_facts(f"  {place.rank}  {names[one.id]:<{wide}}  ", facts)
         failed = failures.get(one.id)
         if failed and failed.failing:
             yield f"     fails {few(failed.failing, 2, 60)}"
+        elif evidence := _summarize_evidence(one, leads=place.rank == 1):
+            yield printable(f"     {evidence}", COLUMNS)
         yield from (f"     {row}" for row in show_taken_back(one))
         yield from (f"     beware: {printable(flag)}" for flag in one.flags[:2])
         if place.rank == 1:
@@ -135,6 +140,25 @@ def _places(result: RaceResult) -> Iterator[str]:
         yield from (f"    {printable(row)}" for row in rows)
         if nearest.lacks:
             yield f"  {printable(nearest.lacks, 1000)}"
+
+
+def _fit_facts(start: str, facts: list[str]) -> str:
+    """Join `facts` after `start`; those after the first two are dropped if the line is full."""
+    kept = [fact for fact in facts if fact]
+    while len(kept) > 2 and len(start + ", ".join(kept)) > COLUMNS:
+        kept.pop()
+    return start + ", ".join(kept)
+
+
+def _summarize_evidence(candidate: CandidateShape, *, leads: bool) -> str:
+    """Return one line of evidence for the leader, and for a candidate that was not accepted."""
+    verdict = candidate.verdict
+    if verdict is None or (verdict.is_accepted and not leads):
+        return ""
+    evidence = list(format_evidence(verdict, 1))
+    if verdict.kind != "verified":
+        evidence.insert(0, format_reason(verdict))
+    return "; ".join(filter(None, evidence))
 
 
 def _took(run: RunShape | None) -> Iterator[str]:

@@ -3,22 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
 from waggle.base.shape import Shape
 from waggle.base.words import printable, short, when_ms
+from waggle.choice import candidates
+from waggle.choice.verdicts import NAMES_MAX, Verdict
 from waggle.log.entry import called
 from waggle.ops.call import Call
 from waggle.ops.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.ops.task import shapes
+from waggle.ops.verdict_text import format_question, format_verdict_lines, format_with_reason
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state import fields as task_fields
 from waggle.state.similar import Similar, similar
 from waggle.state.task_kinds import State
 from waggle.state.task_lists import Needed
 from waggle.state.tasks import Task
+from waggle.view.trust import believed
+from waggle.work import last_look
+
+if TYPE_CHECKING:
+    from waggle.choice.ballot import Standing
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
@@ -151,6 +159,32 @@ class TaskDetail(Shape, frozen=True, kw_only=True):
     cycle: tuple[str, ...]
     """The way on which it waits for itself; empty where it does not."""
     similar: list[Similar] = msgspec.field(default_factory=list)
+    queue_state: str | None = None
+    """Its state when the queue was last seen here, such as `review` or `needs_input`."""
+    queue_reason: str = ""
+    """The reason for that state, or its agent's question."""
+    best_candidate: str | None = None
+    """The candidate that the queue uses, or else the one that ranks first by the default rule."""
+    verdict: Verdict | None = None
+    """That candidate's verdict."""
+    approved: bool = False
+    """Whether the operator approved that candidate."""
+
+
+def _show_progress(result: TaskDetail) -> Iterator[str]:
+    if result.queue_state == "needs_input":
+        yield "its agent asks:"
+        yield from format_question(result.task.id, result.queue_reason)
+        return
+    if result.queue_state in {"review", "failed"}:
+        heading = "in review" if result.queue_state == "review" else "failed"
+        yield from format_with_reason(heading, result.queue_reason)
+    if result.best_candidate and result.verdict:
+        first, *evidence = format_verdict_lines(
+            result.verdict, accepted=result.approved, names_max=NAMES_MAX
+        )
+        yield f"candidate {short(result.best_candidate)}: {first}"
+        yield from (f"  {line}" for line in evidence)
 
 
 def _show_detail(result: TaskDetail) -> Iterator[str]:
@@ -160,6 +194,7 @@ def _show_detail(result: TaskDetail) -> Iterator[str]:
             yield from (f"{name}: {printable(line)}" for line in text.splitlines())
     if result.result:
         yield f"result: candidate {short(result.result)}"
+    yield from _show_progress(result)
     for claim in result.claims[1:]:
         yield f"also claimed by {called(claim.by)}: lost to {called(result.claims[0].by)}"
     for one in result.needs:
@@ -187,6 +222,8 @@ def task_show(call: Call, task: TaskArg = None) -> TaskDetail:
     db, wanted = call.space.fresh(), call.task(task)
     fields = tasks.fields_of(db, wanted.id)
     held = claims.claims(db, wanted.id, call.outside.now_ms())
+    seen = None if call.racing else last_look.find_task(call.space.store_dir, wanted.id)
+    best = _find_best(call, wanted.id, (seen and seen.result) or task_fields.result(fields))
     return TaskDetail(
         task=shapes.row(call, wanted),
         prompt=wanted.prompt,
@@ -198,4 +235,23 @@ def task_show(call: Call, task: TaskArg = None) -> TaskDetail:
         dependents=task_lists.dependents(db, wanted.id),
         cycle=cycles.through(db, wanted.id),
         similar=similar(db, wanted.body.title, (wanted.at, wanted.id)),
+        queue_state=seen.state if seen else None,
+        queue_reason=seen.why if seen else "",
+        best_candidate=best.id if best else None,
+        verdict=best.verdict if best else None,
+        approved=bool(best and best.ruled > 0 and best.rejected is None),
     )
+
+
+def _find_best(call: Call, task: str, used: str | None) -> Standing | None:
+    """Return the candidate `used` for `task`, or else the first that is not rejected."""
+    if not candidates.has_any(call.space.fresh(), task):
+        return None
+    from waggle.choice import ballot, outcome, rules  # slow to load, and lists do not need them
+
+    db, here = call.space.fresh(), call.space.replica
+    found = ballot.read(db, task, believed(db, here), here)
+    places = outcome.choose(found, outcome.parse(rules.DEFAULT)).places
+    ranked = [place.candidate for place in places]
+    ranked.sort(key=lambda standing: standing.id != used)
+    return next((standing for standing in ranked if standing.rejected is None), None)

@@ -19,6 +19,7 @@ from waggle.ops.operation import ThisTaskArg, arg, operation
 from waggle.ops.race import entering
 from waggle.ops.race.entering import RaceRequest
 from waggle.ops.race.race import carry_out, test_envs
+from waggle.ops.refreshing import refresh_snapshot
 from waggle.ops.work.alone import carry_out_alone
 from waggle.ops.work.remarking import _joined
 from waggle.space import Draft
@@ -117,6 +118,7 @@ def answer(
         if any(asked.id in raced_ids for _, asked in resuming.trace_questions(call.space, run)[-1:])
     ]
     _resume_runs(call, found, slots)
+    refresh_snapshot(call)
     return Answered(
         task=found.id,
         questions=[asked.text for asked in questions],

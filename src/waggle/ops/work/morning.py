@@ -6,11 +6,16 @@ From the note of the last look at the branch, so `status` starts no git for it.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
 
 from waggle.base.shape import Shape
-from waggle.base.words import clock, counted, printable, short
+from waggle.base.words import clock, counted, few, printable, short
+from waggle.choice.verdicts import Verdict, read_verdicts
 from waggle.log.entry import called
+from waggle.ops import verdict_text
 from waggle.ops.call import Call
 from waggle.state import runs
 from waggle.state.tasks import some
@@ -20,10 +25,13 @@ from waggle.work.last_look import LastLook
 
 DAY_MS = 24 * 3600 * 1000
 ROWS_MAX = 3
+REVIEWS_MAX = 5
+UNPROVEN_MAX = 10
+TITLE_CHARS_MAX = 60
 
 
 class WaitingTask(Shape, frozen=True, kw_only=True):
-    """A task that somebody has to look at."""
+    """A task that waits: for a person, for other tasks, or to land."""
 
     task: str
     title: str
@@ -31,6 +39,10 @@ class WaitingTask(Shape, frozen=True, kw_only=True):
     result: str | None = None
     holds_up: int = 0
     """How many tasks wait for it."""
+    verdict: Verdict | None = None
+    """The verdict on `result`."""
+    waits_for: tuple[str, ...] = ()
+    """The tasks that have to be done or approved first."""
 
 
 class Resting(Shape, frozen=True, kw_only=True):
@@ -60,6 +72,16 @@ class Morning(Shape, frozen=True, kw_only=True):
     resting: list[Resting]
     cost_microusd: int | None
     """Of the last 24 hours, as far as clients tell."""
+    results: list[WaitingTask] = msgspec.field(default_factory=list)
+    """What would land, in order."""
+    verdicts: dict[str, int] = msgspec.field(default_factory=dict)
+    """What would land, counted by verdict."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on the branch and are excused because the target fails them too."""
+    held: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Finished tasks that are held until those in `waits_for` are approved."""
+    questions: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks whose agents asked something; `why` is the question."""
 
 
 def morning(call: Call) -> Morning | None:
@@ -77,6 +99,15 @@ def morning(call: Call) -> Morning | None:
     for one in found.tasks.values():
         counts[one.state] = counts.get(one.state, 0) + 1
     bills = [*runs.bills(db, now_ms - DAY_MS), *asks.bills(db, now_ms - DAY_MS)]
+    candidates = [task.result for task in found.tasks.values() if task.result]
+    verdicts = read_verdicts(db, candidates, believed(db, call.space.replica))
+    tasks = _describe_tasks(found, titles, verdicts)
+    by_candidate = {task.result: task for task in tasks}
+    results = [by_candidate[candidate] for candidate in found.results if candidate in by_candidate]
+
+    def select(state: str) -> list[WaitingTask]:
+        return [task for task in tasks if found.tasks[task.task].state == state]
+
     return Morning(
         seen=clock(found.at_ms),
         onto=found.onto,
@@ -84,30 +115,36 @@ def morning(call: Call) -> Morning | None:
         tested=found.tested,
         stuck=found.stuck,
         counts=counts,
-        failed=_waiting(found, titles, "failed"),
-        for_you=_waiting(found, titles, "review"),
+        failed=select("failed"),
+        for_you=select("review"),
         resting=_resting(call, db, now_ms),
         cost_microusd=cost(bills, ()).cost_microusd,
+        results=results,
+        verdicts=verdict_text.count_labels(task.verdict for task in results),
+        already_failing=found.already_failing,
+        held=[task for task in select("waiting") if task.result],
+        questions=select("needs_input"),
     )
 
 
-def _waiting(found: LastLook, titles: Mapping[str, str], state: str) -> list[WaitingTask]:
-    held_up: dict[str, int] = {}
-    for one in found.tasks.values():
-        for needed in one.waits_for:
-            held_up[needed] = held_up.get(needed, 0) + 1
-    rows = [
+def _describe_tasks(
+    found: LastLook, titles: Mapping[str, str], verdicts: Mapping[str, Verdict]
+) -> list[WaitingTask]:
+    """Describe all tasks, first those that hold up the most others."""
+    held_up = Counter(needed for seen in found.tasks.values() for needed in seen.waits_for)
+    tasks = [
         WaitingTask(
             task=task,
             title=titles.get(task, ""),
-            why=one.why,
-            result=one.result,
-            holds_up=held_up.get(task, 0),
+            why=seen.why,
+            result=seen.result,
+            holds_up=held_up[task],
+            verdict=verdicts.get(seen.result or ""),
+            waits_for=seen.waits_for,
         )
-        for task, one in found.tasks.items()
-        if one.state == state
+        for task, seen in found.tasks.items()
     ]
-    return sorted(rows, key=lambda one: (-one.holds_up, one.task))
+    return sorted(tasks, key=lambda task: -task.holds_up)
 
 
 def _resting(call: Call, db: sqlite3.Connection, now_ms: int) -> list[Resting]:
@@ -130,24 +167,72 @@ def _resting(call: Call, db: sqlite3.Connection, now_ms: int) -> list[Resting]:
 
 
 def show_morning(found: Morning) -> Iterator[str]:
-    """Say it in a few lines, what needs a person first."""
-    for one in found.failed[:ROWS_MAX]:
-        waits = f" ({one.holds_up} wait for it)" if one.holds_up else ""
-        yield f"failed   {short(one.task)} {printable(one.title, 24)}{waits}: {one.why}"
-    for one in found.for_you[:ROWS_MAX]:
-        yield f"for you  {short(one.result or '')} {printable(one.title, 24)}: {one.why}"
-    more = len(found.failed[ROWS_MAX:]) + len(found.for_you[ROWS_MAX:])
-    if more:
-        yield f"… {more} more: `waggle next`"
+    """Yield the state of the queue, first what needs a person. Reasons are never cut off."""
+    for task in found.failed[:ROWS_MAX]:
+        yield from verdict_text.format_with_reason(_format_heading("failed", task), task.why)
+    if len(found.failed) > ROWS_MAX:
+        yield f"… {len(found.failed) - ROWS_MAX} more failed: `waggle next`"
+    for task in found.questions:
+        yield _format_heading("question", task)
+        yield from verdict_text.format_question(task.task, task.why)
+    yield from _show_reviews(found.for_you, len(found.held))
+    yield from _show_landing(found)
+    states = {**found.counts, "held": len(found.held)}
+    states["waiting"] = states.get("waiting", 0) - len(found.held)
+    names = ("ready", "running", "waiting", "held", "done")
+    counts = [f"{states[name]} {name}" for name in names if states.get(name)]
+    price = f", ${found.cost_microusd / 1_000_000:,.2f} in a day" if found.cost_microusd else ""
+    yield f"work     {', '.join(counts) or 'nothing is left for agents'}{price}, seen {found.seen}"
+    for rest in found.resting[:ROWS_MAX]:
+        until = f" until {rest.until}" if rest.until else ""
+        yield f"paused   {rest.name}{until}: {printable(rest.why, len(rest.why))}"
+
+
+def _format_heading(label: str, task: WaitingTask) -> str:
+    waiting = f" (holds up {task.holds_up})" if task.holds_up else ""
+    title = printable(task.title, TITLE_CHARS_MAX)
+    return f"{label:<8} {short(task.result or task.task)} {title}{waiting}"
+
+
+def _show_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
+    for task in reviews[:REVIEWS_MAX]:
+        yield _format_heading("for you", task)
+        yield from verdict_text.format_with_reason("  needs review", task.why)
+        yield from (f"  {line}" for line in verdict_text.format_evidence(task.verdict))
+    if len(reviews) > REVIEWS_MAX:
+        yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
+    elif reviews:
+        candidates = [task.result or "" for task in reviews]
+        releases = f", which releases {held} held" if held else ""
+        command = verdict_text.format_approve_command(candidates)
+        yield f"  `waggle show {short(candidates[0])}`, then `{command}`{releases}"
+
+
+def _show_landing(found: Morning) -> Iterator[str]:
     if found.stuck:
         yield f"nothing can land: {found.stuck}"
     elif found.to_land:
         tested = "tested together" if found.tested else "not tested together yet"
         yield f"to land  {counted(found.to_land, 'commit')}, {tested}: `waggle next`, `waggle land`"
-    names = ("ready", "running", "waiting", "done")
-    counts = [f"{found.counts[name]} {name}" for name in names if found.counts.get(name)]
-    price = f", ${found.cost_microusd / 1_000_000:,.2f} in a day" if found.cost_microusd else ""
-    yield f"work     {', '.join(counts) or 'nothing is left to do'}{price}, seen {found.seen}"
-    for rest in found.resting[:ROWS_MAX]:
-        until = f" until {rest.until}" if rest.until else ""
-        yield f"paused   {rest.name}{until}: {printable(rest.why, 50)}"
+    if found.verdicts:
+        yield f"  {verdict_text.format_counts(found.verdicts)}"
+    yield from _show_unproven(found.results)
+    verdicts = [task.verdict for task in found.results if task.verdict]
+    if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
+        yield f"  added packages: {few(packages, 10)}"
+    if found.already_failing:
+        yield f"tests    {verdict_text.format_already_failing(found.already_failing, found.onto)}"
+
+
+def _show_unproven(results: Sequence[WaitingTask]) -> Iterator[str]:
+    """Name what would land although no test proves it."""
+    unproven: dict[tuple[str, str], list[WaitingTask]] = {}
+    for task in results:
+        if task.verdict and (caveat := verdict_text.format_caveat(task.verdict)):
+            unproven.setdefault((verdict_text.format_label(task.verdict), caveat), []).append(task)
+    for (label, caveat), tasks in unproven.items():
+        yield f"  {label} ({caveat}):"
+        for task in tasks[:UNPROVEN_MAX]:
+            yield f"    {short(task.result or '')} {printable(task.title, TITLE_CHARS_MAX)}"
+        if len(tasks) > UNPROVEN_MAX:
+            yield f"    … {len(tasks) - UNPROVEN_MAX} more: `waggle next`"

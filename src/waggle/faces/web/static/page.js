@@ -16,7 +16,7 @@ stops.forEach((stop, i) => stop.addEventListener("focusin", () => mark(i)));
 document.addEventListener("keydown", (event) => {
   if (event.key === "Escape") all("details[open][name]").forEach((one) => (one.open = false));
   if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
-  if (event.target.closest("input, select, textarea")) return;
+  if (event.target.closest("input:not([type=checkbox]), select, textarea")) return;
   const step = { j: 1, k: -1 }[event.key];
   if (step) stops[Math.max(0, at + step)]?.focus();
   else all(`[data-key="${CSS.escape(event.key)}"]`, stops[at] ?? document.createElement("p"))[0]?.click();
@@ -28,6 +28,21 @@ document.addEventListener("keydown", (event) => {
 document.addEventListener("toggle", (event) => {
   if (event.target.open) event.target.querySelector("input:not([type=hidden]), textarea")?.focus();
 }, true);
+
+// "Select all" needs this file, so it is hidden until here.
+for (const master of all("[data-selects]")) {
+  const boxes = all(`input[type=checkbox][form="${master.dataset.selects}"]`);
+  master.closest("label").hidden = false;
+  master.addEventListener("change", () => boxes.forEach((box) => (box.checked = master.checked)));
+  for (const box of boxes) {
+    box.addEventListener("change", () => (master.checked = boxes.every((other) => other.checked)));
+  }
+}
+
+// The page reloads when the form that led to it has ended, unless that would lose some input.
+const submitted = new URLSearchParams(location.search).get("said");
+let edited = false;
+document.addEventListener("input", () => (edited = true));
 
 // What a test's square says is shown at once; arrows go through the squares of a row.
 const point = (square) => {
@@ -65,6 +80,7 @@ function tell(now) {
   for (const act of all("[data-act]")) {
     const seconds = now.acts[act.dataset.act];
     if (seconds !== undefined) act.querySelector("[data-seconds]").textContent = seconds;
+    else if (act.dataset.act === submitted && !edited) location.reload();
     else act.querySelector("a").textContent = "It has ended: show what came of it";
   }
   const { mark, needed } = document.body.dataset;

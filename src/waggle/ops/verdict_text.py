@@ -1,0 +1,102 @@
+"""Verdicts, questions and excused tests as lines of text, worded alike in every command."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from waggle.base.words import few, printable, short
+from waggle.choice.verdicts import Verdict, format_verdict_label, list_evidence
+
+NAMES_SHOWN = 3
+"""Summaries name this many tests of each kind; `waggle show` names all of them."""
+_LABEL_ORDER = ("verified", "approved", "unverified", "no code change", "no verdict")
+_CAVEATS = {
+    "unverified": "no test proves that it works",
+    "no code change": "only comments, docs or tests; no test proves a feature",
+    "no verdict": "no test is known to prove that it works",
+}
+
+
+def format_label(verdict: Verdict | None, *, accepted: bool = False) -> str:
+    """Return the name of `verdict`; `accepted` says that its candidate no longer waits.
+
+    A verdict never changes, so an approved candidate would otherwise ask for review forever.
+    """
+    if verdict is None:
+        return "no verdict"
+    if verdict.kind == "needs_review":
+        return "approved" if accepted or verdict.approved_by else "needs review"
+    label = format_verdict_label(verdict)
+    return f"{label} but approved" if accepted and not verdict.is_accepted else label
+
+
+def format_caveat(verdict: Verdict | None) -> str:
+    """Return a warning if no test and no approval vouches for the candidate, or else ""."""
+    return _CAVEATS.get(format_label(verdict), "")
+
+
+def format_reason(verdict: Verdict | None) -> str:
+    """Return the sentence that explains `verdict`, safe to print."""
+    reason = verdict.reason if verdict else ""
+    return format_caveat(verdict) or printable(reason, len(reason))
+
+
+def format_verdict_lines(
+    verdict: Verdict | None, *, accepted: bool = False, names_max: int = NAMES_SHOWN
+) -> Iterator[str]:
+    """Yield the name and reason of `verdict`, then its evidence; nothing if there is none."""
+    if verdict is None:
+        return
+    label, reason = format_label(verdict, accepted=accepted), format_reason(verdict)
+    yield f"{label}: {reason}" if reason else label
+    yield from format_evidence(verdict, names_max)
+
+
+def format_evidence(verdict: Verdict | None, names_max: int = NAMES_SHOWN) -> Iterator[str]:
+    """Yield the evidence of `verdict`, safe to print."""
+    for line in list_evidence(verdict, names_max) if verdict else ():
+        yield printable(line, len(line))
+
+
+def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:
+    """Count accepted candidates by the name of their verdict, the best proven first."""
+    counts = Counter(format_label(verdict, accepted=True) for verdict in verdicts)
+    return {label: counts[label] for label in (*_LABEL_ORDER, *counts) if counts[label]}
+
+
+def format_counts(counts: Mapping[str, int]) -> str:
+    """Return `counts` as in `3 verified, 1 unverified`."""
+    return ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items())
+
+
+def format_already_failing(tests: Sequence[str], target: str) -> str:
+    """Name the `tests` that fail and are excused because they fail on `target` too."""
+    return f"already failing on {printable(target)}: {few(tests, 10)}"
+
+
+def quote_lines(text: str) -> Iterator[str]:
+    """Yield all of an agent's `text` behind a margin, so that it cannot pass for our output."""
+    for line in text.strip().splitlines():
+        yield f"  | {printable(line, len(line))}".rstrip()
+
+
+def format_with_reason(heading: str, reason: str) -> Iterator[str]:
+    """Yield `heading` and the whole `reason`, which is quoted below it if it has several lines."""
+    reason = reason.strip()
+    if len(reason.splitlines()) > 1:
+        yield f"{heading}:"
+        yield from quote_lines(reason)
+    else:
+        yield f"{heading}: {printable(reason, len(reason))}" if reason else heading
+
+
+def format_question(task: str, question: str) -> Iterator[str]:
+    """Yield an agent's whole `question`, and the command that answers it."""
+    yield from quote_lines(question)
+    yield f'  answer it: `waggle answer {short(task)} "TEXT"`'
+
+
+def format_approve_command(candidates: Iterable[str]) -> str:
+    """Return the one command that approves all `candidates`."""
+    return " ".join(("waggle approve", *map(short, candidates)))
