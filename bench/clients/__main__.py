@@ -19,7 +19,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients import memory, skill
+from bench.clients import memory, skill, work_queue
 from bench.clients.installed import LEFT_OUT, PACKAGES, TRIED, install
 from bench.clients.model import Model
 from bench.clients.racing import Place, Repair, place, repair, resume, screen
@@ -171,6 +171,7 @@ def main() -> None:
     if not (given.client or given.repairs):
         skill.write(programs, given.out)
         memory.write(programs["claude"], given.out)
+        work_queue.write_section(programs, given.out)
     print(f"wrote {given.out}")
 
 

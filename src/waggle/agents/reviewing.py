@@ -59,7 +59,7 @@ _RESTORED = (
 )
 _DECISIONS = (
     re.compile(
-        r"^[\W_]*(?:(?:final )?(?:verdict|decision)[\W_]+)?"
+        r"^[\s#*_`\"']*(?:(?:final )?(?:verdict|decision)[\W_]+)?"
         r"(?P<word>approve|reject)(?:d|ed)?[\W_]*$",
         re.IGNORECASE,
     ),

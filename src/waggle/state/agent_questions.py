@@ -49,7 +49,8 @@ class AgentQuestionFold:
     kinds: tuple[type[Body], ...] = (RunQuestion, RunAnswer)
     schema = """
 CREATE TABLE run_question(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT NOT NULL,
-  slot INTEGER NOT NULL, text TEXT NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
+  slot INTEGER NOT NULL, text TEXT NOT NULL, at INTEGER NOT NULL, writer TEXT NOT NULL)
+  WITHOUT ROWID;
 CREATE INDEX run_question_task ON run_question(task);
 CREATE TABLE run_answer(id TEXT PRIMARY KEY, question TEXT NOT NULL, replica TEXT NOT NULL,
   slot INTEGER, text TEXT NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
@@ -65,8 +66,11 @@ CREATE INDEX run_answer_question ON run_answer(question);
         for entry in entries:
             body = entry.body
             if isinstance(body, RunQuestion):
-                row = (entry.id, body.task, entry.replica, body.slot, body.text, entry.at)
-                tables.db.execute("INSERT OR IGNORE INTO run_question VALUES(?,?,?,?,?,?)", row)
+                tables.db.execute(
+                    "INSERT OR IGNORE INTO run_question VALUES(?,?,?,?,?,?,?)",
+                    (entry.id, body.task, entry.replica, body.slot, body.text, entry.at,
+                     entry.writer),
+                )  # fmt: skip
             elif isinstance(body, RunAnswer):
                 tables.db.execute(
                     "INSERT OR IGNORE INTO run_answer VALUES(?,?,?,?,?,?)",
@@ -77,12 +81,11 @@ CREATE INDEX run_answer_question ON run_answer(question);
 AGENT_QUESTION_FOLD = AgentQuestionFold()
 
 VEIL = """
-CREATE TEMP VIEW run_question AS SELECT * FROM main.run_question
-  WHERE (task, replica, slot) IN (SELECT task, replica, slot FROM temp.run_plan);
+CREATE TEMP VIEW run_question AS SELECT * FROM main.run_question WHERE writer = viewer();
 CREATE TEMP VIEW run_answer AS SELECT * FROM main.run_answer
   WHERE question IN (SELECT id FROM temp.run_question);
 """
-"""An agent in a race sees only the questions of its own runs; see faces/guest.py."""
+"""An agent in a race sees only its own questions; see faces/guest.py."""
 
 
 class AgentQuestion(Struct, frozen=True):
