@@ -115,3 +115,23 @@ def test_a_hook_that_hangs_is_stopped(project: Project, monkeypatch: pytest.Monk
     monkeypatch.setattr(commit_hooks, "HOOKS_TIMEOUT_S", 0.5)
     project.add_hook(".git/hooks/pre-commit", "sleep 600")
     assert "did not finish" in project.try_change({"b.txt": "b\n"}).rejection
+
+
+@pytest.mark.parametrize(
+    ("output", "is_blocker"),
+    [
+        ("Executable `ruff` not found", True),
+        ("An unexpected error has occurred: CalledProcessError: command: (git, fetch)", True),
+        ("✖ eslint failed without output (ENOENT).", True),
+        ("/usr/bin/python3: No module named pre_commit", True),
+        ("+sh: 1: quoted-from-the-change: not found", False),
+        ("app.py:1: error: module not found", False),
+        ("ModuleNotFoundError: No module named app", False),
+    ],
+)
+def test_hook_managers_report_missing_tools_with_status_1(
+    project: Project, output: str, *, is_blocker: bool
+) -> None:
+    project.add_hook(".git/hooks/pre-commit", f"echo '{output}'; exit 1")
+    outcome = project.try_change({"b.txt": "b\n"})
+    assert (bool(outcome.blocker), bool(outcome.rejection)) == (is_blocker, not is_blocker)

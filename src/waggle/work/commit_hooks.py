@@ -46,11 +46,13 @@ _DIFF_BYTES_MAX = 2000
 _REMEMBERED_MAX = 2000
 """How many accepted changes a device remembers."""
 _MISSING_TOOL = re.compile(
-    r"^(\S+: ((line )?\d+: )?\S+: (command )?not found"
+    r"^([\w./]\S*: ((line )?\d+: )?\S+: (command )?not found"
     r"|\S*env: \S+: No such file or directory"
     r"|(fatal|error): cannot (run|exec) .*"
     r"|(Executable )?`\S+` not found.*"
     r"|\S*python[\d.]*: No module named \S+"
+    r"|An unexpected error has occurred: CalledProcessError: .*"  # pre-commit installs a hook
+    r"|\S+ (Task failed to spawn: .*|.* failed without output \(ENOENT\)\.)"  # lint-staged
     r"|\s*fatal: unable to access .*"
     r"|npm (error|ERR!) (code (EAI_AGAIN|ENOTFOUND|ECONNREFUSED|ENETUNREACH)|could not determ.*))$",
     re.MULTILINE,

@@ -18,7 +18,7 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.process import Job
 from waggle.base.words import printable, short
-from waggle.exam.environments import EnvironmentCache
+from waggle.exam.environments import EnvironmentCache, SetupError
 from waggle.exam.exam import TestEnvironment
 from waggle.git.host import unattended
 from waggle.git.locate import Repository
@@ -34,6 +34,7 @@ from waggle.worktree.hooks import find_commit_hooks
 
 SIGNING_TIMEOUT_S = 120.0
 """For one commit; long enough to type a PIN or touch a hardware key."""
+_SKIP_HOOKS = "`waggle land --no-verify` skips the hooks."
 
 
 class _Commit(Struct, frozen=True, kw_only=True):
@@ -159,6 +160,7 @@ async def _check_commit(
     candidates = named_in([commit.message])
     if not candidates:  # a revert, which `git revert` does not submit to these hooks either
         return commit.message
+    candidate, subject = short(candidates[0]), printable(commit.message.partition("\n")[0], 60)
     os.makedirs(folder, exist_ok=True)
     scratch = tempfile.mkdtemp(prefix="hooks-", dir=folder)
     checkout, log = os.path.join(scratch, "run"), os.path.join(scratch, "hooks.log")
@@ -166,14 +168,19 @@ async def _check_commit(
         outcome = await run_commit_hooks(
             test_env, commit.parent, commit.id, commit.message, checkout, log, environments
         )
+    except SetupError as error:
+        raise WaggleError(
+            "environment",
+            f"nothing landed: the hooks cannot check {candidate} because {error.message}",
+            f"{error.next_step} {_SKIP_HOOKS}",
+        ) from error
     finally:
         await asyncio.to_thread(folders.remove, scratch)
-    candidate, subject = short(candidates[0]), printable(commit.message.partition("\n")[0], 60)
     if outcome.blocker:
         raise WaggleError(
             "environment",
-            f"nothing landed: {outcome.blocker}",
-            f"{outcome.next_step} `waggle land --no-verify` skips the hooks.",
+            f"nothing landed, candidate {candidate} was not checked: {outcome.blocker}",
+            f"{outcome.next_step} {_SKIP_HOOKS}",
         )
     if outcome.rejection:
         # The reason reaches the next agent, and the user pastes it into a shell.
