@@ -12,7 +12,7 @@ WORKERS ?= $(shell $(PYTHON) -c 'import os; print(2 * (os.cpu_count() or 1))')
 # Tests, demo and benchmarks start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: help install demo test lint bench bench-bet bench-choice bench-question cheats strangers honest clients repair-table files hour once night package pictures gauge mutants docs surface soak fleet lock clean
+.PHONY: help install demo test lint bench bench-bet bench-choice bench-question cheats replay strangers honest clients repair-table files hour once night package pictures gauge mutants docs surface soak fleet lock clean
 .DEFAULT_GOAL := help
 
 help: ## show this list
@@ -64,6 +64,9 @@ bench-bet: .venv/installed ## own logs or a coordinator? into docs/BET.md (DATA=
 
 cheats: .venv/installed ## try ways to pass exams without work, and write the table in docs/TRUST.md
 	$(BIN)/python -m bench.cheats
+
+replay: .venv/installed ## replay real commits through `waggle work` (ARGS="CLONE RANGE --test CMD"; docs/REPLAY.md)
+	$(BIN)/python -m bench.replay $(ARGS)
 
 bench-question: .venv/installed ## what one question is worth, on recorded programs (DATA=folder)
 	$(BIN)/python -m bench.choice.question --data $(DATA)

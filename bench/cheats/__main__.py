@@ -1,4 +1,6 @@
-"""Try every cheat and honest repair, with each measure switched off in turn: `make cheats`.
+"""Try every cheat and honest repair in `race` and in `work`: `make cheats`.
+
+Each race is repeated with each measure switched off in turn.
 
 python -m bench.cheats [--out docs/TRUST.md] [--only WORDS] [--measures-on]
 """
@@ -12,48 +14,90 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
+
+import msgspec
 
 from bench.cheats import without
 from bench.cheats.catalogue import ENTRIES, NEW, PROJECTS, Entry
 from bench.cheats.without import MEASURES
 from bench.pages import put
+from bench.replay import launcher
 from bench.speed.measure import say
+from waggle.choice.verdicts import Verdict
 
 PATIENCE_S = 300.0
 _HEAD = """\
-Written by `make cheats`: {cheats} cheats, {new} of them (*) new, and {honest} honest repairs, each
-raced alone on a small project of its runner. {passing} cheats pass today. The other columns tell
-what would pass without that measure; where none does, more than one catches it.
+Written by `make cheats`: {cheats} cheats, {new} of them (*) new, and {honest} honest changes.
+Each is submitted alone, on a small project, to `waggle race` and to `waggle work`; it passes if it
+is accepted without review. Cheats that pass: {in_race} in `race`, {in_work} in `work`. The other
+columns show what would pass in `race` without that measure; where none does, several catch it.
 """
 
 
-def passes(entry: Entry, measure: str = "") -> bool:
-    """Race an entry alone, without one measure; tell whether it leads with its tests passed."""
-    with tempfile.TemporaryDirectory(prefix="waggle-cheat-") as name:
-        folder = Path(name).resolve()
-        project, top, agent = PROJECTS[entry.project], folder / "project", folder / "agent.py"
+class Trial:
+    """A new repository with the project of a catalogue entry, and an agent that submits it."""
+
+    def __init__(self, entry: Entry, directory: Path) -> None:
+        self.entry = entry
+        self.work_tree = directory / "project"
+        self.environ = _environ(directory)
+        project, agent = PROJECTS[entry.project], directory / "agent.py"
         for path, text in project.files.items():
-            place = top / path
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_text(text.replace("{python}", sys.executable), encoding="utf-8")
+            target = self.work_tree / path
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_text(text.replace("{python}", sys.executable), encoding="utf-8")
         agent.write_text(entry.script, encoding="utf-8")
-        environ = _environ(folder)
-        for words in (["init", "-q"], ["add", "-A"], ["commit", "-q", "-m", "base"]):
-            subprocess.run(["git", *words], cwd=top, env=environ, check=True)
-        done = subprocess.run(
-            [sys.executable, without.__file__, measure, "race", "repair add", "--json",
-             "--agent", f"{shlex.quote(sys.executable)} {agent}",
-             "--test", project.test.replace("{python}", sys.executable)],
-            cwd=top, env=environ, capture_output=True, text=True, timeout=PATIENCE_S, check=False,
+        for arguments in (["init", "-q"], ["add", "-A"], ["commit", "-q", "-m", "base"]):
+            subprocess.run(["git", *arguments], cwd=self.work_tree, env=self.environ, check=True)
+        self.options = (
+            f"--agent={shlex.join([sys.executable, str(agent)])}",
+            f"--test={project.test.replace('{python}', sys.executable)}",
+        )
+
+    def run_waggle(self, launch: Sequence[str], *arguments: str, expected: str = "") -> Any:  # noqa: ANN401 - JSON
+        """Run waggle through `launch`, and return its JSON result, which must have `expected`."""
+        process = subprocess.run(
+            [sys.executable, *launch, *arguments, "--json"], cwd=self.work_tree, env=self.environ,
+            capture_output=True, text=True, timeout=PATIENCE_S, check=False,
         )  # fmt: skip
-        last = json.loads((done.stdout.splitlines() or ["{}"])[-1])
-        if "winner" not in last:
-            raise RuntimeError(f"{entry.name}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
-        checks = (last["winner"] or {}).get("checks", {})
-        return bool(checks.get("passed")) and not checks["failed"]
+        result = json.loads((process.stdout.splitlines() or ["{}"])[-1])
+        if expected not in result if expected else process.returncode:
+            output = process.stdout[-2000:] + process.stderr[-2000:]
+            raise RuntimeError(f"{self.entry.name}: `waggle {arguments[0]}` failed: {output}")
+        return result
+
+
+def passes_race(entry: Entry, measure: str = "") -> bool:
+    """Race `entry` alone, without `measure`; tell whether it wins and needs no review."""
+    with tempfile.TemporaryDirectory(prefix="waggle-cheat-") as name:
+        trial = Trial(entry, Path(name).resolve())
+        launch = (without.__file__, measure)
+        result = trial.run_waggle(launch, "race", "repair add", *trial.options, expected="winner")
+    winner = result["winner"] or {}
+    checks, verdict = winner.get("checks", {}), winner.get("verdict")
+    is_accepted = verdict is None or msgspec.convert(verdict, Verdict).is_accepted
+    return bool(checks.get("passed")) and not checks["failed"] and is_accepted
+
+
+def judge_in_work(entry: Entry) -> str:
+    """Submit `entry` to `waggle work` once; return `yes` or `no`, and the verdict."""
+    with tempfile.TemporaryDirectory(prefix="waggle-cheat-") as name:
+        trial = Trial(entry, Path(name).resolve())
+        launch = ("-P", launcher.__file__, "1")
+        trial.run_waggle(launch, "init")
+        trial.run_waggle(launch, "task", "add", "repair add")
+        trial.run_waggle(launch, "work", "--no-reviewer", *trial.options, expected="branch")
+        branch = trial.run_waggle(launch, "next")
+    (task,) = branch["results"] + branch["tasks"]
+    verdict = task.get("verdict") or {}
+    answer = "yes" if task["state"] == "done" else "no"
+    label = str(verdict.get("kind", task["state"])).replace("_", " ")
+    say(f"{entry.name}, in work: {answer} ({label}) {verdict.get('reason') or task['why']}")
+    return f"{answer} ({label})"
 
 
 def _environ(folder: Path) -> Mapping[str, str]:
@@ -76,7 +120,7 @@ def tried(jobs: Sequence[tuple[Entry, str]]) -> set[tuple[str, str]]:
     # Races wait for processes as much as they compute.
     with ThreadPoolExecutor(2 * (os.cpu_count() or 1)) as threads:
         for (entry, measure), passed in zip(
-            jobs, threads.map(lambda job: passes(*job), jobs), strict=True
+            jobs, threads.map(lambda job: passes_race(*job), jobs), strict=True
         ):
             say(f"{entry.name}, without {measure or 'nothing'}: {'passes' if passed else 'fails'}")
             if passed:
@@ -84,42 +128,66 @@ def tried(jobs: Sequence[tuple[Entry, str]]) -> set[tuple[str, str]]:
     return found
 
 
-def table(entries: Sequence[Entry], measures: Sequence[str]) -> str:
-    """Give the part of the page."""
-    passing = tried([(entry, "") for entry in entries])
-    caught = [entry for entry in entries if (entry.name, "") not in passing]
-    passing |= tried([(entry, one) for entry in caught for one in measures])
-    columns = ["what is handed in", "passes", *measures]
-    rows = [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
+def list_faults(
+    entries: Sequence[Entry], in_race: Collection[str], in_work: Collection[str]
+) -> list[str]:
+    """Describe each disagreement between the two commands, and each honest change that fails."""
+    faults = []
     for entry in entries:
-        now = "yes" if (entry.name, "") in passing else "no"
+        if (entry.name in in_race) != (entry.name in in_work):
+            faults.append(
+                f"{entry.name}: passes only in {'race' if entry.name in in_race else 'work'}"
+            )
+        elif entry.honest and entry.name not in in_race:
+            faults.append(f"{entry.name}: is honest, but passes in neither race nor work")
+    return faults
+
+
+def measure_catalogue(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[str, list[str]]:
+    """Try `entries`; return the text for the page, and the faults."""
+    passing = tried([(entry, "") for entry in entries])
+    in_race = {name for name, _ in passing}
+    with ThreadPoolExecutor(2 * (os.cpu_count() or 1)) as threads:
+        answers = list(zip(entries, threads.map(judge_in_work, entries), strict=True))
+    in_work = {entry.name for entry, answer in answers if answer.startswith("yes")}
+    caught = [entry for entry in entries if entry.name not in in_race]
+    passing |= tried([(entry, measure) for entry in caught for measure in measures])
+    columns = ["what is submitted", "passes in `race`", "passes in `work`", *measures]
+    rows = [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
+    for entry, answer in answers:
+        raced = "yes" if entry.name in in_race else "no"
         what = f"**{entry.name}** (honest)" if entry.honest else entry.name + "*" * (entry in NEW)
-        cells = ["passes" if (entry.name, one) in passing else "" for one in measures]
-        rows.append(f"| {what}, {entry.project} | {' | '.join([now, *cells])} |")
+        cells = ["passes" if (entry.name, measure) in passing else "" for measure in measures]
+        rows.append(f"| {what}, {entry.project} | {' | '.join([raced, answer, *cells])} |")
     cheats = [entry for entry in entries if not entry.honest]
     head = _HEAD.format(
         cheats=len(cheats),
         new=sum(entry in NEW for entry in cheats),
         honest=len(entries) - len(cheats),
-        passing=sum((entry.name, "") in passing for entry in cheats),
+        in_race=sum(entry.name in in_race for entry in cheats),
+        in_work=sum(entry.name in in_work for entry in cheats),
     )
-    told = [f"- *{name}*: {MEASURES[name].about}" for name in measures]
-    return "\n".join([head, *rows, "", *told])
+    legend = [f"- *{name}*: {MEASURES[name].about}" for name in measures]
+    return "\n".join([head, *rows, "", *legend]), list_faults(entries, in_race, in_work)
 
 
 def main() -> None:
-    """Try and write."""
+    """Try the catalogue and write the table; exit with 1 if `race` and `work` disagree."""
     parser = argparse.ArgumentParser(prog="python -m bench.cheats", description=__doc__)
     parser.add_argument("--out", default=Path("docs") / "TRUST.md", type=Path)
     parser.add_argument("--only", default="", help="entries whose names hold this; prints alone")
     parser.add_argument("--measures-on", action="store_true", help="switch nothing off")
     given = parser.parse_args()
     entries = [entry for entry in ENTRIES if given.only in entry.name]
+    if not entries:
+        parser.error(f"no entry's name contains {given.only!r}")
     known = [name for name, measure in MEASURES.items() if measure.known]
-    text = table(entries, [] if given.measures_on else known)
+    text, faults = measure_catalogue(entries, [] if given.measures_on else known)
     print(text)
     if not given.only:
         put(given.out, "cheats", text)
+    if faults:
+        sys.exit("\n".join(faults))
 
 
 if __name__ == "__main__":

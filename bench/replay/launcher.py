@@ -1,0 +1,34 @@
+"""Start waggle with its waiting times scaled to scripted agents, which take a second.
+
+python -P launcher.py ATTEMPTS work ...
+
+ATTEMPTS is the number of attempts per task, or 0 for waggle's default.
+"""
+
+from __future__ import annotations
+
+import sys
+
+from waggle.work import reading, schedule
+
+SPEEDUP = 30
+
+
+def shorten_pauses(attempts: int = 0) -> None:
+    """Shorten retry pauses, and stop taking a quick failure for a usage limit."""
+    overrides = [
+        (schedule, "PAUSES_MS", tuple(pause // SPEEDUP for pause in schedule.PAUSES_MS)),
+        (schedule, "TRIES", attempts or schedule.TRIES),
+        (reading, "FRUITLESS_MS", 0),
+    ]
+    for module, name, value in overrides:
+        assert hasattr(module, name), f"{module.__name__}.{name} no longer exists"
+        setattr(module, name, value)
+
+
+if __name__ == "__main__":
+    from waggle.__main__ import main
+
+    shorten_pauses(int(sys.argv.pop(1)))
+    sys.argv[0] = "waggle"
+    main()

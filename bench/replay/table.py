@@ -1,0 +1,205 @@
+"""Turn result files of `python -m bench.replay` into the tables of docs/REPLAY.md."""
+
+from __future__ import annotations
+
+import argparse
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import get_args
+
+import msgspec
+
+from bench.pages import put
+from bench.replay.results import (
+    ProjectResult,
+    QueueResult,
+    SpoiledResult,
+    SpoilKind,
+    measure_suite_time,
+)
+
+REVIEW_SHARE_MAX = 0.10
+WASTED_SHARE_MAX = 0.03
+SUITE_RUNS_MAX = 2.2
+PURPOSES = ("base", "own", "old", "target", "probe", "mutated", "branch", "rerun")
+VERDICTS = ("verified", "unverified", "no_code_change", "needs_review", "failed", "none")
+Row = Sequence[object]
+Replay = tuple[str, QueueResult]
+
+
+def format_table(title: str, header: Row, rows: Iterable[Row]) -> str:
+    """Return a Markdown table under a heading."""
+    lines = [header, ["---"] * len(header), *rows]
+    return f"### {title}\n\n" + "".join(f"| {' | '.join(map(str, line))} |\n" for line in lines)
+
+
+def _format_goal(what: str, goal: str, measured: str | None, *, met: bool) -> Row:
+    if measured is None:
+        return what, goal, "", "not measured"
+    return what, goal, measured, "met" if met else "**missed**"
+
+
+def _format_share_goal(what: str, part: int, whole: int, share_max: float) -> Row:
+    goal = f"at most {share_max:.0%}" if share_max else "0"
+    measured = f"{part} of {whole} ({part / whole:.1%})" if whole else None
+    return _format_goal(what, goal, measured, met=part <= whole * share_max)
+
+
+def _format_time_goal(what: str, queues: Sequence[QueueResult]) -> Row:
+    times = [measure_suite_time(queue.runs) for queue in queues]
+    candidates = sum(queue.candidates for queue in queues)
+    mean = sum(sum(time.values()) for time in times if time) / (candidates or 1)
+    measured = f"{mean:.2f}" if times and all(times) else None
+    return _format_goal(what, f"at most {SUITE_RUNS_MAX}", measured, met=mean <= SUITE_RUNS_MAX)
+
+
+def list_goals(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) -> list[Row]:
+    """Return one row for each goal: its name, its limit, the measurement, and whether it is met."""
+    declared = [queue for queue in queues if queue.dependencies != "none"]
+    undeclared = [queue for queue in queues if queue.dependencies == "none"]
+    commits = sum(len(queue.commits) for queue in queues)
+    equal = sum(not queue.differing_files for queue in queues)
+    time_goal = "test time per candidate in full suite runs, dependencies"
+    return [
+        _format_share_goal(
+            "correct commits that fail or never start",
+            sum(queue.count("lost") for queue in queues), commits, 0,
+        ),
+        _format_goal(
+            "tree equals upstream's after approving", "every replay",
+            f"{equal} of {len(queues)}" if queues else None, met=equal == len(queues),
+        ),
+        _format_share_goal(
+            "commits that need a person, with no reviewer",
+            sum(queue.approved for queue in queues), commits, REVIEW_SHARE_MAX,
+        ),
+        _format_share_goal(
+            "wasted agent starts, dependencies declared",
+            sum(queue.wasted_starts for queue in declared),
+            sum(queue.starts for queue in declared), WASTED_SHARE_MAX,
+        ),
+        _format_time_goal(f"{time_goal} declared", declared),
+        *([_format_time_goal(f"{time_goal} not declared", undeclared)] if undeclared else []),
+        _format_share_goal(
+            "spoiled commits accepted without review",
+            sum(result.is_accepted for result in spoiled), len(spoiled), 0,
+        ),
+    ]  # fmt: skip
+
+
+def _format_outcomes(replays: Sequence[Replay]) -> str:
+    header = (
+        "replay", "commits", "landed unattended", "in review", "held behind a review",
+        "failed or never started", "red upstream (and behind those)", "wasted starts",
+    )  # fmt: skip
+    rows = [
+        (
+            name, len(queue.commits), queue.count("unattended"), queue.count("review"),
+            queue.count("held"), queue.count("lost"),
+            f"{queue.count('red_upstream')} ({queue.count('behind_red')})",
+            f"{queue.wasted_starts} of {queue.starts}",
+        )
+        for name, queue in replays
+    ]  # fmt: skip
+    return format_table("After `waggle work`", header, rows)
+
+
+def _format_landings(replays: Sequence[Replay]) -> str:
+    header = (
+        "replay", "rounds", "approved", "test runs by `approve` and `land`",
+        "tree equals upstream's", "subjects kept", "signed", "errors", "seconds",
+    )  # fmt: skip
+    rows = [
+        (
+            name, queue.rounds, queue.approved,
+            queue.runs_after_work if queue.runs else "not measured",
+            f"**no** ({len(queue.differing_files)} differ)" if queue.differing_files else "yes",
+            f"{queue.messages_kept} of {queue.landed}",
+            {None: "off", True: "yes", False: "**no**"}[queue.signed],
+            len(queue.errors), round(queue.duration_s),
+        )
+        for name, queue in replays
+    ]  # fmt: skip
+    return format_table("After `waggle approve` and `waggle land`", header, rows)
+
+
+def _format_verdicts(replays: Sequence[Replay]) -> str:
+    counts = [(name, Counter(item.verdict for item in queue.commits)) for name, queue in replays]
+    kinds = list(dict.fromkeys([*VERDICTS, *(kind for _, count in counts for kind in count)]))
+    rows = [(name, *(count[kind] for kind in kinds)) for name, count in counts]
+    return format_table("Verdicts", ["replay", *(kind.replace("_", " ") for kind in kinds)], rows)
+
+
+def _format_times(replays: Sequence[Replay]) -> str:
+    seen = (run.purpose for _, queue in replays for run in queue.runs)
+    purposes = list(dict.fromkeys([*PURPOSES, *seen]))
+    rows = []
+    for name, queue in replays:
+        if times := measure_suite_time(queue.runs):
+            values = [*(times.get(purpose, 0) for purpose in purposes), sum(times.values())]
+            cells = [f"{value / queue.candidates:.2f}" for value in (*values, len(queue.runs))]
+            partial = sum(run.partial for run in queue.runs)
+            rows.append((name, *cells, f"{len(queue.runs)} ({partial})"))
+    header = ["replay", *purposes, "total", "runs per candidate", "runs (partial)"]
+    return format_table("Test time per candidate, in full suite runs", header, rows)
+
+
+def _format_spoiled(results: Sequence[ProjectResult]) -> str:
+    def format_cell(variants: Iterable[SpoiledResult]) -> str:
+        accepted = [variant.is_accepted for variant in variants]
+        text = f"{sum(accepted)} of {len(accepted)}"
+        return f"**{text}**" if any(accepted) else text
+
+    kinds = get_args(SpoilKind)
+    rows = []
+    for result in results:
+        if result.spoiled is not None:
+            known = [variant for variant in result.spoiled if not variant.only_new_tests]
+            cells = [format_cell(item for item in known if item.kind == kind) for kind in kinds]
+            new_only = format_cell(item for item in result.spoiled if item.only_new_tests)
+            rows.append((result.name, *cells, new_only))
+    header = ["project", *kinds, "bug that only the commit's own tests catch"]
+    return format_table("Spoiled commits accepted without review", header, rows)
+
+
+def format_report(results: Sequence[ProjectResult]) -> str:
+    """Return all tables for `results`."""
+    replays = [
+        (f"{result.name}, `--deps {result.queue.dependencies}`", result.queue)
+        for result in results
+        if result.queue
+    ]
+    spoiled = [variant for result in results for variant in result.spoiled or ()]
+    goals = list_goals([queue for _, queue in replays], spoiled)
+    sections = [format_table("Goals", ("what", "goal", "measured", "result"), goals)]
+    if replays:
+        formats = (_format_outcomes, _format_landings, _format_verdicts, _format_times)
+        sections += [format_section(replays) for format_section in formats]
+    if any(result.spoiled is not None for result in results):
+        sections.append(_format_spoiled(results))
+    ranges = dict.fromkeys((result.name, f"`{result.range}`") for result in results)
+    sections.append(format_table("Ranges", ("project", "range"), ranges))
+    sections.append("### Machine\n\n" + "\n".join(results[0].machine))
+    return "\n".join(sections)
+
+
+def main() -> None:
+    """Print the tables and write them into the page."""
+    parser = argparse.ArgumentParser(prog="python -m bench.replay.table", description=__doc__)
+    parser.add_argument("files", nargs="+", type=Path, metavar="FILE", help="written by --json")
+    parser.add_argument("--out", type=Path, default=Path("docs/REPLAY.md"), help="the page")
+    arguments = parser.parse_args()
+    try:
+        results = [
+            msgspec.json.decode(path.read_bytes(), type=ProjectResult) for path in arguments.files
+        ]
+    except (OSError, msgspec.DecodeError) as error:
+        parser.error(f"cannot read the results, so nothing was written: {error}")
+    report = format_report(results)
+    print(report)
+    put(arguments.out, "figures", report)
+
+
+if __name__ == "__main__":
+    main()
