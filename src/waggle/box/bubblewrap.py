@@ -94,12 +94,18 @@ class Bubblewrap:
         found = tools.tools(self.home, self.environ, environments)
         return [path for path in found if not f"{path}/".startswith(f"{self.top}/")]
 
-    def lend(self, tree: Worktree, prepared: Worktree | None = None) -> None:
+    def lend(
+        self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
+    ) -> None:
         """Lend a run what git does not have: environments, submodules, what set-up made."""
         if not mounts.is_lent(tree, boxed=True):
             self._borrow(tree)
             by: Literal["mounts", "copies"] = "mounts" if self.overlays else "copies"
-            loan, _ = mounts.lend(self.repository, tree, self._lendable, prepared, by=by)
+            loan, _ = mounts.lend(
+                self.repository, tree, self._lendable, prepared, by=by, withheld=withheld
+            )
+            if prepared is not None and not self.overlays:
+                mounts.copy_caches(prepared, tree)
             mounts.note(tree, loan)
 
     def lend_over(self, tree: Worktree, beneath: Worktree) -> None:
@@ -180,7 +186,7 @@ class Bubblewrap:
         table.put("/tmp", _own(tree.tmp))  # noqa: S108
         table.put("/var/tmp", _own(tree.tmp))  # noqa: S108
         table.put(self.home, _own(tree.home))
-        if prepared is not None:
+        if prepared is not None and self.overlays:
             home = Overlay(os.path.join(tree.over, "home"), [prepared.home], tree.home)
             table.lay(home, {self.home: "."}, spare=True)
         for path in tools.settings(self.home):
@@ -270,8 +276,9 @@ class Bubblewrap:
         prepared = _prepared(tree)
         beneath = [path]
         if prepared is not None:
-            own = [prepared.tree] if name == "tree" else []
-            beneath = [*own, mounts.changes(prepared, name), path]
+            beneath = [mounts.changes(prepared, name), path]
+            if name == "tree":
+                beneath = [prepared.tree, beneath[0], mounts.make_mask(tree), path]
         table.lay(Overlay(os.path.join(tree.over, name), beneath), places)
 
     def _copy_into(self, tree: Worktree, path: str) -> None:

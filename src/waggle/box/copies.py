@@ -49,13 +49,17 @@ class Copies:
         self.fenced = kind == "copies" and landlock.version() > 0
         self.home = environ.get("HOME") or os.path.expanduser("~")
 
-    def lend(self, tree: Worktree, prepared: Worktree | None = None) -> None:
+    def lend(
+        self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
+    ) -> None:
         """Copy to a run what git does not have: environments, submodules, what set-up made."""
         if mounts.is_lent(tree, boxed=False):
             return
         folders.borrow(tree, folders.object_folders(self.repository))
         paths = mounts.lendable(self.repository)
-        loan, copied = mounts.lend(self.repository, tree, paths, prepared, by="copies")
+        loan, copied = mounts.lend(
+            self.repository, tree, paths, prepared, by="copies", withheld=withheld
+        )
         moved = self._moved(tree)
         if prepared is not None:
             moved[prepared.tree] = tree.tree
@@ -68,6 +72,8 @@ class Copies:
         if self.fenced:
             for path in self._at_home():
                 _link(path, os.path.join(tree.home, os.path.relpath(path, self.home)))
+            if prepared is not None:
+                mounts.copy_caches(prepared, tree)
         mounts.note(tree, structs.replace(loan, boxed=False))
 
     def home_of(self, tree: Worktree) -> str:

@@ -18,6 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.box import tools
 from waggle.box.links import is_environment, led_to
 from waggle.git.locate import Repository
 from waggle.git.program import Git
@@ -230,6 +231,13 @@ class Loan(Struct, frozen=True, kw_only=True):
     """The layout over which this one was made: it shows wherever this one has nothing."""
     boxed: bool = True
     """Whether the run was laid out for a box: a folder is good for one of the two only."""
+    replaced: tuple[str, ...] = ()
+    """Paths that the set-up had a copy of, or did without. Only its version of them is lent: the
+    user's would bring back the packages that it removed."""
+
+    def is_replaced(self, path: str) -> bool:
+        """Return whether the user's own version of a path must stay out of sight."""
+        return any(f"{path}/".startswith(f"{replaced}/") for replaced in self.replaced)
 
 
 def is_lent(tree: Worktree, *, boxed: bool) -> bool:
@@ -313,6 +321,7 @@ def lend(
     prepared: Worktree | None,
     *,
     by: Literal["mounts", "copies"],
+    withheld: Sequence[str] = (),
 ) -> tuple[Loan, list[str]]:
     """Copy to a run what it needs of the user's folder and what set-up made, or name it for mounts.
 
@@ -321,6 +330,8 @@ def lend(
     """
     before = (loan_of(prepared) if prepared else None) or Loan()
     mounts, links = list(before.mounts), dict(before.links)
+    hidden = Loan(replaced=(*before.replaced, *withheld))
+    paths = [path for path in paths if not hidden.is_replaced(path)]
     if prepared:
         made = TreeGit(repository, prepared)
         paths = [*paths, *_untracked(made), *_untracked(made, "--ignored")]
@@ -328,7 +339,7 @@ def lend(
     copied: list[str] = []
     built, last = False, ""
     for path in sorted(set(paths) - {*mounts, *links}):
-        source = _source(repository, path, prepared)
+        source = _source(None if hidden.is_replaced(path) else repository.work_tree, path, prepared)
         if (last and path.startswith(f"{last}/")) or not source or not is_free(tree.tree, path):
             continue
         last = path
@@ -346,14 +357,58 @@ def lend(
             mounts.append(path)
     if built:
         folders.keep_times(repository, tree)
+        if prepared:
+            _touch_changed(repository, tree, prepared)
     if last or mounts:
         folders.exclude(tree, [*mounts, *links, *_untracked(TreeGit(repository, tree))], fresh=True)
-    return Loan(mounts=tuple(mounts), links=links, prepared=prepared), copied
+    replaced = hidden.replaced if prepared else (*withheld, *copied)
+    return Loan(mounts=tuple(mounts), links=links, prepared=prepared, replaced=replaced), copied
 
 
-def _source(repository: Repository, path: str, prepared: Worktree | None) -> str | None:
+def _touch_changed(repository: Repository, tree: Worktree, prepared: Worktree) -> None:
+    """Make the files that differ from the set-up's commit newer than anything that it built."""
+    git = TreeGit(repository, tree)
+    compare = ("diff-index", "--cached", "--name-only", "--no-renames", "-z", prepared.base, "--")
+    status, changed = git.call(*compare, ok=(0, 128))
+    if status:  # git has pruned that commit
+        changed = git.run("ls-files", "-z")
+    top = os.path.realpath(tree.tree)
+    for path in changed.split(b"\0")[:-1]:
+        place = os.path.join(top, os.fsdecode(path))
+        if os.path.isfile(place) and os.path.realpath(place) == place:
+            os.utime(place)
+
+
+def make_mask(tree: Worktree) -> str:
+    """Return an overlay layer that hides the user's version of the replaced mounts.
+
+    An overlay merges directories from the top down until it meets a file of the same name.
+    """
+    loan, mask = loan_of(tree) or Loan(), os.path.join(tree.over, "mask")
+    for path in filter(loan.is_replaced, loan.mounts):
+        if is_free(mask, path):
+            os.makedirs(os.path.dirname(os.path.join(mask, path)), exist_ok=True)
+            with open(os.path.join(mask, path), "wb"):
+                pass
+    return mask
+
+
+def copy_caches(prepared: Worktree, tree: Worktree) -> None:
+    """Copy the package caches that a set-up made in its home directory, for lack of overlays."""
+    home = os.path.realpath(prepared.home)
+    for name in tools.CACHES:
+        source = os.path.join(home, name)
+        if (
+            os.path.isdir(source)
+            and os.path.realpath(source) == source
+            and is_free(tree.home, name)
+        ):
+            copy(source, os.path.join(tree.home, name))
+
+
+def _source(work_tree: str | None, path: str, prepared: Worktree | None) -> str | None:
     """Where a path lies: as set-up left it, or the user's own; None where it holds nothing."""
-    tops = (prepared.tree if prepared else None, repository.work_tree)
+    tops = (prepared.tree if prepared else None, work_tree)
     for top in tops:
         place = os.path.join(top, path) if top else ""
         if os.path.isdir(place) and not os.path.islink(place):
@@ -411,5 +466,5 @@ def _sizes(path: str) -> Iterator[int]:
     if os.path.islink(path) or not os.path.isdir(path):
         yield os.lstat(path).st_size
     elif os.access(path, os.R_OK | os.X_OK):
-        for entry in os.scandir(path):
-            yield from _sizes(entry.path)
+        for name in os.listdir(path):
+            yield from _sizes(os.path.join(path, name))

@@ -55,8 +55,13 @@ class Box(Protocol):
     next_step: str
     """What would make it one."""
 
-    def lend(self, tree: Worktree, prepared: Worktree | None = None) -> None:
-        """Lend a run what git does not have: environments, submodules, what set-up made."""
+    def lend(
+        self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
+    ) -> None:
+        """Lend a run what git does not have: environments, submodules, what set-up made.
+
+        The user's `withheld` paths reach neither this run nor the runs that it prepares.
+        """
 
     @property
     def lend_over(self) -> Callable[[Worktree, Worktree], None] | None:

@@ -4,6 +4,7 @@ ecosystems/      all that is known of languages and their tools; the rest asks e
 project          how a project is tested; blockers: why it is not; output: what was printed
 exam             the tests on a candidate, recorded as checks
 environments     one environment for each set of dependencies; setup_plans: what to run for it
+setup_inputs     the files that a set-up command depends on; commit_files: reads them
 dependencies     the packages that a commit adds
 layout           what it is laid out from; work, test_scripts: what is whose
 changes          what a candidate changes; file_tree: the files of a commit, read on demand

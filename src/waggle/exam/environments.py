@@ -185,7 +185,9 @@ class EnvironmentCache:
         directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._folder)
         env = msgspec.structs.replace(self.base_env, prepared=None, beneath=None)
         self._notify(f"running {command}")
-        tree = await exam.laid_out(env, os.path.join(directory, "run"), commit)
+        tree = await exam.laid_out(
+            env, os.path.join(directory, "run"), commit, withheld=plan.withheld
+        )
         ended = await exam.run(env, tree, command, log, SETUP_TIMEOUT_S, network=True)
         if ended.exit:
             await asyncio.to_thread(_remove_environment, directory)

@@ -142,7 +142,8 @@ async def shared(env: TestEnvironment, base: str, folder: str) -> TestEnvironmen
     if not env.box.overlays or not await asyncio.to_thread(_is_large, env.repository, base):
         return env
     tree = folders.existing(folder, base)
-    if tree is None or mounts.loan_of(tree) is None:
+    loan = mounts.loan_of(tree) if tree else None
+    if loan is None or loan.prepared != env.prepared:  # a layout carries its set-up
         tree = await laid_out(env, folder, base)
     return msgspec.structs.replace(env, beneath=tree)
 
@@ -211,7 +212,12 @@ async def _test(
 
 
 async def laid_out(
-    env: TestEnvironment, folder: str, commit: str, over: Worktree | None = None
+    env: TestEnvironment,
+    folder: str,
+    commit: str,
+    over: Worktree | None = None,
+    *,
+    withheld: Sequence[str] = (),
 ) -> Worktree:
     """Lay a commit out in a new folder, or over another layout, with all that is lent to a run."""
     running.end_orphans(f"{folder}.process")
@@ -221,7 +227,7 @@ async def laid_out(
     )
     lend_over = env.box.lend_over
     if over is None or lend_over is None:
-        await asyncio.to_thread(env.box.lend, tree, env.prepared)
+        await asyncio.to_thread(env.box.lend, tree, env.prepared, withheld)
     else:
         await asyncio.to_thread(lend_over, tree, over)
     return tree

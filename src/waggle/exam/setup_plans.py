@@ -2,13 +2,35 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
-from collections.abc import Mapping
+import os
+import posixpath
+import re
+import shlex
+import shutil
+from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
+from waggle.exam.commit_files import CommitFiles, read_blobs
+from waggle.exam.ecosystems.packages.formats import (
+    FILE_BYTES_MAX,
+    Dependencies,
+    find_format,
+    read_dependencies,
+)
+from waggle.exam.ecosystems.packages.installers import LockedInstall, find_locked_installs
+from waggle.exam.setup_inputs import SetupInputs, find_setup_inputs
 from waggle.git.locate import Repository
-from waggle.worktree import commits
+from waggle.git.program import Git
+
+USER_ENVIRONMENT_KEY = "0"
+PLANS_CACHED_MAX = 1024
+_SAMPLE_PROJECT = re.compile(
+    r"(?:^|/)(?:tests?|__tests__|testdata|_*fixtures?_*|examples?|templates?|vendor|node_modules)/"
+)
+"""Manifests in such directories are usually data, and often cannot be installed."""
 
 
 class SetupPlan(Struct, frozen=True, kw_only=True):
@@ -16,24 +38,160 @@ class SetupPlan(Struct, frozen=True, kw_only=True):
 
     key: str
     command: str | None = None
+    """None if the commit uses the user's own environment."""
+    withheld: tuple[str, ...] = ()
+    """The user's directories that the set-up must not start from, since they may be stale."""
     uninstalled: tuple[str, ...] = ()
+    """Files whose dependencies differ from the user's checkout, and that nothing installs."""
 
 
 class SetupPlanner:
-    """Plans the set-up of a repository's commits."""
+    """Plans the set-up of a repository's commits, with the given command or without one."""
 
     def __init__(
         self, repository: Repository, command: str | None, environ: Mapping[str, str]
     ) -> None:
         self._repository = repository
         self._command = command
-        self._environ = environ
+        self._search_path = environ.get("PATH", os.defpath)
+        self._dependencies: dict[tuple[str, str], Dependencies] = {}
+        self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
+        """Return the set-up of a commit, given by its id."""
 
-    def plan_setup(self, commit: str) -> SetupPlan:
-        """Return the set-up of a commit."""
+    def _plan_setup(self, commit: str) -> SetupPlan:
+        files = CommitFiles(self._repository, commit)
         if self._command is None:
-            return SetupPlan(key="0")
-        inputs = f"{self._command}\0{commits.tree_of(self._repository, commit)}"
-        return SetupPlan(
-            key=hashlib.sha256(inputs.encode()).hexdigest()[:20], command=self._command
-        )
+            return self._plan_locked_install(files)
+        top = self._repository.work_tree
+        inputs = find_setup_inputs(self._command.replace(top, ".") if top else self._command, files)
+        # Installers add to a directory and rarely remove from it.
+        is_stale = bool(inputs.created) and self._removes_package(files, inputs)
+        return _make_plan(self._command, files, inputs, inputs.created if is_stale else ())
+
+    def _plan_locked_install(self, files: CommitFiles) -> SetupPlan:
+        commands, withheld, uninstalled = set(), set(), []
+        for path in self._find_changed_files(files):
+            found = self._choose_install(path, files)
+            if found is None:
+                uninstalled.append(path)
+                continue
+            directory, install = found
+            command, marker = install.command, posixpath.join(directory, install.marker)
+            if install.variant and re.search(f"(?m){install.variant[0]}", files.read_text(marker)):
+                command = install.variant[1]
+            place = shlex.quote(f"./{directory}")
+            commands.add(f"(cd {place} && {command})" if directory else command)
+            withheld.update(_list_outputs(directory, install, files))
+        if not commands:
+            return SetupPlan(key=USER_ENVIRONMENT_KEY, uninstalled=tuple(uninstalled))
+        command = " && ".join(sorted(commands))
+        return _make_plan(command, files, find_setup_inputs(command, files), withheld, uninstalled)
+
+    def _choose_install(self, path: str, files: CommitFiles) -> tuple[str, LockedInstall] | None:
+        """Return the locked install that covers a dependency file and can run on this machine."""
+        top = self._repository.work_tree or os.devnull
+        for directory, install in find_locked_installs(path, files.entries.__contains__):
+            is_in_use = install.output and os.path.isdir(
+                os.path.join(top, directory, install.output)
+            )
+            if _SAMPLE_PROJECT.search(f"{directory}/") and not is_in_use:
+                return None
+            if shutil.which(install.command.split()[0], path=self._search_path):
+                return directory, install
+        return None
+
+    def _find_changed_files(self, files: CommitFiles) -> list[str]:
+        """Return the files whose dependencies differ from the user's checkout, manifests first."""
+        ours, theirs = self._read_commit(files), self._checkout_dependencies
+        changed = [
+            path
+            for path in sorted(ours.keys() | theirs.keys())
+            if ours.get(path, Dependencies()) != theirs.get(path, Dependencies())
+        ]
+        return sorted(changed, key=lambda path: getattr(find_format(path), "is_lock", False))
+
+    def _removes_package(self, files: CommitFiles, inputs: SetupInputs) -> bool:
+        """Return whether the commit drops a package that the user's checkout still lists."""
+        ours, theirs = self._read_commit(files), self._checkout_dependencies
+        kept = {name for dependencies in ours.values() for name in dependencies.names}
+        if any(dependencies.names - kept for dependencies in theirs.values()):
+            return True
+        # A list in a format of the project's own has one package a line.
+        for path in sorted(inputs.paths - ours.keys()):
+            if posixpath.splitext(path)[1] in {"", ".txt", ".list", ".lst"}:
+                old_lines = set((self._read_checkout_file(path) or b"").splitlines())
+                if old_lines - set((files.read_bytes(path) or b"").splitlines()):
+                    return True
+        return False
+
+    def _read_commit(self, files: CommitFiles) -> dict[str, Dependencies]:
+        blobs = {
+            path: entry.blob
+            for path, entry in files.entries.items()
+            if entry.mode.startswith("100") and find_format(path)
+        }
+        unread = [item for item in blobs.items() if item not in self._dependencies]
+        contents = read_blobs(self._repository, [blob for _, blob in unread])
+        for path, blob in unread:
+            too_large = Dependencies(frozenset({("", blob)}))
+            content = contents.get(blob)
+            parsed = too_large if content is None else read_dependencies(path, content)
+            self._dependencies[path, blob] = parsed
+        return {path: self._dependencies[path, blob] for path, blob in blobs.items()}
+
+    @functools.cached_property
+    def _checkout_dependencies(self) -> dict[str, Dependencies]:
+        """The dependencies of the user's checkout, uncommitted edits included. Read once."""
+        head = Git(self._repository.git_dir).text("rev-parse", "-q", "--verify", "HEAD", ok=(0, 1))
+        found = self._read_commit(CommitFiles(self._repository, head)) if head else {}
+        for path in found:
+            content = self._read_checkout_file(path)
+            if content is not None:  # a sparse checkout or a bare repository has no such file
+                found[path] = read_dependencies(path, content)
+        return found
+
+    def _read_checkout_file(self, path: str) -> bytes | None:
+        place = os.path.join(self._repository.work_tree or os.devnull, path)
+        try:
+            if not os.path.isfile(place) or os.path.getsize(place) > FILE_BYTES_MAX:
+                return None
+            with open(place, "rb") as file:
+                return file.read()
+        except OSError:  # unreadable: go by the commit
+            return None
+
+
+def _list_outputs(directory: str, install: LockedInstall, files: CommitFiles) -> list[str]:
+    """Return the directories that an install fills, also in the members of a workspace."""
+    if not install.output:
+        return []
+    members = {
+        posixpath.dirname(path)
+        for path in files.entries
+        if posixpath.basename(path) in install.covers
+        and next(find_locked_installs(path, files.entries.__contains__), (None,))[0] == directory
+    }
+    # Without a workspace, a manifest further down belongs to a project with packages of its own.
+    lock = files.read_text(posixpath.join(directory, install.marker))
+    root = files.read_text(posixpath.join(directory, install.covers[0]))
+    return [
+        posixpath.join(member, install.output)
+        for member in {directory, *members}
+        if member == directory
+        or '"workspaces"' in root
+        or f"  {posixpath.relpath(member, directory or '.')}:\n" in lock
+    ]
+
+
+def _make_plan(
+    command: str,
+    files: CommitFiles,
+    inputs: SetupInputs,
+    withheld: Iterable[str],
+    uninstalled: Iterable[str] = (),
+) -> SetupPlan:
+    hidden = tuple(sorted(withheld))
+    paths = sorted(files.entries if inputs.whole_tree else inputs.paths)
+    content = [(path, files.entries[path].mode, files.entries[path].blob) for path in paths]
+    key = hashlib.sha256(ascii((command, hidden, content)).encode()).hexdigest()[:20]
+    return SetupPlan(key=key, command=command, withheld=hidden, uninstalled=tuple(uninstalled))

@@ -3,6 +3,7 @@
 ecosystem    what there is to say of one: subclass `Ecosystem`, and add yours to the list below
 project      a stranger's project: its files; kit: what test runners are handed
 inspection/  what can be read from a change: comments, assertions, runner settings
+packages/    dependency files, and the commands that install what they list
 calls, literals, values, manifests    what several of them read in the same way
 """
 

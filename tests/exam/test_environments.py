@@ -1,0 +1,234 @@
+"""Each commit is tested with its own dependencies, and each set-up runs once."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import msgspec
+import pytest
+from tests.box.yard import Yard
+from tests.exam.test_setup_keys import commit_aside
+
+from waggle.box import mounts, ways
+from waggle.box.starting import Openings
+from waggle.exam import environments, exam
+from waggle.exam.environments import EnvironmentCache, SetupError
+from waggle.git.locate import find
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
+INSTALL = "mkdir -p build && for p in $(cat deps.txt); do touch build/$p; done"
+
+
+class Project:
+    """A repository with an environment cache, and the set-up runs that it announced."""
+
+    def __init__(self, folder: Path) -> None:
+        self.yard = Yard(folder, as_root=True)
+        self.base = self.yard.commit({"deps.txt": "old\n"})
+        self.shared = folder / "shared"
+        self.shared.mkdir()
+        self.runs: list[str] = []
+
+    def open_cache(self, command: str | None, *, sandbox: bool = True) -> EnvironmentCache:
+        yard, repository = self.yard, find(str(self.yard.top), {})
+        openings = Openings(writable=(str(self.shared),))
+        box = ways.choose(repository, str(yard.runs), openings, yard.env, wanted=sandbox)
+        env = exam.TestEnvironment(repository=repository, box=box, environ=yard.env)
+        folder, logs = str(yard.runs / "environments"), str(yard.folder / "logs")
+        return EnvironmentCache(env, command, folder, logs, self.runs.append)
+
+    def run(self, cache: EnvironmentCache, commit: str, command: str) -> str:
+        """Run a command in the commit's environment, and return its output."""
+        log = self.yard.folder / "test.log"
+
+        async def run_command() -> None:
+            env = await cache.prepare(commit)
+            tree = await exam.laid_out(env, str(self.yard.runs / "test"), commit)
+            await exam.run(env, tree, command, str(log), 60)
+
+        asyncio.run(run_command())
+        return " ".join(log.read_text().split())
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Project:
+    return Project(tmp_path)
+
+
+def test_a_key_is_set_up_once_across_callers_and_restarts(project: Project) -> None:
+    same = commit_aside(project.yard, {"a.txt": "two\n"})
+    added = commit_aside(project.yard, {"deps.txt": "old\nnew\n"})
+    cache = project.open_cache(INSTALL)
+
+    async def prepare_all() -> None:
+        await asyncio.gather(*map(cache.prepare, (project.base, same, added, added)))
+
+    asyncio.run(prepare_all())
+    restarted = project.open_cache(INSTALL)
+    assert project.run(restarted, same, "ls build") == "old"
+    assert project.run(restarted, added, "ls build") == "new old"
+    assert len(project.runs) == 2
+
+
+def test_a_running_set_up_does_not_block_a_ready_key(project: Project) -> None:
+    os.mkfifo(project.shared / "gate")
+    slow = commit_aside(project.yard, {"deps.txt": f"{project.shared}/gate\n"})
+    cache = project.open_cache("for p in $(cat deps.txt); do cat $p; done; true")
+
+    async def prepare_both() -> None:
+        ready = await cache.prepare(project.base)
+        waiting = asyncio.create_task(cache.prepare(slow))
+        with await asyncio.to_thread((project.shared / "gate").open, "wb"):
+            assert await asyncio.wait_for(cache.prepare(project.base), 60) == ready
+            await cache.remove_unused([])  # must spare the one that is being set up
+        assert (await waiting).prepared != ready.prepared
+        await cache.prepare(slow)
+
+    asyncio.run(prepare_both())
+    assert len(project.runs) == 2
+
+
+def test_a_failure_is_retried_once_and_not_remembered(project: Project) -> None:
+    cache = project.open_cache(f"cat {project.shared}/online || exit 7")
+
+    async def prepare_twice() -> list[object]:
+        attempts = (cache.prepare(project.base) for _ in range(2))
+        return list(await asyncio.gather(*attempts, return_exceptions=True))
+
+    error, _ = asyncio.run(prepare_twice())
+    assert isinstance(error, SetupError)
+    assert (error.code, len(project.runs)) == ("failed", 2)
+    assert "status 7" in error.message
+    assert Path(error.log).read_text().strip() in error.message
+    (project.shared / "online").touch()
+    assert asyncio.run(cache.prepare(project.base)).prepared
+
+
+def test_a_set_up_has_a_time_limit(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(environments, "SETUP_TIMEOUT_S", 0.1)
+    with pytest.raises(SetupError, match="was stopped after"):
+        asyncio.run(project.open_cache("sleep 600").prepare(project.base))
+
+
+def test_discarded_and_unused_environments_are_removed_only_on_request(project: Project) -> None:
+    other = commit_aside(project.yard, {"deps.txt": "new\n"})
+    cache = project.open_cache(INSTALL)
+
+    async def prepare_three() -> list[str]:
+        envs = [await cache.prepare(project.base), await cache.prepare(other)]
+        await cache.discard(project.base)
+        envs.append(await cache.prepare(project.base))
+        return [env.prepared.tree for env in envs if env.prepared]
+
+    trees = asyncio.run(prepare_three())
+    assert list(map(os.path.exists, trees)) == [True, True, True]
+    asyncio.run(cache.remove_unused([project.base]))
+    assert list(map(os.path.exists, trees)) == [False, False, True]
+    assert project.run(cache, other, "ls build") == "new"
+
+
+def test_a_copy_of_the_source_is_never_that_of_an_older_tree(project: Project) -> None:
+    first = project.yard.commit({"src/value": "1\n"})
+    second = commit_aside(project.yard, {"src/value": "2\n"})
+    cache = project.open_cache("cp -r src build")
+    assert [project.run(cache, commit, "cat build/value") for commit in (first, second)] == [
+        "1",
+        "2",
+    ]
+
+
+def test_source_that_differs_from_the_set_ups_is_newer_than_its_build(project: Project) -> None:
+    os.utime(project.yard.top / "deps.txt", (1, 1))
+    changed = commit_aside(project.yard, {"a.txt": "two\n"})
+    os.utime(project.yard.top / "a.txt", (1, 1))
+    project.yard.git("update-index", "--refresh")
+    cache = project.open_cache("mkdir build && touch -d @5 build/out")
+    asyncio.run(cache.prepare(changed))
+    assert project.run(cache, project.base, "find *.txt -newer build/out") == "a.txt"
+
+
+@pytest.mark.parametrize("sandbox", [True, False])
+@pytest.mark.parametrize("size", [0, mounts.COPIED_BYTES_MAX + 1])
+def test_a_dropped_package_does_not_come_back_from_the_users_directory(
+    project: Project, size: int, *, sandbox: bool
+) -> None:
+    project.yard.write({"build/old": ""})
+    dropped = commit_aside(project.yard, {"deps.txt": "new\n"})
+    cache = project.open_cache(f"{INSTALL} && truncate -s {size} build/new", sandbox=sandbox)
+    assert project.run(cache, dropped, "ls build") == "new"
+    cache = project.open_cache(f"rm build/old && truncate -s {size} build/new", sandbox=sandbox)
+    assert project.run(cache, dropped, "ls build 2>&1 | grep -c old") == "0"
+    assert os.listdir(project.yard.top / "build") == ["old"]
+
+
+@pytest.mark.parametrize("user_has_cache", [True, False])
+def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cache: bool) -> None:
+    if user_has_cache:
+        project.yard.write({"go/pkg/mod/mine": ""}, project.yard.home)
+    cache = project.open_cache("mkdir -p $HOME/go/pkg/mod && echo fetched > $HOME/go/pkg/mod/new")
+    assert project.run(cache, project.base, "cat $HOME/go/pkg/mod/new") == "fetched"
+    assert not (project.yard.home / "go/pkg/mod/new").exists()
+
+
+def test_a_shared_layout_is_kept_only_for_its_own_set_up(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(exam, "SHARED_FILES", 1)
+    other = commit_aside(project.yard, {"deps.txt": "new\n"})
+    cache, folder = project.open_cache(INSTALL), str(project.yard.runs / "layout")
+
+    async def share_layout() -> None:
+        shared = await exam.shared(await cache.prepare(project.base), project.base, folder)
+        cache.base_env = msgspec.structs.replace(cache.base_env, beneath=shared.beneath)
+        assert shared.beneath is not None
+        assert await cache.prepare(project.base) == shared
+        other_env = await cache.prepare(other)
+        assert other_env.beneath is None
+        await exam.shared(other_env, project.base, folder)
+        loan = mounts.loan_of(shared.beneath)
+        assert loan is not None
+        assert loan.prepared == other_env.prepared
+
+    asyncio.run(share_layout())
+
+
+def test_without_an_installer_the_users_environment_is_used_and_named(project: Project) -> None:
+    changed = commit_aside(project.yard, {"requirements.txt": "new\n"})
+    cache = project.open_cache(None)
+    assert asyncio.run(cache.prepare(changed)) is cache.base_env
+    assert cache.describe_missing_setup(project.base) == ""
+    assert "requirements.txt changed" in cache.describe_missing_setup(changed)
+    assert "--setup CMD" in cache.describe_missing_setup(changed)
+
+
+def make_node_project(*names: str) -> dict[str, str]:
+    root = {"dependencies": {name: f"file:libs/{name}" for name in names}}
+    packages: dict[str, object] = {"": root}
+    for name in names:
+        packages[f"libs/{name}"] = {"version": "1.0.0"}
+        packages[f"node_modules/{name}"] = {"resolved": f"libs/{name}", "link": True}
+    lock = {"lockfileVersion": 3, "packages": packages}
+    return {"package.json": json.dumps(root), "package-lock.json": json.dumps(lock)}
+
+
+@pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
+def test_the_locked_install_adds_and_removes_packages(project: Project) -> None:
+    yard = project.yard
+    for name in ("old", "new"):
+        manifest = json.dumps({"name": name, "version": "1.0.0"})
+        yard.write({f"libs/{name}/package.json": manifest, f"libs/{name}/index.js": ""})
+    base = yard.commit({**make_node_project("old"), ".gitignore": "node_modules\n"})
+    yard.write({"node_modules/old/index.js": ""})
+    replaced = commit_aside(yard, make_node_project("new"))
+    emptied = commit_aside(yard, make_node_project())
+    cache = project.open_cache(None)
+    check = "for p in old new; do node -e \"require('$p')\" 2>/dev/null && echo $p; done"
+    assert (project.run(cache, base, check), project.runs) == ("old", [])
+    assert project.run(cache, replaced, check) == "new"
+    assert project.run(cache, emptied, check) == ""
+    assert os.listdir(yard.top / "node_modules") == ["old"]
