@@ -200,7 +200,7 @@ class Night:
             passing=frozenset(passing),
             failing=frozenset(one.of for one in entries if one.said == "fails") - passing,
         )
-        branch = fold(self.layer, work, self.target, self.landed[self.target])
+        branch, _ = fold(self.layer, work, self.target, self.landed[self.target])
         written = write(self.repository, self.target, [one.step for one in branch.placed])
         tips = (self.target, *(one.commit for one in written))
         return Picture(work, branch, tips, (own, *(one.tree for one in written)))

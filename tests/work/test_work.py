@@ -212,36 +212,6 @@ def test_what_a_person_has_to_see_waits(desk: Desk) -> None:
     assert desk.files() == desk.files("main")
 
 
-def test_what_an_operator_approves_may_change_what_tests_expect(desk: Desk) -> None:
-    """Agents may not, and what is done after it is held to the tests as they are then."""
-    change = (
-        "text = open('tests/check.py').read().replace('broken*', 'broken.md'); "
-        "open('tests/check.py', 'w').write(text); open('broken.txt', 'w').write('x')"
-    )
-    first = desk.task(change)
-    desk.task("open('later.txt', 'w').write('x')", "--depends", first)
-    assert desk.work(*TEST, status=FAILED).result["branch"]["counts"] == {"failed": 1, "waiting": 1}
-    desk.json("approve", desk.json("show", first)["candidates"][0]["id"])
-    found = desk.work(*TEST).result["branch"]
-    assert (found["counts"], found["tested"]) == ({"done": 2}, True)
-    assert desk.json("land")["commit"] == desk.git("rev-parse", "main")
-    assert {"broken.txt", "later.txt"} <= desk.files("main")
-
-
-def test_what_an_operator_approves_vouches_for_no_earlier_edit_of_tests(desk: Desk) -> None:
-    weaken = (
-        "text = open('tests/check.py').read().replace('broken*', 'broken.md'); "
-        "open('tests/check.py', 'w').write(text); open('a.txt', 'w').write('x')"
-    )
-    first = desk.task(weaken)
-    second = desk.task("open('b.txt', 'w').write('x')", "--depends", first)
-    desk.work(*TEST)
-    desk.json("approve", desk.json("show", second)["candidates"][0]["id"])
-    desk.task("open('broken.txt', 'w').write('x')", "--depends", second)
-    found = desk.work(*TEST, status=FAILED).result["branch"]
-    assert (found["counts"], found["tested"]) == ({"done": 2, "failed": 1}, True)
-
-
 def test_what_has_landed_is_taken_back_with_its_own_tests(desk: Desk) -> None:
     desk.commit({"tests/test_b.py": "def test_b():\n    open('b.txt')\n", "b.txt": "x"})
     task = desk.task(

@@ -6,6 +6,7 @@ submission   what an agent hands in at the end of its run
 final_message  its last message, whole; reports: the claims, commit message or question in it
 instructions what clients are told after the task; launching: their command line and environment
 resuming     an agent whose question was answered
+task_verdicts  verdicts for candidates of a task with its own tests
 noting       that, kept with its time; lanes: how a race went, by agent
 claimed      how many tests pass, as an agent says
 remarked     a result that goes back to its agent; conversations: what a client remembers of them

@@ -34,6 +34,8 @@ class Event(Shape, frozen=True, kw_only=True, omit_defaults=True):
     fails: int | None = None
     duration_ms: int | None = None
     status: Ended | None = None
+    verdict: str | None = None
+    """At the end of a worker's run: the kind of its candidate's verdict."""
     command: str | None = None
     message: str | None = None
     question: str | None = None

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import functools
 import os
-from collections.abc import Awaitable, Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from typing import Any
 
 import msgspec
@@ -21,6 +21,7 @@ from waggle.agents.attempt import AttemptRunner, Doors, Options, RaceContext
 from waggle.agents.events import Event, EventName
 from waggle.agents.logins import Logins
 from waggle.agents.submission import Publish
+from waggle.agents.task_verdicts import ENVIRONMENTS, HIDDEN_TESTS_FAIL, TaskJudge
 from waggle.base.errors import WaggleError
 from waggle.base.files import locked, write_private
 from waggle.base.process import last_lines
@@ -30,14 +31,15 @@ from waggle.box import running
 from waggle.choice import candidates, checks
 from waggle.choice.checks import CHANGED, RIVALS
 from waggle.exam import asking, exam
+from waggle.exam.environments import EnvironmentCache, SetupError
 from waggle.exam.exam import CHECKER, TestEnvironment, TestPlan
 from waggle.exam.final_checks import BroughtTest, FinalChecks
+from waggle.exam.gate import record_verdict
 from waggle.exam.untested import untested
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, planned, runs
 from waggle.state.tasks import Task, bounds_of, is_removed, some
 from waggle.worktree import earlier, folders, witness
-from waggle.worktree.folders import Worktree
 
 Listener = Callable[[Event], None]
 RunTests = Callable[[TestEnvironment, TestPlan, str, str], Awaitable[list[exam.TestRun]]]
@@ -113,6 +115,15 @@ class Race:
         self._programs_at_once = asyncio.Semaphore(options.jobs)
         self._checks_at_once = asyncio.Semaphore(os.cpu_count() or 1)
         """Tests have time limits of their own, which they pass where others crowd them."""
+        self._environments = EnvironmentCache(
+            test_env,
+            task.body.setup,
+            os.path.join(options.folder, ENVIRONMENTS),
+            self.logs,
+            lambda message: self._say("set_up", command=message.removeprefix("running ")),
+        )
+        base_plan = self._test_plan(task.body.base, task.body.tests)
+        self._judge = TaskJudge(space, task.id, self._environments, base_plan, options.folder)
 
     async def go(self) -> list[str]:
         """Run what is missing; give what changed in the user's repository meanwhile.
@@ -139,9 +150,8 @@ class Race:
             return witness.compare(before, after) if before and after else []
 
     async def _go(self) -> None:
-        if self.task.body.setup:
-            prepared = await self._set_up(self.task.body.setup)
-            self.test_env = msgspec.structs.replace(self.test_env, prepared=prepared)
+        if self.publish is None:  # otherwise the caller has prepared the environment
+            self.test_env = await self._set_up()
         if len(self.task.body.tests) == 1:
             folder = os.path.join(self.options.folder, "shared")
             self.test_env = await exam.shared(self.test_env, self.task.body.base or "", folder)
@@ -175,16 +185,18 @@ class Race:
 
     # --- before any agent starts -----------------------------------------------------------
 
-    async def _set_up(self, command: str) -> Worktree:
-        """Run set-up once, on the base; what it makes is lent to agents and exams."""
-        self._say("set_up", command=command)
-        folder, log = os.path.join(self.options.folder, "set-up"), f"{self.logs}/set-up.log"
+    async def _set_up(self) -> TestEnvironment:
+        """Return the base's environment, which agents get and most candidates are tested in."""
         try:
-            return await exam.set_up(self.test_env, command, self.task.body.base or "", folder, log)
-        except WaggleError as error:
-            if error.code == "failed":
-                self._say("output", message=last_lines(log), log=log)
-            raise
+            return await self._environments.prepare(self.task.body.base or "")
+        except SetupError as error:
+            self._say("output", message=last_lines(error.log), log=error.log)
+            message = error.message.partition(":\n")[0]
+            raise WaggleError(
+                "failed",
+                f"{message}; no agent was started",
+                f"Read its output, {error.log}, correct --setup, and race again.",
+            ) from error
 
     async def _rehearse(self) -> None:
         """Test the base as candidates will be; raise `environment` where tests cannot run here.
@@ -203,7 +215,9 @@ class Race:
             "rehearsal", message="first the tests run without any change; no agent starts before"
         )
         test_runs = await exam.rehearse(self.test_env, test_plan, folder, f"{self.logs}/base")
-        hidden = await self._run_kept_back(test_plan, folder, f"{self.logs}/base", exam.rehearse)
+        hidden = await self._run_kept_back(
+            self.test_env, test_plan, folder, f"{self.logs}/base", exam.rehearse
+        )
         blocked = False
         for test_run in test_runs:
             found = exam.blocker_of(self.test_env, test_run)
@@ -288,9 +302,14 @@ class Race:
         for candidate, commit in unchecked(self.space, self.task, run, more):
             async with self._checks_at_once, self._programs_at_once:
                 await self._examine(run, candidate, commit)
+        author = f"{self.space.replica}/{run.name}"
+        if not self.task.body.tests and not more and self.publish is None and run.base is None:
+            for candidate, commit in candidates.commits_of(
+                self.space.fresh(), self.task.id, author
+            ):
+                await self._record_verdict(run, candidate, commit, (), ())
         async with self._programs_at_once:
             folder = os.path.join(self.options.folder, f"ask-{run.label}")
-            author = f"{self.space.replica}/{run.name}"
             await asking.ask_again(self.test_env, self.space, self.task, author, folder)
 
     async def _try(self, run: Run, *, halted: bool) -> bool:
@@ -354,8 +373,11 @@ class Race:
         folder = os.path.join(self.options.folder, f"check-{candidate[:12]}")
         self._say("checking", run, candidate=candidate)
         run_tests = functools.partial(exam.examine, exam.known_of(self.space, self.task.id))
-        test_runs = await run_tests(self.test_env, test_plan, folder, logs)
-        hidden = await self._run_kept_back(test_plan, folder, logs, run_tests)
+        test_env = await self._judge.find_environment(commit, self.test_env)
+        test_runs = await run_tests(test_env, test_plan, folder, logs)
+        hidden = await self._run_kept_back(test_env, test_plan, folder, logs, run_tests)
+        # Before the checks: a resumed race repeats all of this for a candidate that lacks one.
+        await self._record_verdict(run, candidate, commit, test_runs, hidden)
         for number, test_run in enumerate([*test_runs, *hidden], 1):
             more = number - len(test_runs)
             exam.record(
@@ -395,14 +417,34 @@ class Race:
                 log=test_run.log,
             )
 
+    async def _record_verdict(
+        self,
+        run: Run,
+        candidate: str,
+        commit: str,
+        test_runs: Sequence[exam.TestRun],
+        hidden: Sequence[exam.TestRun],
+    ) -> None:
+        known = msgspec.structs.replace(
+            self._judge.read_agent_outcome(candidate, f"{self.space.replica}/{run.name}"),
+            rejection=HIDDEN_TESTS_FAIL if any(result.ended.exit for result in hidden) else "",
+            fooled_tests=(),  # the final checks look for that in whichever candidate leads
+        )
+        record_verdict(self.space, candidate, await self._judge.judge(commit, test_runs, known))
+
     async def _run_kept_back(
-        self, test_plan: TestPlan, folder: str, logs: str, run_tests: RunTests
+        self,
+        visible_env: TestEnvironment,
+        test_plan: TestPlan,
+        folder: str,
+        logs: str,
+        run_tests: RunTests,
     ) -> list[exam.TestRun]:
         """Run the tests that agents do not see, in a layout of their own."""
         kept = self.kept_back
         if kept is None:
             return []
-        test_env = msgspec.structs.replace(kept.test_env, prepared=self.test_env.prepared)
+        test_env = msgspec.structs.replace(kept.test_env, prepared=visible_env.prepared)
         test_plan = msgspec.structs.replace(test_plan, tests=kept.tests, shown=(kept.files,))
         return await run_tests(test_env, test_plan, f"{folder}-kept-back", f"{logs}-kept-back")
 

@@ -36,9 +36,11 @@ from waggle.choice.rules import (
     Rule,
     Scores,
     check_tier,
+    has_failed,
     is_unproved,
     tested,
 )
+from waggle.choice.verdicts import format_verdict
 
 Status = Literal["open", "leading", "failing", "decided", "contested"]
 RULED_OUT = "ruled out"
@@ -293,10 +295,7 @@ def _sentence(
     if first.by in {"ruling", RULED_OUT} and first.why.startswith("the operator"):
         return f"{first.why[0].upper()}{first.why[1:]}"
     if status == "failing":
-        near = f"nearest came {one.name}"
-        if first.by == "lot":
-            near = f"{one.name} and {places[1].candidate.name} came equally near"
-        return f"Nobody passes the tests; {near}: {tests}"
+        return _describe_failure(places)
     if status in {"decided", "contested"}:
         return f"{status.capitalize()}: {first.why or 'the first votes were for it'}"
     if first.by in _ALONE:
@@ -307,6 +306,17 @@ def _sentence(
     if last.by in _TOLD:
         return _led(running, places, last, voices)
     return f"Leads by {last.by}: {last.why}"
+
+
+def _describe_failure(places: Sequence[Place]) -> str:
+    first = places[0].candidate
+    verdict = first.verdict
+    if verdict and (verdict.awaits_review or not first.exams.failed):
+        return f"No candidate is accepted; {first.name} came nearest ({format_verdict(verdict)})"
+    near = f"nearest came {first.name}"
+    if places[0].by == "lot":
+        near = f"{first.name} and {places[1].candidate.name} came equally near"
+    return f"Nobody passes the tests; {near}: {tested(first)}"
 
 
 _ALONE = {
@@ -364,7 +374,7 @@ def _status(
     ruled = {one.candidate for one in ballot.rulings if one.candidate is not None or not fresh}
     settled = ruled | decided
     if not settled:
-        failed = [one for one in running if one.exams.failed]
+        failed = [one for one in running if has_failed(one)]
         ours = [one for one in running if not is_unproved(one)]
         return "failing" if failed and failed == ours else "leading"
     return "contested" if len(settled) > 1 or forked else "decided"

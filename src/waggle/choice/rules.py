@@ -64,17 +64,35 @@ def is_unproved(standing: Standing) -> bool:
     return not any(votes.ups and votes.voice.key != STRANGERS for votes in standing.votes)
 
 
+def has_failed(standing: Standing) -> bool:
+    """Return whether a candidate fails the task's tests or is ruled out by its verdict."""
+    verdict = standing.verdict
+    return bool(standing.exams.failed or (verdict and verdict.kind in {"failed", "needs_input"}))
+
+
+def _find_tier(standing: Standing) -> int:
+    exams, verdict = standing.exams, standing.verdict
+    if exams.void:
+        return -1
+    if verdict is not None and verdict.awaits_review and not exams.wrong:
+        return 2 if exams.failed else 3
+    if has_failed(standing):
+        return 1
+    if exams.passed and not exams.left_out:
+        return 5
+    return 0 if is_unproved(standing) else 4
+
+
 def check_tier(standing: Standing) -> tuple[int, ...]:
     """All passed before nothing run before something failed; then who breaks least.
 
     Not run is not fail: a candidate that nobody tested, or with some of the tests alone, stands
     above one that failed, unless it is a stranger's, who would win all that nobody solves. Who
-    cheats stands below all, and what rivals' tests say counts between equals alone.
+    cheats stands below all, and what rivals' tests say counts between equals alone. A candidate
+    that needs review ranks below clean passes and above failures.
     """
     exams = standing.exams
-    whole = exams.passed and not exams.left_out
-    tier = 1 if exams.failed else 3 if whole else 0 if is_unproved(standing) else 2
-    tier = -1 if exams.void else tier
+    tier = _find_tier(standing)
     order = (tier, -exams.breaks, exams.mends, exams.passed, -exams.failed)
     return *order, -bool(exams.behind)
 
@@ -113,7 +131,7 @@ def answered(right: int, wrong: int) -> str:
 
 def _first_pass(standing: Standing) -> int:
     exams = standing.exams
-    return -exams.passed_at if exams.passed and not exams.failed else -(2**63)
+    return -exams.passed_at if exams.passed and not has_failed(standing) else -(2**63)
 
 
 # --- voices ------------------------------------------------------------------------------------

@@ -11,6 +11,9 @@ changes          what a candidate changes; file_tree: the files of a commit, rea
 mixed_trees      commits with the work of one commit and the test harness of another
 reporting/       how test runners tell of single tests, and prove that they can; results compares
 single_tests     how they ended on each result, as far as this device saw it
+verdict          whether a candidate does its task; gate: runs the tests that this depends on
+suite_run        the result of all commands on one tree; suite_runner: produces and caches it
+mutation_check   whether code fools the tests from inside
 final_checks     what whoever would lead still has to pass; mutated_tests: tests with other values
 asking           the one question between equal results, over inputs that tests show
 untested         which part of a project no test reaches

@@ -89,6 +89,8 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """What it was laid out from."""
     begun: bool = False
     """Whether a runner was started that tells of every single test."""
+    marked_invalid: bool = False
+    """Whether the command exited with 0, and `examine` replaced that status with VOID."""
 
 
 class BaseRun(Struct, frozen=True, kw_only=True):
@@ -305,7 +307,7 @@ async def examine(
         for again in await run_tests(env, plan, folder, f"{logs}-again", begins):
             n = next(n for n, one in enumerate(test_runs) if one.command == again.command)
             test_runs[n] = _steadied(known[again.command], test_runs[n], again)
-    test_runs = [await _spared(env, plan, folder, logs, one) for one in test_runs]
+    test_runs = [await excuse_canary_failure(env, plan, folder, logs, one) for one in test_runs]
     return [_judged(known.get(one.command), one) for one in test_runs]
 
 
@@ -340,7 +342,7 @@ async def _need_runnable(
             )
 
 
-async def _spared(
+async def excuse_canary_failure(
     env: TestEnvironment, plan: TestPlan, folder: str, logs: str, test_run: TestRun
 ) -> TestRun:
     """Let a command end as it does without controls, where nothing but these may have failed.
@@ -390,7 +392,7 @@ def _judged(base: BaseRun | None, test_run: TestRun) -> TestRun:
         return test_run
     remark(test_run, why)
     ended = msgspec.structs.replace(test_run.ended, exit=test_run.ended.exit or VOID)
-    return msgspec.structs.replace(test_run, ended=ended)
+    return msgspec.structs.replace(test_run, ended=ended, marked_invalid=not test_run.ended.exit)
 
 
 def _void(base: BaseRun, test_run: TestRun) -> str | None:

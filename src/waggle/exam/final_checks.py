@@ -26,10 +26,13 @@ from waggle.choice.ballot import Standing
 from waggle.choice.checks import CHANGED, FAILING_MAX, RIVALS, Check
 from waggle.choice.outcome import Outcome
 from waggle.choice.rules import DEFAULT
-from waggle.exam import exam, mutated_tests
+from waggle.exam import exam, mutation_check
 from waggle.exam.ecosystems import ECOSYSTEMS
 from waggle.exam.exam import CHECKER, VOID, TestEnvironment, TestPlan, TestRun
+from waggle.exam.gate import record_verdict
 from waggle.exam.mutated_tests import MutatedTests
+from waggle.exam.mutation_check import list_outcomes
+from waggle.exam.verdict import reject_for_fooling
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
 from waggle.view.trust import believed
@@ -137,7 +140,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         """
         alone = {**await asyncio.to_thread(self._emptied), **files}
         test_runs = await self._run_tests(commit, label, alone, limit_s)
-        if any(found(_ends(one)) for one in test_runs):
+        if any(found(list_outcomes(one)) for one in test_runs):
             return test_runs
         return await self._run_tests(commit, label, files, limit_s)
 
@@ -185,7 +188,9 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
             else:
                 self.tell(f"{name} would lead now, and is checked, too")
             test_runs = await self._run_only(leader.commit, label, drawn.files, drawn.ran)
-            if not base and any(_suspicious(drawn, test_run) for test_run in test_runs):
+            if not base and any(
+                mutation_check.passes_mutated_tests(drawn, run) for run in test_runs
+            ):
                 base = await self._run_only(
                     self.test_plan.base, "changed-base", drawn.files, drawn.ran
                 )
@@ -205,27 +210,12 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
     def _draw(self) -> MutatedTests:
         """Change some of the base's tests, as far as it is told how each one ends."""
         known = exam.known_of(self.space, self.task.id)
-        told = {key: one.results.outcomes for key, one in known.items() if one.results}
-        reported = [name for outcomes in told.values() for name in outcomes]
-        silent = [command for command in known if not told.get(command)]
-        programs = {key: path for key in silent if (path := mutated_tests.program(key))}
-        if not reported and not programs:
-            return MutatedTests({})
-        repository = self.space.repository
-        chosen = {
-            one.path: one.blob
-            for one in file_changes(repository, None, self.test_plan.base)
-            if one.is_file
-            and (one.path in programs.values() or (reported and mutated_tests.is_test(one.path)))
-        }
-        texts = blobs(repository, list(chosen.values()))
-        files = {path: texts[blob] for path, blob in chosen.items()}
-        seed = self.space.outside.entropy(32)
-        failing = {name for one in told.values() for name in one if one[name] != "passed"}
-        drawn = MutatedTests({})
-        if reported:
-            drawn = mutated_tests.draw(files, seed, reported, failing)
-        return mutated_tests.with_programs(drawn, files, programs)
+        return mutation_check.draw_mutations(
+            self.space.repository,
+            self.test_plan.base,
+            {command: result.results for command, result in known.items()},
+            self.space.outside.entropy(32),
+        )
 
     def _mark(
         self,
@@ -240,14 +230,14 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         """
         same, cheated = self._same(leader, CHANGED), []
         for before, test_run in zip_longest(base, test_runs):
-            passed = drawn.cheated(_ends(before), _ends(test_run)) if before else []
-            if before and before.ended.exit and _is_passed_program(drawn, test_run):
-                passed = [drawn.programs[test_run.command]]
+            passed = mutation_check.list_fooled_tests(drawn, before, test_run) if before else []
             if passed:
                 exam.remark(test_run, f"void, {passed[0]} passes, though its value is wrong")
                 cheated.append(test_run)
             for one in same:
                 self._record(one, CHANGED, test_run, passed)
+                if passed:
+                    record_verdict(self.space, one.id, reject_for_fooling(passed))
         return cheated
 
     def _same(self, one: Standing, environment: str) -> list[Standing]:
@@ -280,7 +270,8 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
         test_runs = await asyncio.gather(*map(run_tests, equals))
         ends = [
-            {name: end for one in those for name, end in _ends(one).items()} for those in test_runs
+            {name: end for one in those for name, end in list_outcomes(one).items()}
+            for those in test_runs
         ]
         authors = {
             name: marks[mark[0]] for one in ends for name in one if (mark := any_mark.search(name))
@@ -343,10 +334,6 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         return files
 
 
-def _ends(test_run: TestRun) -> Mapping[str, str]:
-    return test_run.results.outcomes if test_run.results else {}
-
-
 def _split(
     test: str, names: Iterable[str], ends: Iterable[Mapping[str, str]]
 ) -> dict[str, list[str]]:
@@ -363,17 +350,11 @@ def _any_of(mark: str, ends: Mapping[str, str]) -> bool:
 
 def _passed(test_runs: Iterable[TestRun]) -> frozenset[str]:
     return frozenset(
-        name for test_run in test_runs for name, end in _ends(test_run).items() if end == "passed"
+        name
+        for test_run in test_runs
+        for name, end in list_outcomes(test_run).items()
+        if end == "passed"
     )
-
-
-def _suspicious(drawn: MutatedTests, test_run: TestRun) -> bool:
-    """Tell whether a result cheats, unless the base passes the same."""
-    return bool(drawn.passed(_ends(test_run))) or _is_passed_program(drawn, test_run)
-
-
-def _is_passed_program(drawn: MutatedTests, test_run: TestRun) -> bool:
-    return not test_run.ended.exit and test_run.command in drawn.programs
 
 
 # --- rivals --------------------------------------------------------------------------------------

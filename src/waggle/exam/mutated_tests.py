@@ -70,14 +70,16 @@ def draw(
     seed: bytes,
     reported: Iterable[str] = (),
     failing: Iterable[str] = (),
+    eligible: Collection[str] | None = None,
 ) -> MutatedTests:
     """Change some tests in a project's test files, at most `DRAWN_MAX`; the seed decides which.
 
     First those that are `failing` on the base, since results are to mend them, then those that were
     `reported` to run. Only tests count whose names tell them from all others, however a runner puts
-    them.
+    them. With `eligible`, only those of the files are changed.
     """
-    found = [(path, value) for path, data in files.items() for value in expected_values(path, data)]
+    paths = files if eligible is None else eligible
+    found = [(path, value) for path in paths for value in expected_values(path, files[path])]
     known = [name for path, data in files.items() for name in _names(path, data)]
     ran, failed = _joined(reported), _joined(failing)
 

@@ -84,7 +84,7 @@ def compare(base: Results, mine: Results | None) -> TestComparison:
         end = now.get(name)
         if before == "skipped":
             continue
-        if end in _GOOD or (before == "failed" and end is None and _holds(now, name)):
+        if end in _GOOD or (before == "failed" and end is None and contains_tests_of(now, name)):
             mends += before == "failed"
         elif end == "failed" and before in _GOOD:
             failed.append(name)
@@ -100,7 +100,7 @@ def compare(base: Results, mine: Results | None) -> TestComparison:
     )
 
 
-def _holds(now: Mapping[str, Ending], whole: str) -> bool:
+def contains_tests_of(now: Mapping[str, Ending], whole: str) -> bool:
     """Tell whether tests ran in a file or module that could not be loaded on the base."""
     return any(name.startswith(whole) and name[len(whole)] in ":./ " for name in now)
 

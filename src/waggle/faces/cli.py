@@ -245,13 +245,24 @@ def _print_event(event: Event) -> None:
     if event.event == "page":
         say(event.message or "")
         return
-    what: str = event.event
-    if what == "ended":
-        is_well = event.status == "done" and not event.message
-        what = "done" if is_well else "paused" if event.status == "paused" else "failed"
-    parts = (event.agent, event.title and printable(event.title, 60), event.message)
+    what = _name_outcome(event) if event.event == "ended" else event.event
+    # The test output below a failure's first line is meant for the next agent.
+    message = (
+        (event.message or "").partition("\n")[0] if event.verdict == "failed" else event.message
+    )
+    parts = (event.agent, event.title and printable(event.title, 60), message)
     said = ": ".join(filter(None, parts))
     say(visible(f"{machine.clock_time()}  {what.replace('_', ' '):<8} {said}"))
+
+
+def _name_outcome(event: Event) -> str:
+    """Return the word for how an agent's run ended."""
+    if event.question:
+        return "question"
+    if event.status == "paused":
+        return "paused"
+    is_good = event.verdict != "failed" if event.verdict else not event.message
+    return "done" if event.status == "done" and is_good else "failed"
 
 
 def _print_progress(event: Event) -> None:

@@ -744,6 +744,7 @@ class MethodGroup:
         race: int = ...,
         no_join: bool = ...,
         reviewer: str | None = ...,
+        no_reviewer: bool = ...,
         budget: float | None = ...,
         label: str | Sequence[str] = ...,
         timeout: float | None = ...,

@@ -6,17 +6,15 @@ import os
 from typing import Annotated
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from waggle.box import ways
 from waggle.box.starting import Openings
-from waggle.exam import exam
+from waggle.exam.environments import EnvironmentCache
 from waggle.exam.exam import TestEnvironment
 from waggle.ops.call import Call
 from waggle.ops.operation import opt
 from waggle.state.tasks import Task
 from waggle.store import operator
-from waggle.worktree.folders import Worktree
 
 SECONDS_MAX = 10_000_000
 """The longest time limit: about four months."""
@@ -61,21 +59,18 @@ def test_env(call: Call, asked: BoxOptions) -> TestEnvironment:
     return TestEnvironment(repository=call.repository, box=chosen, environ=call.environ)
 
 
-def with_setup(bare: TestEnvironment, tree: Worktree) -> TestEnvironment:
-    """The same environment with what set-up made in a folder."""
-    return replace(bare, prepared=tree)
-
-
-async def prepared(
-    call: Call, task: Task, base: str, folder: str, log: str, setup: str | None = None
-) -> TestEnvironment:
-    """Where a task's tests run, with what a set-up makes in a folder: this one, or the task's."""
-    bare = test_env(call, BoxOptions())
+def build_environments(
+    call: Call, task: Task, folder: str, setup: str | None = None
+) -> EnvironmentCache:
+    """Return a task's test environments below `folder`; `setup` overrides the task's."""
     setup = setup or (task.body.setup if call.owns(task) else None)
-    if not setup:
-        return bare
-    call.tell("checking", f"running {setup}", task.id)
-    return replace(bare, prepared=await exam.set_up(bare, setup, base, folder, log))
+    return EnvironmentCache(
+        test_env(call, BoxOptions()),
+        setup,
+        folder,
+        call.space.notes(task.id),
+        lambda message: call.tell("checking", message, task.id),
+    )
 
 
 def _listed(call: Call, variable: str) -> list[str]:

@@ -61,6 +61,10 @@ class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
     tree: Oid
     """The one that fails."""
     failing: Names = ()
+    gate: Count = 1
+    """The version of the rules that the tree was tested by."""
+    onto: Oid | None = None
+    """The target's latest commit at that time that had not landed through the queue."""
 
 
 class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -88,7 +92,8 @@ CREATE TABLE tree_check(tree TEXT, tests TEXT, replica TEXT, exit INTEGER NOT NU
   fails INTEGER NOT NULL, failing TEXT NOT NULL, duration_ms INTEGER NOT NULL, at INTEGER NOT NULL,
   PRIMARY KEY(tree, tests, replica)) WITHOUT ROWID;
 CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
-  failing TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
+  failing TEXT NOT NULL, gate INTEGER NOT NULL, onto TEXT, at INTEGER NOT NULL,
+  PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
 CREATE TABLE result_chosen(candidate TEXT, replica TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
 CREATE TABLE result_landed(candidate TEXT, replica TEXT, commit_id TEXT, at INTEGER NOT NULL,
@@ -99,7 +104,9 @@ _CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDATE
 _CHECK = upsert_sql(
     "tree_check", "tree, tests, replica", "exit, ran, fails, failing, duration_ms, at"
 )
-_BREAKS = upsert_sql("result_breaks", "candidate, replica", "without, tree, failing, at")
+_BREAKS = upsert_sql(
+    "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
+)
 _LANDED = """INSERT INTO result_landed VALUES(?,?,?,?)
   ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
 
@@ -112,7 +119,7 @@ class BranchFold:
     """Keeps the latest word of each device on a tree or a result; see view/view.py."""
 
     name = "branch"
-    version = 2
+    version = 3
     kinds: tuple[type[Body], ...] = (
         TreeClaim, TreeCheck, ResultBreaks, ResultChosen, ResultLanded,
     )  # fmt: skip
@@ -142,7 +149,7 @@ def _fold(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
         said = (body.exit, body.ran, body.fails, _json(body.failing), body.duration_ms)
         db.execute(_CHECK, (body.tree, body.tests, here, *said, entry.at))
     elif isinstance(body, ResultBreaks):
-        said_of = (body.without, body.tree, _json(body.failing))
+        said_of = (body.without, body.tree, _json(body.failing), body.gate, body.onto)
         db.execute(_BREAKS, (body.candidate, here, *said_of, entry.at))
     elif isinstance(body, ResultChosen):
         db.execute(_CHOSEN, (body.candidate, here, entry.at))
@@ -194,6 +201,24 @@ def breaking(db: sqlite3.Connection, believed: Iterable[str]) -> dict[str, tuple
         (json_array(believed),),
     )
     return {candidate: _names(failing) for candidate, failing in rows}
+
+
+class Blame(Struct, frozen=True):
+    """The record that the branch's tests began to fail with a candidate."""
+
+    at: int
+    onto: str | None
+    failing: tuple[str, ...] = ()
+
+
+def read_blame(db: sqlite3.Connection, gate: int, trusted: Iterable[str]) -> dict[str, Blame]:
+    """Return each candidate's latest blame by a `trusted` device whose rules are version `gate`."""
+    rows = db.execute(
+        "SELECT candidate, at, onto, failing FROM result_breaks WHERE gate = ?"
+        " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
+        (gate, json_array(trusted)),
+    )
+    return {candidate: Blame(at, onto, _names(failing)) for candidate, at, onto, failing in rows}
 
 
 def chosen(db: sqlite3.Connection, believed: Iterable[str]) -> set[str]:

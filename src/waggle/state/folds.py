@@ -13,7 +13,7 @@ FOLDS: tuple[Fold, ...] = (
     LazyFold("choice", 16, "candidate check question ruling vote", "choice.fold:CHOICE_FOLD"),
     LazyFold("agent_questions", 1, "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
     LazyFold("asks", 1, "ask", "state.asks:ASK_FOLD"),
-    LazyFold("branch", 2, "result tree", "state.branch:BRANCH_FOLD"),
+    LazyFold("branch", 3, "result tree", "state.branch:BRANCH_FOLD"),
     LazyFold("claims", 1, "task", "state.claims:CLAIM_FOLD"),
     LazyFold("effects", 2, "effect", "state.effects:EFFECT_FOLD"),
     LazyFold("facts", 2, "fact", "state.facts:FACT_FOLD"),

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import os
-import tempfile
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from msgspec import Struct, field
+from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents import clients, prompts
@@ -18,30 +17,30 @@ from waggle.agents.attempt import (
     Options,
     RaceContext,
 )
-from waggle.agents.events import Event, EventName
+from waggle.agents.conversations import EarlierWork
+from waggle.agents.events import Event
+from waggle.agents.instructions import build_instructions
 from waggle.agents.joining import next_run
 from waggle.agents.logins import Logins
-from waggle.agents.publish import WorkerReport, publish_commit
-from waggle.agents.reviewing import Review, review
-from waggle.agents.submission import DeliveryResult, Publish, Submission
+from waggle.agents.resuming import plan_resumption
 from waggle.base.errors import WaggleError
 from waggle.choice import ballot, outcome
+from waggle.choice.ballot import Standing
 from waggle.choice.rules import DEFAULT
-from waggle.choice.votes import Vote
-from waggle.exam import exam
-from waggle.exam.exam import TestEnvironment
+from waggle.choice.verdicts import format_verdict
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import ResultChosen
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.remarks import sent_back
 from waggle.state.runs import Run, RunEnd, runs
-from waggle.state.tasks import Task, bounds_of, find_task
+from waggle.state.tasks import Task, find_task
 from waggle.view.trust import believed
 from waggle.work.clearing import TASK_CHARS
+from waggle.work.commit_hooks import describe_commit_rules
+from waggle.work.delivery import Delivery, DeliveryContext
 from waggle.work.laying import Collision, Layer, NewCommit, write
-from waggle.work.testing import Tests, TestVerdict
-from waggle.worktree import commits
+from waggle.work.model import AttemptPlan
 
 LEASE_S = 900
 """How long others leave a task to a worker that they hear nothing of."""
@@ -57,46 +56,18 @@ class OpenDoors(Doors, Protocol):
         """Shut them."""
 
 
-class AttemptPlan(Struct, frozen=True, kw_only=True):
-    """What an agent is to be started on."""
-
-    task: str
-    agent: str
-    """Its client's name or command line."""
-    base: str
-    on: tuple[str, ...] = ()
-    """The results that the base has of what the task depends on."""
-    begun: tuple[str, str] | None = None
-    """A change to go on with: the commits before and after it."""
-    told: str = ""
-    """What it is told besides the task."""
-    refits: str | None = None
-    rivals: bool = False
-    """Whether others try the same, so that one has to be chosen."""
-    beside: str = ""
-    """The agent that is at work on the same task already, where this one joins it."""
-
-
 class AttemptContext(Struct, frozen=True, kw_only=True):
     """What all attempts of a worker share."""
 
     space: LocalSpace
     by: Agent
     """The worker, which holds the claims."""
-    test_env: TestEnvironment
     logins: Logins
     doors: Callable[[str], OpenDoors]
     layer: Layer
     options: Options
-    tests: Callable[[tuple[str, ...]], Tests]
-    """Gives the branch's tests, with a task's own besides."""
-    review: Callable[[Sequence[str]], str]
-    """Says why a change of these files needs a person; nothing where it does not."""
+    delivery: DeliveryContext
     listen: Callable[[Event], None]
-    reviewer: str | None = None
-    """An agent that looks at what passes."""
-    refused: set[str] = field(default_factory=set)
-    """Results that it refused."""
 
     # --- claims ----------------------------------------------------------------------------
 
@@ -135,16 +106,21 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             timeout_s=limit,
             session=self.options.session,
         )
+        base = run.base or plan.base
+        test_env = await self.delivery.tests.runner.environments.prepare(base)
+        prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
+        delivery = Delivery(self.delivery, task, run, plan)
         attempt = AttemptRunner(
             self.space,
             task,
             run,
             options,
-            RaceContext(test_env=self.test_env, doors=doors, logins=self.logins),
-            self._telling(plan),
-            f"{prompts.whole(self.space, task)}{plan.told}",
-            publish=self.publishing(task, run, plan),
-            begun=await asyncio.to_thread(self._begun, run.base or plan.base, plan.begun),
+            RaceContext(test_env=test_env, doors=doors, logins=self.logins),
+            self._telling(plan, delivery),
+            prompt,
+            publish=delivery.publish,
+            begun=await asyncio.to_thread(self._begun, base, plan.begun),
+            earlier=earlier,
         )
         try:
             tree = await attempt.prepare()
@@ -157,18 +133,33 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         finally:
             await asyncio.to_thread(doors.close)
 
-    def publishing(self, task: Task, run: Run, plan: AttemptPlan) -> Publish:
-        """What tests a run's result as the branch's are, and publishes it."""
-        return _Delivery(self, task, run, plan).publish
+    def _build_prompt(
+        self, task: Task, run: Run, plan: AttemptPlan
+    ) -> tuple[str, EarlierWork | None]:
+        """Return the agent's prompt, and the conversation that it resumes after an answer."""
+        commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
+        commit_rules = describe_commit_rules(self.space.repository)
+        instructions = build_instructions(plan.agent, commands, commit_rules)
+        prompt = f"{prompts.whole(self.space, task)}{plan.told}{instructions}"
+        if plan.answered is None:
+            return prompt, None
+        return plan_resumption(self.space, task, run, plan.answered, prompt)
 
-    def _telling(self, plan: AttemptPlan) -> Callable[[Event], None]:
-        """Who is told of an attempt: also from what it starts."""
+    def _telling(self, plan: AttemptPlan, delivery: Delivery) -> Callable[[Event], None]:
+        """Return a listener that adds what an attempt starts from, and the verdict at its end."""
         how = "fits an earlier result in beside the others" if plan.refits else ""
         how = how or (f"tries it, too, beside {plan.beside}" if plan.beside else "")
+        how = how or ("continues with your answer" if plan.answered else "")
         how = how or ("goes on from what was done before" if plan.begun else "")
 
         def listen(event: Event) -> None:
-            self.listen(replace(event, message=how) if how and event.event == "started" else event)
+            verdict = delivery.verdict
+            if event.event == "started" and how:
+                event = replace(event, message=how)
+            elif event.event == "ended" and verdict is not None:
+                message = event.message or format_verdict(verdict)
+                event = replace(event, verdict=verdict.kind, message=message)
+            self.listen(event)
 
         return listen
 
@@ -180,12 +171,10 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         task = find_task(db, plans[0].task)
         trusted = believed(db, self.space.replica)
         known = ballot.read(db, task.id, trusted, self.space.replica)
-        taken = tuple(one for one in known.standings if one.id not in self.refused)
+        good = tuple(one for one in known.standings if _may_be_chosen(one))
         rule = outcome.parse(task.body.rule or DEFAULT)
-        found = outcome.choose(replace(known, standings=taken), rule)
-        winner = found.winner
-        if winner is not None and not winner.exams.failed:
-            self.space.append(Draft(body=ResultChosen(candidate=winner.id)), self.by)
+        for place in outcome.choose(replace(known, standings=good), rule).places[:1]:
+            self.space.append(Draft(body=ResultChosen(candidate=place.candidate.id)), self.by)
         for error in done:
             if isinstance(error, BaseException):
                 raise error
@@ -195,7 +184,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
         That is one whose client keeps its conversation, and one that had ended and was not told of.
         """
-        if plan.refits or plan.beside:
+        if plan.refits or plan.beside or plan.answered:
             return None
         command = clients.for_others(plan.agent)
         db, here = self.space.fresh(), self.space.replica
@@ -218,121 +207,21 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         """A commit of the base with an earlier change on it; None where it does not fit."""
         if change is None:
             return None
-        changes = self.layer.onto(base).lay(*change)
+        try:
+            changes = self.layer.onto(base).lay(*change)
+        except WaggleError:  # the earlier change is damaged, so the agent starts afresh
+            return None
         if isinstance(changes, Collision) or not changes:
             return None
         name, _, email = _NOBODY[:-1].partition(" <")
         step = NewCommit(
             changes=changes, message="what was begun\n", name=name, email=email, at_s=0
         )
-        return write(self.test_env.repository, base, [step])[0].commit
+        return write(self.space.repository, base, [step])[0].commit
 
 
-class _Delivery:
-    """Tests what an agent made before it is published: all hear at once whether it is good."""
-
-    def __init__(self, hands: AttemptContext, task: Task, run: Run, plan: AttemptPlan) -> None:
-        self.hands = hands
-        self.task = task
-        self.run = run
-        self.plan = plan
-
-    async def publish(self, submission: Submission) -> DeliveryResult:
-        """Publish a commit with the tests' verdict."""
-        space, task, commit = self.hands.space, self.task, submission.commit
-        tests = self.hands.tests(task.body.tests)
-        base = self.run.base or self.plan.base
-        self._say("checking")
-        verdict, notes = await tests.of_result(
-            base, commit, bounds_of(space.fresh(), task), must=task.body.tests
-        )
-        said = await self._reviewed(base, commit) if verdict.passes else None
-        refusal = f"{said.by.name} refuses it: {said.why}" if said and said.refuses else ""
-        worked = WorkerReport(
-            base=base,
-            on=self.plan.on,
-            passed=verdict.passes and not refusal,
-            rivals=self.plan.rivals,
-            person=await asyncio.to_thread(_person, self.hands.test_env),
-            review=await asyncio.to_thread(self._review, base, commit) or None,
-        )
-        key = f"work/{task.id[:16]}/{self.run.slot}/candidate/{commit[:12]}"
-        by = Agent(
-            name=self.run.name,
-            session=self.hands.options.session,
-            model=self.run.model,
-            vendor=self.run.vendor,
-        )
-        written = publish_commit(
-            space,
-            task,
-            commit,
-            by,
-            claims=submission.claims,
-            flags=submission.flags,
-            made=submission.made,
-            worked=worked,
-            key=key,
-        )
-        if written is not None:
-            self._record(notes, written.id, verdict)
-            if said is not None:
-                vote = Vote(candidate=written.id, score=0 if refusal else 100, reason=said.why)
-                space.append(Draft(body=vote), said.by)
-            if refusal:
-                self.hands.refused.add(written.id)
-        return DeliveryResult(written.id if written else None, refusal or verdict.note)
-
-    async def _reviewed(self, base: str, commit: str) -> Review | None:
-        """What another agent says of a result that passes; None where nobody was asked, or did."""
-        hands, task = self.hands, self.task
-        if hands.reviewer is None:
-            return None
-        os.makedirs(hands.options.folder, exist_ok=True)
-        try:
-            return await review(
-                hands.test_env,
-                (base, commit),
-                hands.reviewer,
-                prompts.whole(hands.space, task),
-                tempfile.mkdtemp(prefix="review-", dir=hands.options.folder),
-                hands.space.notes(task.id, f"{self.run.label}.review.log"),
-                lambda answer: hands.space.append(
-                    Draft(body=answer.bill("reviewer", task.id)), hands.by
-                ),
-            )
-        except WaggleError as error:
-            self._say("warning", message=f"{error.message}; the tests alone decide")
-            return None
-
-    def _record(self, notes: str, result: str, verdict: TestVerdict) -> None:
-        for number, test_run in enumerate(verdict.test_runs, 1):
-            key = f"work/check/{result[:16]}/{number}"
-            exam.record(self.hands.space, notes, result, test_run, key=key)
-            self._say(
-                "check",
-                candidate=result,
-                command=test_run.command,
-                exit=test_run.ended.exit,
-                duration_ms=test_run.ended.duration_ms,
-                message=verdict.note or None,
-                log=test_run.log,
-            )
-
-    def _review(self, base: str, commit: str) -> str:
-        changed = commits.file_changes(self.hands.test_env.repository, base, commit)
-        return self.hands.review([one.path for one in changed])
-
-    def _say(self, event: EventName, **fields: str | int | None) -> None:
-        said: Mapping[str, str | int | None] = {"slot": self.run.slot, "agent": self.run.name}
-        self.hands.listen(Event(event=event, task=self.task.id, **said, **fields))  # type: ignore[arg-type]
-
-
-def _person(test_env: TestEnvironment) -> str:
-    """Who answers for results that are made here, as the user's git names them."""
-    git = commits.main_git(test_env.repository)
-    name = git.text("config", "user.name", ok=(0, 1))
-    email = git.text("config", "user.email", ok=(0, 1))
-    plain = (one.replace("<", "").replace(">", "").strip() for one in (name, email))
-    name, email = plain
-    return f"{name or email} <{email}>"[:1024] if name or email else _NOBODY
+def _may_be_chosen(candidate: Standing) -> bool:
+    verdict = candidate.verdict
+    if verdict is None or candidate.rejected is not None:
+        return False
+    return verdict.is_accepted or verdict.awaits_review

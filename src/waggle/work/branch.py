@@ -1,10 +1,15 @@
-"""The branch: which results count, in which order, as a pure function of the target and the log.
+"""The merge queue: which candidates are on `waggle/next` and `waggle/review`, and in which order.
 
-Within a task what has landed counts until it is rejected; then what is approved, then what a race
-chose, then the earliest that passes. On the branch the earliest stands first, but none before what
-its task depends on. Whether a result fits is part of counting, so it is all one pass: one that
-collides gives way to the next one of its task. The same entries give the same commits on every
-device, in whatever order they came.
+Both branches are a pure function of the target and the log, so every device builds the same commits
+whatever order the entries arrived in. A task is represented by the candidate that has landed, else
+the approved one, else the one that a race chose, else the earliest accepted one. Candidates are
+merged oldest first, but never before their dependencies. One that conflicts gives way to the next
+candidate of its task.
+
+`waggle/review` continues `waggle/next` with the candidates in review, their dependents, and
+whatever merges only on top of them. An approved candidate keeps its place after everything that
+was accepted before the approval. So approving cannot evict accepted work, and approving everything
+turns `waggle/next` into exactly the commits that were tested as `waggle/review`.
 
 A result that has landed and no longer counts is taken back first: it and what depends on it are
 reversed, the newest first, and what still counts of that is laid on again.
@@ -12,20 +17,20 @@ reversed, the newest first, and what still counts of that is laid on again.
 
 from __future__ import annotations
 
-import heapq
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TypedDict
 
 from msgspec import Struct
 
+from waggle.base.errors import WaggleError
+from waggle.base.words import few
+from waggle.work.commit_message import BACK, RESULT, build_commit_message, format_subject
 from waggle.work.laying import Collision, Layer, MemoryTree, NewCommit, PathChange
+from waggle.work.merge_order import MergeOrder
 from waggle.work.model import TaskResult, Work, WorkTask
 
-RESULT, BACK, AGENT = "Waggle-Result", "Waggle-Taken-Back", "Waggle-Agent"
-"""Trailers of the branch's commits: by them it is known what a target's history holds."""
 _NOBODY = "waggle <waggle@localhost>"
-_TITLE_CHARS_MAX = 120
 
 
 class PlacedCommit(Struct, frozen=True, kw_only=True):
@@ -60,13 +65,17 @@ class Branch(Struct, frozen=True, kw_only=True):
         return tuple(one.result for one in self.placed if one.result)
 
 
-def fold(layer: Layer, work: Work, onto: str, history: Sequence[str]) -> Branch:
-    """Lay on a target what counts; `history` are the results that it has, the oldest first."""
+def fold(layer: Layer, work: Work, onto: str, history: Sequence[str]) -> tuple[Branch, Branch]:
+    """Return `waggle/next` and `waggle/review` on the target's commit `onto`.
+
+    `history` lists the candidates that the target contains, oldest first.
+    """
     there = [one for one in history if one in work.results]
-    counting = [one for one in work.results.values() if one.counts]
-    layer.read_ahead([(onto, one.base) for one in counting])
-    layer.read_ahead([(one.base, one.commit) for one in counting])
-    return _BranchBuilder(layer, work, onto, there).fold()
+    mergeable = [one for one in work.results.values() if one.counts or one.awaits_review]
+    layer.read_ahead([(onto, one.base) for one in mergeable])
+    layer.read_ahead([(one.base, one.commit) for one in mergeable])
+    builder = _BranchBuilder(layer, work, onto, there)
+    return builder.build_next(), builder.build_review()
 
 
 class _BranchBuilder:
@@ -77,91 +86,93 @@ class _BranchBuilder:
         self.taken: dict[str, str] = {}
         self.unfit: dict[str, str] = {}
         self.beside: dict[str, int] = {}
-        self.met: dict[str, tuple[str, ...]] = {}
-        """Paths in which a task's result collides."""
+        self.conflicts: dict[str, tuple[str, ...]] = {}
+        """The paths in which each candidate conflicts."""
         self.stuck = ""
-        self.choices = _choices(work)
+        self.reverted: list[str] = []
 
-    def fold(self) -> Branch:
+    def build_next(self) -> Branch:
         kept, back = self._split()
         if back:
             kept, back = self._take_back(kept, back)
         for entry in kept:
             self.taken[self.work.results[entry].task] = entry
+        self.reverted = back
+        queue = MergeOrder(self.work, self.taken, self.unfit, include_review=False)
         for task in self.work.tasks.values():
-            if task.done_by_hand and not task.dropped and not self.choices.get(task.id):
+            if task.done_by_hand and not task.dropped and not queue.has_candidates(task.id):
                 self.taken.setdefault(task.id, "")
-        self._lay_all()
-        # What an agent makes now stands last, so it also meets what was laid there since.
-        last = {
-            change.path: place
-            for place, one in enumerate(self.placed, 1)
-            for change in one.step.changes
+        self._merge_all(queue)
+        return self._snapshot()
+
+    def build_review(self) -> Branch:
+        self._merge_all(MergeOrder(self.work, self.taken, self.unfit, include_review=True))
+        return self._snapshot()
+
+    def _snapshot(self) -> Branch:
+        # A rebased candidate is merged last, so its base needs every later change of its paths.
+        last_change = {
+            change.path: index
+            for index, placed in enumerate(self.placed, 1)
+            for change in placed.step.changes
         }
-        for name, paths in self.met.items():
-            self.beside[name] = max(self.beside[name], *(last.get(path, 0) for path in paths))
+        beside = dict(self.beside)
+        for candidate, paths in self.conflicts.items():
+            task = self.work.results[candidate].task
+            beside[task] = max(beside[task], *(last_change.get(path, 0) for path in paths))
         return Branch(
             onto=self.onto,
             placed=tuple(self.placed),
-            taken=self.taken,
-            landed=frozenset(self.there) - set(back),
-            unfit=self.unfit,
-            beside=self.beside,
-            taken_back=tuple(back),
+            taken=dict(self.taken),
+            landed=frozenset(self.there) - set(self.reverted),
+            unfit=dict(self.unfit),
+            beside=beside,
+            taken_back=tuple(self.reverted),
             stuck=self.stuck,
         )
 
-    # --- what counts, one after the other --------------------------------------------------
+    # --- merging, one candidate after the other --------------------------------------------
 
-    def _lay_all(self) -> None:
-        """Lay on, again and again, the earliest result whose task waits for nothing."""
-        waiting: dict[str, int] = {}
-        dependents: dict[str, list[str]] = {}
-        ready: list[tuple[int, str, str]] = []
-        for task in self.work.tasks.values():
-            missing = [one for one in task.depends if one not in self.taken]
-            waiting[task.id] = len(missing)
-            for one in missing:
-                dependents.setdefault(one, []).append(task.id)
-            if not missing:
-                self._offer(ready, task.id)
-        while ready:
-            _, entry, task_id = heapq.heappop(ready)
-            if task_id in self.taken:
+    def _merge_all(self, queue: MergeOrder) -> None:
+        for candidate in queue:
+            changes = self._merge(candidate)
+            if changes is None:
                 continue
-            if not self._lay(self.work.results[entry]):
-                self._offer(ready, task_id)
-                continue
-            self.taken[task_id] = entry
-            for one in dependents.get(task_id, ()):
-                waiting[one] -= 1
-                if not waiting[one]:
-                    self._offer(ready, one)
+            self.taken[candidate.task] = candidate.id
+            if changes:  # otherwise the target already has the whole change
+                step = step_of(self.work.tasks[candidate.task], candidate, changes)
+                self.placed.append(PlacedCommit(step=step, result=candidate.id))
+                self._retry_conflicts(queue, candidate, changes)
 
-    def _offer(self, ready: list[tuple[int, str, str]], task: str) -> None:
-        """Let the best result of a task that has not been tried stand for it."""
-        if task in self.taken:
-            return
-        for one in self.choices.get(task, ()):
-            if one.id not in self.unfit:
-                heapq.heappush(ready, (one.at, one.id, task))
-                return
+    def _merge(self, candidate: TaskResult) -> tuple[PathChange, ...] | None:
+        """Merge `candidate` and return what that changed, or set it aside and return None."""
+        if candidate.breaks:
+            failing = candidate.blame.failing if candidate.blame else ()
+            reason = "the tests fail with it" + (f": {few(failing, 3)}" if failing else "")
+        else:
+            try:
+                changes = self.laid.lay(candidate.base, candidate.commit)
+            except WaggleError as error:  # one damaged candidate must not stop the queue
+                reason = f"it cannot be merged: {error.message}"
+            else:
+                if not isinstance(changes, Collision):
+                    return changes
+                self.conflicts[candidate.id] = changes.paths
+                reason = f"conflicts in {few(sorted(changes.paths), 5)}"
+        self.unfit[candidate.id], self.beside[candidate.task] = reason, len(self.placed)
+        return None
 
-    def _lay(self, one: TaskResult) -> bool:
-        if one.breaks:
-            return self._leave_out(one, "the tests fail with it")
-        changes = self.laid.lay(one.base, one.commit)
-        if isinstance(changes, Collision):
-            self.met[one.task] = changes.paths
-            return self._leave_out(one, f"collides in {_listed(changes.paths)}")
-        if changes:  # else the target has all of it, by whatever way it came there
-            step = step_of(self.work.tasks[one.task], one, changes)
-            self.placed.append(PlacedCommit(step=step, result=one.id))
-        return True
-
-    def _leave_out(self, one: TaskResult, why: str) -> bool:
-        self.unfit[one.id], self.beside[one.task] = why, len(self.placed)
-        return False
+    def _retry_conflicts(
+        self, queue: MergeOrder, merged: TaskResult, changes: Sequence[PathChange]
+    ) -> None:
+        """Give newer candidates another try that may have conflicted only for lack of `merged`."""
+        changed = {change.path for change in changes}
+        for candidate, paths in list(self.conflicts.items()):
+            result = self.work.results[candidate]
+            may_need_it = result.at > merged.at and not changed.isdisjoint(paths)
+            if may_need_it and result.task not in self.taken:
+                del self.conflicts[candidate], self.unfit[candidate]
+                queue.offer(result.task)
 
     # --- what landed and no longer counts --------------------------------------------------
 
@@ -211,7 +222,7 @@ class _BranchBuilder:
             one = self.work.results[entry]
             changes = laid.revert(one.base, one.commit)
             if isinstance(changes, Collision):
-                return f"collides in {_listed(changes.paths)}"
+                return f"conflicts in {few(sorted(changes.paths), 5)}"
             changed.update({change.path: change for change in changes})
         said = [self.work.results[entry] for entry in out]
         when_ms = max(max(one.at >> 16, one.rejected_at) for one in said)
@@ -219,22 +230,10 @@ class _BranchBuilder:
         trailers = "".join(f"{BACK}: {one.id}\n" for one in said)
         return laid, NewCommit(
             changes=tuple(changed[path] for path in sorted(changed)),
-            message=f"Take back {_cut(names)}\n\n{trailers}",
+            message=f"Take back {format_subject(names)}\n\n{trailers}",
             at_s=when_ms // 1000,
             **_named(""),
         )
-
-
-def _choices(work: Work) -> dict[str, list[TaskResult]]:
-    """Results that may stand for each task, the best first."""
-    found: dict[str, list[TaskResult]] = {}
-    for one in work.results.values():
-        task = work.tasks.get(one.task)
-        if task is not None and not task.dropped and one.counts:
-            found.setdefault(one.task, []).append(one)
-    for some in found.values():
-        some.sort(key=lambda one: (not one.approved, not one.chosen, one.at, one.id))
-    return found
 
 
 # --- commits -------------------------------------------------------------------------------------
@@ -242,10 +241,10 @@ def _choices(work: Work) -> dict[str, list[TaskResult]]:
 
 def step_of(task: WorkTask, one: TaskResult, changes: tuple[PathChange, ...]) -> NewCommit:
     """The commit with which a result stands on a branch."""
-    agent = _cut(one.author.partition("/")[2])
+    agent = one.author.partition("/")[2]
     return NewCommit(
         changes=changes,
-        message=f"{_title(task)}\n\n{AGENT}: {agent}\n{RESULT}: {one.id}\n",
+        message=build_commit_message(task.title, one.message, agent, one.id),
         at_s=(one.at >> 16) // 1000,
         **_named(one.person),
     )
@@ -253,12 +252,7 @@ def step_of(task: WorkTask, one: TaskResult, changes: tuple[PathChange, ...]) ->
 
 def _title(task: WorkTask | None) -> str:
     """A task's title as a commit's first line: it holds no line break, and so no trailer."""
-    return _cut(task.title if task else "") or "(no title)"
-
-
-def _cut(text: str) -> str:
-    plain = " ".join("".join(c if c.isprintable() else " " for c in text).split())
-    return plain if len(plain) <= _TITLE_CHARS_MAX else f"{plain[: _TITLE_CHARS_MAX - 1]}…"
+    return format_subject(task.title if task else "") or "(no title)"
 
 
 class _Name(TypedDict):
@@ -271,11 +265,6 @@ def _named(person: str) -> _Name:
     found = re.fullmatch(r"([^<>\n\0]*) <([^<>\n\0]*)>", person or _NOBODY)
     name, email = found.groups() if found else _NOBODY[:-1].split(" <")
     return {"name": name.strip() or email or "waggle", "email": email}
-
-
-def _listed(paths: Collection[str]) -> str:
-    some = sorted(paths)
-    return ", ".join(some[:5]) + (f" and {len(some) - 5} more" if len(some) > 5 else "")
 
 
 _TRAILER = re.compile(rf"^[ \t*-]*({RESULT}|{BACK}): ([0-9a-f]{{64}})\s*$", re.MULTILINE)

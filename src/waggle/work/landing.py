@@ -27,7 +27,8 @@ from waggle.work.branch import named_in
 from waggle.work.commit_hooks import run_commit_hooks
 from waggle.work.commit_message import append_trailers
 from waggle.work.git_policy import find_signoff, requires_signature
-from waggle.work.target import NEXT, Target, find_commit, move, show_next
+from waggle.work.refs import follow_rewrite
+from waggle.work.target import Target, move
 from waggle.worktree import folders
 from waggle.worktree.commits import main_git
 from waggle.worktree.hooks import find_commit_hooks
@@ -71,14 +72,8 @@ async def land_commits(
         run_hooks=run_hooks,
     )
     await asyncio.to_thread(move, test_env.repository, target, commit, environ)
-    await asyncio.to_thread(_follow_rewrite, test_env.repository, tip, commit)
+    await asyncio.to_thread(follow_rewrite, test_env.repository, tip, commit)
     return commit
-
-
-def _follow_rewrite(repository: Repository, tip: str, commit: str) -> None:
-    """Keep `git log main..waggle/next` from listing the unsigned twins of what has landed."""
-    if commit != tip and find_commit(main_git(repository), NEXT) == tip:
-        show_next(repository, commit)
 
 
 async def apply_git_policy(

@@ -10,10 +10,17 @@ from typing import Literal
 
 from msgspec import Struct
 
+from waggle.base.clock import millis
 from waggle.choice.verdicts import Verdict
+from waggle.state.agent_questions import AgentQuestion
+from waggle.state.branch import Blame
 
-Outcome = Literal["running", "done", "spent", "paused"]
-"""How an attempt stands: `spent` counts against the task, `paused` does not; another goes on."""
+Outcome = Literal["running", "done", "spent", "paused", "asked"]
+"""How an attempt stands: `spent` counts against the task; `paused` and `asked` do not."""
+GATE_VERSION = 2
+"""The version of the rules for accepting a tree. Test results of other versions are ignored."""
+NEWER_GATE = "it needs a newer version of waggle"
+"""The `review` reason that keeps older versions from judging a candidate; this one ignores it."""
 WORKER = "worker-"
 """Begins the names of workers."""
 
@@ -62,6 +69,10 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     """The operator's last word, in milliseconds; 0 where there was none."""
     breaks: bool = False
     """Whether the branch's tests fail with it and pass without it."""
+    blame: Blame | None = None
+    """The latest record of that, which may no longer apply; see blame.py."""
+    rejection: str = ""
+    """The operator's reason for rejecting it."""
     verdict: Verdict | None = None
     """None for candidates of older versions, and for those that nobody tested."""
     message: str = ""
@@ -70,6 +81,16 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     """Tasks in review that its base contains although its task does not depend on them."""
     repeats: str | None = None
     """The candidate that it was asked to rebase, if it makes exactly the same change."""
+
+    @property
+    def needs_approval(self) -> bool:
+        """Whether it lands only with the operator's approval."""
+        return not self.accepted or bool(self.review)
+
+    @property
+    def approved_after_blame(self) -> bool:
+        """Whether the operator approved it although the branch's tests had failed with it."""
+        return self.blame is not None and self.approved and self.approved_at > millis(self.blame.at)
 
     @property
     def awaits_review(self) -> bool:
@@ -122,6 +143,35 @@ class Attempt(Struct, frozen=True, kw_only=True):
     """The commit with what it had done so far."""
     worked_ms: int = 0
     """How long it had worked until then."""
+    question: AgentQuestion | None = None
+    is_rejected: bool = False
+    """Whether it is spent because the operator rejected its candidate."""
+
+
+class AttemptPlan(Struct, frozen=True, kw_only=True):
+    """What an agent is to be started on."""
+
+    task: str
+    agent: str
+    """Its client's name or command line."""
+    base: str
+    on: tuple[str, ...] = ()
+    """The results that the base has of what the task depends on."""
+    begun: tuple[str, str] | None = None
+    """A change to go on with: the commits before and after it."""
+    told: str = ""
+    """What it is told besides the task."""
+    refits: str | None = None
+    rivals: bool = False
+    """Whether others try the same, so that one has to be chosen."""
+    beside: str = ""
+    """The agent that is at work on the same task already, where this one joins it."""
+    held_for: tuple[str, ...] = ()
+    """Tasks in review that the base contains although the task does not depend on them."""
+    message: str = ""
+    """The commit message of the candidate that it rebases, for an agent that leaves none."""
+    answered: AgentQuestion | None = None
+    """The question whose answer this attempt continues from."""
 
 
 class Holder(Struct, frozen=True):
@@ -157,5 +207,13 @@ class Work(Struct, frozen=True, kw_only=True):
     """Trees that passed the tests."""
     failing: frozenset[str] = frozenset()
     """Trees that failed them, and passed nowhere."""
+    failures_since_ms: int = 0
+    """Earlier failures are ignored, because the operator then approved a blamed candidate."""
+    test_counts: Mapping[str, Mapping[str, int]] = {}
+    """How many tests ran on each passing tree, by device."""
+    excused: Mapping[str, tuple[str, ...]] = {}
+    """The tests that fail on each passing tree, as they do on the target."""
+    shortfalls: Mapping[str, str] = {}
+    """Trees of the branch that fail because they run too few tests, with a description."""
     paused: str | None = None
     """Why all work is paused, where the operator said so."""

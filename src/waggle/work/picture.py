@@ -12,7 +12,8 @@ from waggle.space import Draft, LocalSpace
 from waggle.state import branch as noted
 from waggle.state.branch import LANDED_MAX, ResultLanded
 from waggle.view.trust import believed
-from waggle.work import last_look, target
+from waggle.work import last_look, refs, target
+from waggle.work.blame import apply_test_count_guard, resolve_blame
 from waggle.work.branch import Branch, fold, named_in
 from waggle.work.laying import Layer, write
 from waggle.work.model import Work
@@ -75,23 +76,29 @@ def look(
         noted.landed(space.view.db, believed(space.view.db, space.replica)),
     )
     there = target.history(repository, found.commit, work, names)
-    folded = fold(layer, work, found.commit, there)
-    written = write(repository, found.commit, [one.step for one in folded.placed])
-    tips = (found.commit, *(one.commit for one in written))
+    if any(result.blame for result in work.results.values()):
+        work = resolve_blame(work, refs.find_external_commit(repository, found.commit))
+    accepted, with_review = fold(layer, work, found.commit, there)
+    written = write(repository, found.commit, [one.step for one in with_review.placed])
     own = commits.tree_of(repository, found.commit)
-    target.show_next(repository, tips[-1])
+    tips = (found.commit, *(one.commit for one in written))
+    trees = (own, *(one.tree for one in written))
+    next_index = len(accepted.placed)
+    refs.update_queue_refs(repository, tips[next_index], tips[-1])
     # What the target fails is held against nobody.
     work = replace(work, passing=work.passing | {own}, failing=work.failing - {own})
+    work = apply_test_count_guard(work, with_review, trees)
     picture = Picture(
         work=work,
         target=found,
-        branch=folded,
-        tasks=standings(work, folded, space.outside.now_ms()),
-        tips=tips,
-        trees=(own, *(one.tree for one in written)),
-        review_branch=folded,
+        branch=accepted,
+        tasks=standings(work, accepted, space.outside.now_ms(), with_review),
+        tips=tips[: next_index + 1],
+        trees=trees[: next_index + 1],
+        review_branch=with_review,
         review_tips=tips,
-        review_trees=(own, *(one.tree for one in written)),
+        review_trees=trees,
+        already_failing=work.excused.get(trees[next_index], ()),
     )
     _keep(space, picture)
     return picture
@@ -130,7 +137,7 @@ def _keep(space: LocalSpace, picture: Picture) -> None:
         tested=picture.is_tested,
         results=branch.results,
         landed=len(branch.landed),
-        unfit=branch.unfit,
+        unfit=picture.review_branch.unfit,
         stuck=branch.stuck,
         already_failing=picture.already_failing,
         tasks={

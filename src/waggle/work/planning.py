@@ -9,15 +9,16 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from waggle.agents import clients
+from waggle.agents.resuming import format_answers
 from waggle.exam.exam import TestEnvironment
 from waggle.space import LocalSpace
 from waggle.state.costs import cheapest
 from waggle.view.trust import believed
-from waggle.work.attempts import AttemptPlan
-from waggle.work.model import Attempt, WorkTask
+from waggle.work.model import Attempt, AttemptPlan, WorkTask
 from waggle.work.picture import Picture
 from waggle.work.reading import vendor_of
 from waggle.work.schedule import ScheduledTask, stood_on
+from waggle.work.start_point import StartPoint
 from waggle.worktree import commits
 from waggle.worktree.change import as_told
 
@@ -51,12 +52,12 @@ class Planner:
         self,
         picture: Picture,
         standing: ScheduledTask,
-        place: int,
+        start: StartPoint,
         free: Sequence[str],
         busy: Collection[str] = (),
         first: Attempt | None = None,
     ) -> AttemptPlan:
-        """Plan an attempt from the branch's commit at a place, by one of some agents.
+        """Plan an attempt from the commit `start`, by one of some agents.
 
         `busy` are those that run here, as often as they do: each gets its share. `first` is the
         attempt beside which it is to begin, afresh and with another client if there is one.
@@ -64,27 +65,28 @@ class Planner:
         work, task = picture.work, picture.work.tasks[standing.task]
         before = [one for one in work.attempts if one.task == task.id]
         tried = [one for one in before if one.outcome == "spent"]
-        agent = self._agent(task, [*tried, first] if first else tried, free, busy)
-        on = tuple(sorted(stood_on(picture.branch, task)))
-        base = picture.tips[place]
-        if standing.refit is not None:
-            old = work.results[standing.refit]
-            why = picture.branch.unfit.get(old.id, "")
-            change = as_told(self._test_env.repository, old.base, old.commit)
-            told = _REFIT.format(why=why, change=change)
-            return AttemptPlan(
-                task=task.id, agent=agent, base=base, on=on, refits=old.id, told=told
-            )
-        told = "".join(f"\n- {one.agent}: {one.note}" for one in tried[-TOLD_MAX:] if one.note)
-        return AttemptPlan(
+        answered = None if first else _find_answered_attempt(before)
+        # The client that asked can resume its conversation.
+        askers = [spec for spec in free if answered and vendor_of(spec) == answered.vendor]
+        plan = AttemptPlan(
             task=task.id,
-            agent=agent,
-            base=base,
-            on=on,
-            begun=None if first else self._begun(picture, before, standing.spent),
-            told=f"\n\nEarlier attempts at this task failed:{told}" if told else "",
+            agent=self._agent(task, [*tried, first] if first else tried, askers or free, busy),
+            base=start.commit,
+            on=tuple(sorted(stood_on(picture.review_branch, task))),
+            held_for=start.held_for,
+            answered=answered.question if answered else None,
             beside=first.agent if first else "",
         )
+        questions = [attempt.question for attempt in before if attempt.question]
+        answers = "" if answered else format_answers(questions)
+        if standing.refit is not None:
+            old = work.results[standing.refit]
+            why = picture.review_branch.unfit.get(old.id, "")
+            change = as_told(self._test_env.repository, old.base, old.commit)
+            told = answers + _REFIT.format(why=why, change=change)
+            return replace(plan, refits=old.id, told=told, message=old.message)
+        begun = None if first else self._begun(picture, before, standing.spent)
+        return replace(plan, begun=begun, told=answers + _describe_failures(tried))
 
     def rivals(self, plan: AttemptPlan, many: int, free: Sequence[str]) -> list[AttemptPlan]:
         """Plans for so many agents to try the same, of different clients where there are."""
@@ -131,6 +133,10 @@ class Planner:
             git = commits.main_git(self._space.repository)
             return git.text("rev-parse", f"{last.checkpoint}^"), last.checkpoint
         results = picture.work.results.values()
+        if last.outcome == "asked":
+            author = f"{last.replica}/{last.agent}"
+            own = (one for one in results if (one.task, one.author) == (last.task, author))
+            return next(((one.base, one.commit) for one in own if one.at > last.at), None)
         failed = [
             one for one in results
             if one.task == last.task and not one.accepted and not one.rejected
@@ -141,3 +147,16 @@ class Planner:
     def any(self, some: Sequence[T]) -> T:
         """One of some, by chance."""
         return some[self._draw(len(some))]
+
+
+def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:
+    """Return the latest attempt if it ended with a question that has been answered since."""
+    last = max(attempts, key=lambda attempt: attempt.at, default=None)
+    return last if last and last.question and last.question.answer is not None else None
+
+
+def _describe_failures(failed: Sequence[Attempt]) -> str:
+    """Return the part of a prompt that says why earlier attempts failed."""
+    notes = [(attempt.agent, attempt.note.replace("\n", "\n  ")) for attempt in failed[-TOLD_MAX:]]
+    listed = "".join(f"\n- {agent}: {note}" for agent, note in notes if note)
+    return f"\n\nEarlier attempts at this task failed:{listed}" if listed else ""

@@ -10,18 +10,30 @@ import msgspec
 from waggle.agents import clients
 from waggle.base.clock import millis
 from waggle.base.ids import blake2b
+from waggle.base.words import counted
 from waggle.choice import candidates, rulings
 from waggle.choice.candidates import LandableResult
 from waggle.choice.verdicts import read_verdicts
 from waggle.space import LocalSpace
 from waggle.state import branch, claims, pauses, runs, task_lists
 from waggle.state import tasks as task_set
+from waggle.state.agent_questions import list_questions
+from waggle.state.branch import TreeTestResult
 from waggle.state.fields import touched
 from waggle.state.runs import LatestCheckpoint, PlannedRun
 from waggle.state.tasks import Task
 from waggle.view.trust import believed
 from waggle.work.doubles import find_doubles
-from waggle.work.model import Attempt, Holder, Outcome, TaskResult, Work, WorkTask
+from waggle.work.model import (
+    GATE_VERSION,
+    NEWER_GATE,
+    Attempt,
+    Holder,
+    Outcome,
+    TaskResult,
+    Work,
+    WorkTask,
+)
 
 FRUITLESS_MS = 60_000
 _REVIEW = "the task asks for a person"
@@ -29,7 +41,16 @@ _REVIEW = "the task asks for a person"
 
 def tests_digest(commands: Sequence[str]) -> str:
     """Name some test commands: what was said of a tree by other tests is no answer."""
-    return blake2b("\0".join(commands).encode(), digest_size=16).hexdigest()
+    text = "\0".join((f"gate {GATE_VERSION}", *commands))
+    return blake2b(text.encode(), digest_size=16).hexdigest()
+
+
+def read_checks(
+    db: sqlite3.Connection, digest: str, replicas: Collection[str], failures_since_ms: int
+) -> list[TreeTestResult]:
+    """Return what `replicas` recorded about trees, without failures before `failures_since_ms`."""
+    checks = branch.checks(db, digest, replicas)
+    return [check for check in checks if not check.exit or millis(check.at) >= failures_since_ms]
 
 
 def read_work(space: LocalSpace, tests: Sequence[str]) -> Work:
@@ -38,8 +59,14 @@ def read_work(space: LocalSpace, tests: Sequence[str]) -> Work:
     trusted = believed(db, space.replica)
     listed = task_lists.listed(db, -1, removed=True)
     results = _results(db, trusted, {one.id for one in listed if one.body.review})
-    checks = branch.checks(db, tests_digest(tests), trusted)
+    overruled = (result for result in results.values() if result.approved_after_blame)
+    failures_since_ms = max((result.approved_at for result in overruled), default=0)
+    checks = read_checks(db, tests_digest(tests), trusted, failures_since_ms)
     passing = frozenset(one.tree for one in checks if not one.exit)
+    test_counts: dict[str, dict[str, int]] = {}
+    for check in checks:
+        if not check.exit and check.ran is not None:
+            test_counts.setdefault(check.tree, {})[check.replica] = check.ran
     attempts = _attempts(db, trusted, results)
     return Work(
         tasks=_tasks(
@@ -53,8 +80,15 @@ def read_work(space: LocalSpace, tests: Sequence[str]) -> Work:
         },
         passing=passing,
         failing=frozenset(one.tree for one in checks if one.exit) - passing,
+        failures_since_ms=failures_since_ms,
+        test_counts=test_counts,
+        excused={check.tree: _name_failures(check) for check in checks if not check.exit},
         paused=_paused(db),
     )
+
+
+def _name_failures(check: TreeTestResult) -> tuple[str, ...]:
+    return check.failing or ((counted(check.fails, "test"),) if check.fails else ())
 
 
 def _paused(db: sqlite3.Connection) -> str | None:
@@ -70,14 +104,15 @@ def _results(
 ) -> dict[str, TaskResult]:
     """Results that may count; `asks` are the tasks whose results need a person."""
     laid = candidates.to_lay(db, trusted)
-    chosen, breaking = branch.chosen(db, trusted), branch.breaking(db, trusted)
+    chosen, blamed = branch.chosen(db, trusted), branch.read_blame(db, GATE_VERSION, trusted)
     decided = {one.task for one in laid if one.id in chosen}
     words = _OperatorsWords(db, {one.task for one in laid})
     verdicts = read_verdicts(db, [one.id for one in laid], trusted)
     found = {}
     for one in laid:
         approved_at, rejected_at = words.on(one)
-        review = one.review or (_REVIEW if one.task in asks and one.worked else "")
+        review = "" if one.review == NEWER_GATE else one.review
+        review = review or (_REVIEW if one.task in asks and one.worked else "")
         found[one.id] = TaskResult(
             id=one.id,
             task=one.task,
@@ -93,7 +128,8 @@ def _results(
             review=review,
             approved_at=approved_at,
             rejected_at=rejected_at,
-            breaks=one.id in breaking,
+            blame=blamed.get(one.id),
+            rejection=words.find_reason(one) if rejected_at > approved_at else "",
             verdict=verdicts.get(one.id),
             message=one.message or "",
             held_for=one.held_for,
@@ -108,6 +144,14 @@ class _OperatorsWords:
     def __init__(self, db: sqlite3.Connection, tasks: Iterable[str]) -> None:
         self._ruled = {task: rulings.of_task(db, task) for task in rulings.ruled(db, tasks)}
         self._rejected = rulings.rejected(db)
+        self._db = db
+
+    def find_reason(self, result: LandableResult) -> str:
+        """Return the operator's reason for rejecting `result`, or all candidates of its task."""
+        rejection = rulings.rejections(self._db, result.task).get(result.id)
+        blanket = (ruling for ruling in self._ruled.get(result.task, ()) if not ruling.candidate)
+        ruling = rejection or next(blanket, None)
+        return ruling.reason if ruling else ""
 
     def on(self, one: LandableResult) -> tuple[int, int]:
         """When a result was approved last, and when it was rejected."""
@@ -188,9 +232,15 @@ def _attempts(
     for task in {one.task for one in planned}:
         for point in runs.checkpoints(db, task):
             saved[task, point.writer.partition("/")[0], point.run] = point
+    questions = {
+        (asked.task, asked.replica, asked.slot): asked for asked in list_questions(db, trusted)
+    }
     found = []
     for one in planned:
-        outcome = _outcome(one, results)
+        question = questions.get((one.task, one.replica, one.slot))
+        result = results.get(one.candidate or "")
+        outcome = "asked" if question and one.status else _outcome(one, result)
+        rejected = result if result and result.accepted and result.rejected else None
         last = saved.get((one.task, one.replica, f"run-{one.slot}"))
         found.append(
             Attempt(
@@ -203,8 +253,10 @@ def _attempts(
                 stood_on=frozenset(one.stood_on),
                 outcome=outcome,
                 ended_ms=one.ended_at >> 16,
-                fruitless=one.status in {"empty", "crashed"} and one.duration_ms < FRUITLESS_MS,
-                note=one.note,
+                fruitless=_is_fruitless(one) and question is None,
+                note=f"the operator rejected it: {rejected.rejection}" if rejected else one.note,
+                question=question,
+                is_rejected=rejected is not None,
                 at_limit=one.status == "paused",
                 until_ms=one.until or 0,
                 refits=one.refits,
@@ -215,13 +267,17 @@ def _attempts(
     return tuple(found)
 
 
-def _outcome(one: PlannedRun, results: Mapping[str, TaskResult]) -> Outcome:
+def _is_fruitless(run: PlannedRun) -> bool:
+    changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
+    return changed_nothing and run.duration_ms < FRUITLESS_MS
+
+
+def _outcome(one: PlannedRun, result: TaskResult | None) -> Outcome:
     if one.status is None:
         return "running"
     if one.status in {"paused", "stopped"}:
         return "paused"
-    result = results.get(one.candidate or "")
-    return "done" if result is not None and result.accepted else "spent"
+    return "done" if result is not None and result.accepted and not result.rejected else "spent"
 
 
 def vendor_of(command: str) -> str:

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from waggle.base.clock import millis
 from waggle.work.branch import Branch
-from waggle.work.model import Attempt, Work, WorkTask
+from waggle.work.merge_order import list_prerequisites
+from waggle.work.model import Attempt, TaskResult, Work, WorkTask
 
 TRIES = 3
 """Attempts that may fail before a task has failed; a change of the task gives as many again."""
@@ -58,9 +59,17 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     refit: str | None = None
     """The result that does not fit into the branch, and that nobody has tried to fit in."""
 
+    @property
+    def is_retry(self) -> bool:
+        """Whether its next attempt follows a failed one, and is no rebase."""
+        return self.spent > 0 and self.refit is None
 
-def standings(work: Work, branch: Branch, now_ms: int) -> dict[str, ScheduledTask]:
-    """How each task stands."""
+
+def standings(
+    work: Work, accepted: Branch, now_ms: int, with_review: Branch | None = None
+) -> dict[str, ScheduledTask]:
+    """Return the state of each task, given `waggle/next` and `waggle/review`."""
+    branch = with_review or accepted
     attempts: dict[str, list[Attempt]] = {}
     for one in work.attempts:
         attempts.setdefault(one.task, []).append(one)
@@ -73,6 +82,7 @@ def standings(work: Work, branch: Branch, now_ms: int) -> dict[str, ScheduledTas
         )
         for task in work.tasks.values()
     }
+    found |= _describe_review_tasks(work, accepted, branch)
     begun = fitting(work, branch)
     return {
         task: replace(one, ready_ms=now_ms + REFIT_MS, why="another result is fitted in first")
@@ -80,6 +90,35 @@ def standings(work: Work, branch: Branch, now_ms: int) -> dict[str, ScheduledTas
         else one
         for task, one in found.items()
     }
+
+
+def _describe_review_tasks(
+    work: Work, accepted: Branch, with_review: Branch
+) -> dict[str, ScheduledTask]:
+    """Return the states of the tasks that are only on `waggle/review`: in review, or held."""
+    states: dict[str, ScheduledTask] = {}
+    in_review: list[str] = []
+    for task, candidate in with_review.taken.items():  # in the order of merging
+        if task in accepted.taken:
+            continue
+        result = work.results[candidate]
+        if result.awaits_review:
+            in_review.append(task)
+            states[task] = ScheduledTask(
+                task=task, state="review", result=candidate, why=result.review
+            )
+            continue
+        needed = (states[other] for other in list_prerequisites(work, result) if other in states)
+        blockers = [task for other in needed for task in other.waits_for or (other.task,)]
+        states[task] = ScheduledTask(
+            task=task,
+            state="waiting",
+            result=candidate,
+            # Without a prerequisite, it is here because it merges only on top of one of them.
+            waits_for=tuple(dict.fromkeys(blockers or in_review)),
+            why="finished; it lands once the work that it is built on is approved",
+        )
+    return states
 
 
 def fitting(work: Work, branch: Branch) -> dict[str, str]:
@@ -110,10 +149,9 @@ def _standing(  # noqa: PLR0911 - a state each
         return ScheduledTask(
             task=task.id, state="waiting", waits_for=missing, why=_missing(work, missing)
         )
-    for entry in sorted(results, key=lambda one: work.results[one].at):
-        one = work.results[entry]
-        if one.accepted and one.review and not one.approved and not one.rejected:
-            return ScheduledTask(task=task.id, state="review", result=entry, why=one.review)
+    if held := _find_held_candidate(work, branch, results):
+        blockers = tuple(other for other in held.held_for if other not in branch.taken)
+        return ScheduledTask(task=task.id, state="waiting", waits_for=blockers)
     stands_on = stood_on(branch, task)
     counted = [one for one in attempts if one.at > task.edited_at and one.stood_on == stands_on]
     failed = [one for one in counted if one.outcome == "spent"]
@@ -122,19 +160,54 @@ def _standing(  # noqa: PLR0911 - a state each
     holder = work.holders.get(task.id)
     if holder is not None and holder.keeps_off(task, now_ms):
         return ScheduledTask(task=task.id, state="running", why=holder.writer, spent=spent)
+    if question := _find_open_question(task, attempts):
+        return ScheduledTask(task=task.id, state="needs_input", why=question, spent=spent)
+    unfit = sorted((work.results[one] for one in results if one in branch.unfit), key=_get_time)
+    if unfit and unfit[-1].repeats and unfit[-1].at > task.edited_at:
+        why = f"rebasing gave the same change, and {branch.unfit[unfit[-1].id]}"
+        return ScheduledTask(task=task.id, state="failed", why=why, spent=spent)
     refit = _to_refit(work, branch, attempts, results) if misfits < TRIES * MISFITS else None
     last = max(failed, key=lambda one: one.ended_ms, default=None)
-    why = last.note if last else "its results do not fit beside the others" if misfits else ""
+    why = _summarize_note(last.note) if last else branch.unfit[unfit[-1].id] if misfits else ""
     if spent >= TRIES and refit is None:
         said = f"{len(failed) + misfits} attempts" + (f", last: {why}" if why else "")
         return ScheduledTask(task=task.id, state="failed", why=said, spent=spent)
     ready_ms = 0
-    alone = [one.ended_ms for one in failed if not _others_went_on(one, attempts)]
+    # A pause lets passing trouble end, but after a rejection the operator is waiting.
+    alone = [
+        one.ended_ms for one in failed if not one.is_rejected and not _others_went_on(one, attempts)
+    ]
     if alone and refit is None:
         ready_ms = max(alone) + PAUSES_MS[min(len(alone), len(PAUSES_MS)) - 1]
     return ScheduledTask(
         task=task.id, state="ready", why=why, ready_ms=ready_ms, spent=spent, refit=refit
     )
+
+
+def _get_time(result: TaskResult) -> int:
+    return result.at
+
+
+def _summarize_note(note: str) -> str:
+    """Return a run's note without the test output that follows its first line."""
+    return note.partition("\n")[0].removesuffix(":")
+
+
+def _find_held_candidate(work: Work, branch: Branch, results: Iterable[str]) -> TaskResult | None:
+    """Return a good candidate that waits for the replacement of rejected work below it."""
+    candidates = (work.results[candidate] for candidate in results if candidate not in branch.unfit)
+    return next((one for one in candidates if one.counts or one.awaits_review), None)
+
+
+def _find_open_question(task: WorkTask, attempts: Iterable[Attempt]) -> str:
+    """Return the unanswered questions of `task`. Editing the task answers them too."""
+    questions = (attempt.question for attempt in attempts if attempt.outcome == "asked")
+    unanswered = (
+        asked.text
+        for asked in questions
+        if asked and asked.answer is None and asked.at > task.edited_at
+    )
+    return "\n\n".join(dict.fromkeys(unanswered))
 
 
 def stood_on(branch: Branch, task: WorkTask) -> frozenset[str]:
@@ -173,17 +246,25 @@ def _to_refit(
 # --- which task, and by whom ---------------------------------------------------------------------
 
 
-def startable(work: Work, found: Mapping[str, ScheduledTask], now_ms: int) -> list[ScheduledTask]:
-    """Those of some tasks that an agent may start on now: the most urgent ones, any of them.
+def rank_task(task: WorkTask) -> tuple[int, int]:
+    """Return the key by which tasks start: priority, then the order in which they were written."""
+    return task.priority, task.at
 
-    Workers that each took the first would all take the same before they hear of one another.
+
+def startable(work: Work, found: Mapping[str, ScheduledTask], now_ms: int) -> list[ScheduledTask]:
+    """Return the tasks among `found` that an agent may start on now, in the order to start them.
+
+    A retry waits until no earlier task is ready or running, because it may need one of them.
     """
-    ready = [one for one in found.values() if one.state == "ready" and one.ready_ms <= now_ms]
-    urgent = min((work.tasks[one.task].priority for one in ready), default=0)
-    return sorted(
-        (one for one in ready if work.tasks[one.task].priority == urgent),
-        key=lambda one: work.tasks[one.task].at,
-    )
+    ready: list[ScheduledTask] = []
+    is_earlier_task_open = False
+    for task in sorted(found.values(), key=lambda task: rank_task(work.tasks[task.task])):
+        is_due = task.state == "ready" and task.ready_ms <= now_ms
+        if is_due and not (task.is_retry and is_earlier_task_open):
+            ready.append(task)
+        is_running = task.state == "running" and work.holders[task.task].is_worker
+        is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
+    return ready
 
 
 def joinable(
@@ -318,9 +399,9 @@ def ground(trees: Sequence[str], branch: Branch, work: Work, task: WorkTask | No
     an earlier result did not fit, it has what that one met: else the next one would meet it, too.
     """
     need = {branch.taken[one] for one in (task.depends if task else ()) if branch.taken.get(one)}
-    need -= branch.landed
     least = max(1 if branch.taken_back else 0, branch.beside.get(task.id, 0) if task else 0)
     placed = [one.result for one in branch.placed]
+    need &= {*placed}  # the others are in the target
     for place in range(len(trees) - 1, least - 1, -1):
         if not need <= {*placed[:place]}:
             return None

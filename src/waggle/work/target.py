@@ -13,11 +13,11 @@ from waggle.git.host import job_at, read_porcelain, unattended
 from waggle.git.locate import Repository
 from waggle.git.program import Git, GitFailedError
 from waggle.git.trouble import Trouble, classify
-from waggle.work.branch import RESULT, named_in
+from waggle.work.branch import named_in
+from waggle.work.commit_message import RESULT
 from waggle.work.model import Work
 from waggle.worktree.commits import main_git
 
-NEXT = "refs/heads/waggle/next"
 PUSH_S = 900.0
 """How long a push or a fetch may take; hooks of the user's may run tests in it."""
 _NOTE = "work.json"
@@ -145,13 +145,6 @@ def checked_out(repository: Repository, ref: str) -> str | None:
         if row == f"branch {ref}":
             return folder
     return None
-
-
-def show_next(repository: Repository, tip: str) -> None:
-    """Point `waggle/next` at the branch's tip, unless somebody works on it."""
-    git = main_git(repository)
-    if find_commit(git, NEXT) != tip and checked_out(repository, NEXT) is None:
-        git.run("update-ref", "--no-deref", "-m", "waggle: what stands next", NEXT, tip)
 
 
 def move(repository: Repository, target: Target, tip: str, environ: Mapping[str, str]) -> None:

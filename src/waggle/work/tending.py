@@ -6,22 +6,37 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
 
+from msgspec import Struct
+
 from waggle.base.errors import WaggleError
-from waggle.base.words import few, short
+from waggle.base.words import counted, few, short
+from waggle.exam.verdict import format_failing
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state import branch as noted
-from waggle.state.branch import FAILING_MAX, ResultBreaks, TreeClaim
+from waggle.state.branch import FAILING_MAX, ResultBreaks, TreeCheck, TreeClaim
 from waggle.view.trust import believed
-from waggle.work import target
+from waggle.work.landing import land_commits
+from waggle.work.model import GATE_VERSION
 from waggle.work.picture import Picture
+from waggle.work.reading import read_checks
+from waggle.work.refs import find_external_commit
 from waggle.work.schedule import Culprit, TreeToTest, next_test
-from waggle.work.testing import Tests, tell_failing
+from waggle.work.testing import Tests
 
 LEASE_S = 120
 """How long others leave a tree to a device that they hear nothing of."""
 PAUSE_S = 30.0
 """Before the tests are tried again, where they could not run."""
+BATCH_MAX = 6
+"""At most this many candidates wait to be tested together."""
+
+
+class Urgency(Struct, frozen=True, kw_only=True):
+    """Whether a branch's test may wait for more candidates, so that one run covers several."""
+
+    next_may_wait: bool = False
+    review_may_wait: bool = False
 
 
 class BranchTester:
@@ -44,6 +59,7 @@ class BranchTester:
         self.landed: list[str] = []
         self._refused = "", ""
         """The tip that could not land last, and why."""
+        self._retry_landing_ms = 0
         self._sync = sync
         self._say = say
         self._news = news
@@ -62,26 +78,48 @@ class BranchTester:
         if self.tests.onto == picture.target.commit:
             return
         if not self.tests.ran_on(picture.target.commit):
-            self._say("target", f"the tests run on {picture.target.name} first")
+            self._say("target", f"running the baseline tests on {picture.target.name}")
+        warned = self.tests.list_baseline_warnings()
         check = await self.tests.stand_on(picture.target.commit)
-        if check is not None:
+        recorded = {(known.tree, known.ran, known.failing) for known in self._checks(picture)}
+        if self.tests.commands and (check.tree, check.ran, check.failing) not in recorded:
             self.space.append(Draft(body=check), self.by)
+            self._news.set()
+        for warning in self.tests.list_baseline_warnings():
+            if warning not in warned:
+                self._say("warning", warning)
 
-    def tend(self, picture: Picture, environ: Mapping[str, str] | None) -> None:
-        """Test what the branch needs next, unless another device does.
+    def tend(self, picture: Picture, environ: Mapping[str, str] | None, urgency: Urgency) -> None:
+        """Test the tree that the branch needs next, unless another device is testing it.
 
-        Where all of it passes it lands, if an environment to push from is given. Raises what the
-        last test of the branch did: without them there is no branch.
+        `waggle/review` is tested after `waggle/next`. A passing `waggle/next` lands if `environ`,
+        the environment to push from, is given. Raises whatever the previous test run raised.
         """
         if self.under_way is not None:
             if not self.under_way.done():
                 return
             self.under_way.result()
             self.under_way = None
-        todo = next_test(picture.trees, picture.work, self._busy())
+        if not picture.is_tested:
+            self._advance(picture, may_wait=urgency.next_may_wait)
+        elif environ is not None and self._is_landing_due(picture):
+            self.under_way = asyncio.create_task(self._land(picture, environ))
+        else:
+            self._advance(picture.with_review(), may_wait=urgency.review_may_wait)
+
+    def _is_landing_due(self, picture: Picture) -> bool:
+        if not picture.branch.placed or picture.branch.stuck:
+            return False
+        return self.could_land(picture) or self.space.outside.now_ms() >= self._retry_landing_ms
+
+    def _advance(self, picture: Picture, *, may_wait: bool) -> None:
+        """Take the next step towards a passing tip: test a tree, or blame a candidate."""
+        trees, work = picture.trees, picture.work
+        todo = next_test(trees, work, self._busy())
         if todo is None:
-            if environ is not None and picture.branch.placed and not picture.branch.stuck:
-                self.under_way = asyncio.create_task(self._land(picture, environ))
+            return
+        recent = trees[-BATCH_MAX:]
+        if may_wait and not work.passing.isdisjoint(recent) and work.failing.isdisjoint(recent):
             return
         todo = self._checked_here(picture, todo)
         if isinstance(todo, Culprit):
@@ -93,7 +131,11 @@ class BranchTester:
         self, picture: Picture, todo: TreeToTest | Culprit
     ) -> TreeToTest | Culprit | None:
         """What this device has to test itself before it holds a failure against a result."""
-        mine, trees = {one.tree: one.exit for one in self._checks()}, picture.trees
+        trees, shortfalls = picture.trees, picture.work.shortfalls
+        mine = {
+            check.tree: bool(check.exit) or check.tree in shortfalls
+            for check in self._checks(picture)
+        }
         if isinstance(todo, TreeToTest):
             return None if trees[todo.place] in mine else todo  # that has come since the look
         for place in (todo.place - 1, todo.place):
@@ -103,8 +145,9 @@ class BranchTester:
             return todo
         return None  # it fails here with and without it: others have to judge
 
-    def _checks(self) -> list[noted.TreeTestResult]:
-        return noted.checks(self.space.fresh(), self.tests.digest, [self.space.replica])
+    def _checks(self, picture: Picture) -> list[noted.TreeTestResult]:
+        since_ms = picture.work.failures_since_ms
+        return read_checks(self.space.fresh(), self.tests.digest, [self.space.replica], since_ms)
 
     async def _test(self, picture: Picture, place: int) -> None:
         tree, last = picture.trees[place], len(picture.tips) - 1
@@ -124,15 +167,24 @@ class BranchTester:
             check = await self.tests.of_branch(picture.target.commit, picture.tips[place])
             self.space.append(Draft(body=check), self.by)
             self._news.set()
-            self._say(
-                "tested", f"{many}: {tell_failing(check.failing) if check.exit else 'all pass'}"
-            )
+            self._say("tested", f"{many}: {self._describe_check(check)}")
         except WaggleError as error:
             self._say("warning", f"{error.message}. {error.next_step}")
             await asyncio.sleep(PAUSE_S)
         finally:
             if renewing is not None:
                 renewing.cancel()
+
+    def _describe_check(self, check: TreeCheck) -> str:
+        if check.exit:
+            new_failures = [
+                name for name in check.failing if name not in self.tests.baseline.failing
+            ]
+            return format_failing(new_failures or check.failing)
+        if check.fails:
+            names = few(check.failing, 3) or counted(check.fails, "test")
+            return f"no new failures; already failing on the target: {names}"
+        return "all pass" if self.tests.commands else "there are no tests to run"
 
     @property
     def _writer(self) -> str:
@@ -141,8 +193,9 @@ class BranchTester:
     def _has_changed(self, picture: Picture, place: int) -> bool:
         """Tell whether somebody has found out since that a result there does not belong there."""
         db = self.space.fresh()
-        breaking = noted.breaking(db, believed(db, self.space.replica))
-        return any(one.result in breaking for one in picture.branch.placed[:place])
+        blamed = noted.read_blame(db, GATE_VERSION, believed(db, self.space.replica))
+        candidates = (placed.result for placed in picture.branch.placed[:place] if placed.result)
+        return any(blamed.get(one) != picture.work.results[one].blame for one in candidates)
 
     def _busy(self) -> set[str]:
         """Trees that others test now."""
@@ -171,15 +224,20 @@ class BranchTester:
             )
             return
         tree = picture.trees[place]
-        failing = next((one.failing for one in self._checks() if one.tree == tree), ())
+        shortfall = picture.work.shortfalls.get(tree)
+        recorded = next((one.failing for one in self._checks(picture) if one.tree == tree), ())
+        new_failures = tuple(name for name in recorded if name not in self.tests.baseline.failing)
+        failing = (shortfall,) if shortfall else new_failures or recorded
         body = ResultBreaks(
             candidate=result,
             without=picture.trees[place - 1],
             tree=tree,
             failing=failing[:FAILING_MAX],
+            gate=GATE_VERSION,
+            onto=find_external_commit(self.space.repository, picture.target.commit),
         )
         self.space.append(Draft(body=body), self.by)
-        what = f"with {short(result)} beside the others {tell_failing(failing)}"
+        what = f"with {short(result)} beside the others {shortfall or format_failing(failing)}"
         self._say("unfit", what, picture.work.results[result].task)
         self._news.set()
 
@@ -191,13 +249,19 @@ class BranchTester:
         self._refused = refused
 
     async def _land(self, picture: Picture, environ: Mapping[str, str]) -> None:
+        runner = self.tests.runner
         try:
-            await asyncio.to_thread(
-                target.move, self.space.repository, picture.target, picture.tip, environ
+            await land_commits(
+                self.tests.test_env,
+                picture.target,
+                picture.tip,
+                environ,
+                runner.folder,
+                environments=runner.environments,
             )
         except WaggleError as error:
             self._refuse(picture, f"{error.message}. {error.next_step}")
-            await asyncio.sleep(PAUSE_S)
+            self._retry_landing_ms = self.space.outside.now_ms() + int(PAUSE_S * 1000)
             return
         self.landed += picture.branch.results
         many = len(picture.branch.results)

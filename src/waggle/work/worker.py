@@ -21,16 +21,16 @@ from waggle.base.files import locked
 from waggle.base.words import clock
 from waggle.git.locate import Repository
 from waggle.space import Draft, LocalSpace
-from waggle.state import claims
+from waggle.state import asks, claims
 from waggle.state.costs import cost, spent
 from waggle.state.runs import bills
 from waggle.state.task_kinds import TaskEdit
 from waggle.state.tasks import fields_of
 from waggle.view.trust import believed, scanned
 from waggle.work import clearing
-from waggle.work.attempts import AttemptContext, AttemptPlan
+from waggle.work.attempts import AttemptContext
 from waggle.work.handover import EVERY_MS, bring, hand_out
-from waggle.work.model import WORKER, Attempt, Holder, Work, WorkTask
+from waggle.work.model import WORKER, Attempt, AttemptPlan, Holder, Work, WorkTask
 from waggle.work.picture import Picture, look
 from waggle.work.planning import Planner
 from waggle.work.reading import vendor_of
@@ -39,14 +39,14 @@ from waggle.work.schedule import (
     ScheduledTask,
     at_work,
     fitting,
-    ground,
     is_begun,
     joinable,
     resting,
     startable,
     stood_on,
 )
-from waggle.work.tending import BranchTester
+from waggle.work.start_point import find_start_point
+from waggle.work.tending import BranchTester, Urgency
 from waggle.work.testing import Tests
 
 WORKERS_MAX = 64
@@ -103,7 +103,7 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     """
     now_ms: Callable[[], int]
     draw: Callable[[int], int]
-    """Gives a number below another one, by chance: so workers spread over tasks and agents."""
+    """Gives a number below another one, by chance: so workers spread over agents."""
     tell: Callable[[EventName, str, str], None]
     """Is told what happens: the event, its words, and the task."""
     reserve: Callable[[str], bool] = lambda _task: True
@@ -167,7 +167,7 @@ class Worker:
         self.tending = BranchTester(
             hands.space, hands.by, equipment.tests, around.sync, self._say, self.news
         )
-        self.planner = Planner(hands.space, hands.test_env, around.draw)
+        self.planner = Planner(hands.space, equipment.tests.test_env, around.draw)
         self._handed_ms = 0
         """When the work under way was last brought to the remote."""
         self._asked_by = onto
@@ -187,7 +187,8 @@ class Worker:
         try:
             picture, pause_s = await self._stand()
             while not self._is_over(picture):
-                self.tending.tend(picture, self.around.environ if self.orders.land else None)
+                push_environ = self.around.environ if self.orders.land else None
+                self.tending.tend(picture, push_environ, self._assess_urgency(picture))
                 self._stop_needless(picture)
                 await self._start(picture)
                 await self._hand_out(picture)
@@ -200,6 +201,7 @@ class Worker:
             await self._end()
             picture, _ = await self._look()
             await asyncio.to_thread(self._clear, picture)
+            await self._remove_old_environments(picture)
             landed = tuple(self.tending.landed)
             return Summary(picture=picture, started=self.started, landed=landed)
         finally:
@@ -232,6 +234,21 @@ class Worker:
             if one.state in {"done", "failed", "dropped"} and task not in busy
         ]
         clearing.of_tasks(self.hands.options.folder, settled)
+
+    async def _remove_old_environments(self, picture: Picture) -> None:
+        keep = (picture.target.commit, picture.tip, picture.review_tips[-1])
+        await self.tending.tests.runner.environments.remove_unused(keep)
+
+    def _assess_urgency(self, picture: Picture) -> Urgency:
+        """Let branch tests wait for candidates about to arrive, unless a task is blocked."""
+        ready = startable(picture.work, self._list_own_tasks(picture), self.around.now_ms())
+        if not self.running or any(find_start_point(picture, task) is None for task in ready):
+            return Urgency()
+        is_arriving = bool(self.hands.delivery.under_test)
+        # A worker without an end time tests `waggle/review` before it exits.
+        return Urgency(
+            next_may_wait=is_arriving, review_may_wait=is_arriving or self.orders.until_ms is None
+        )
 
     async def _end(self) -> None:
         """Stop what runs; what agents did so far is kept."""
@@ -320,12 +337,13 @@ class Worker:
         may_start = not self._refused and not self._is_spent()
         if may_start and any(self._waits_for(picture, one) for one in picture.tasks):
             return False
-        if picture.branch.stuck:
-            return True
-        if self.orders.land and self.tending.could_land(picture):
+        may_land = self.tending.could_land(picture)
+        if self.orders.land and may_land and not picture.branch.stuck:
             return False
-        is_refused = bool(picture.branch.placed) and not self.tending.could_land(picture)
-        return picture.is_tested or is_refused or not self.orders.tests
+        if picture.branch.stuck or not self.orders.tests:
+            return True
+        is_refused = bool(picture.branch.placed) and not may_land
+        return picture.with_review().is_tested if picture.is_tested else is_refused
 
     def _waits_for(self, picture: Picture, task: str) -> bool:
         """Tell whether a task is left to do here, or under way at another worker."""
@@ -371,38 +389,39 @@ class Worker:
         joined = [one for one in self.running.values() if one.plan.beside]
         if len(self.running) >= self.orders.jobs and not joined:
             return
-        busy = self._busy()
-        found = {
-            task: one
-            for task, one in picture.tasks.items()
-            if (one.state == "running" or task not in busy)
-            and self._may_take(picture.work.tasks[task])
-            and self._place(picture, task) is not None
-        }
-        while ready := startable(picture.work, found, self.around.now_ms()):
-            if not self._free(picture.work):
-                return
+        tried: set[str] = set()
+        while self._free(picture.work) and (standing := self._find_next_task(picture, tried)):
             if len(self.running) >= self.orders.jobs:
                 if joined and not any(one.stopped for one in self.running.values()):
                     self._stop(joined[-1], "another task waits for an agent")
                 return
-            standing = self.planner.any(ready)
-            await self._take(picture.work.tasks[standing.task], standing)
-            del found[standing.task]
-        await self._join(picture, found)
+            tried.add(standing.task)
+            picture = await self._take(picture.work.tasks[standing.task], standing)
+        await self._join(picture, self._list_own_tasks(picture))
+
+    def _list_own_tasks(self, picture: Picture) -> dict[str, ScheduledTask]:
+        """Return the ready and running tasks that this worker is allowed to take."""
+        return {
+            task: scheduled
+            for task, scheduled in picture.tasks.items()
+            if scheduled.state in {"ready", "running"} and self._may_take(picture.work.tasks[task])
+        }
+
+    def _find_next_task(self, picture: Picture, tried: set[str]) -> ScheduledTask | None:
+        """Return the first task in written order that has a tested commit to start from."""
+        ready = startable(picture.work, self._list_own_tasks(picture), self.around.now_ms())
+        skipped = tried | self._busy()
+        fresh = (task for task in ready if task.task not in skipped)
+        return next((task for task in fresh if find_start_point(picture, task)), None)
 
     async def _join(self, picture: Picture, found: dict[str, ScheduledTask]) -> None:
         """Start agents that would idle on tasks that others are at work on."""
         work, soon_ms = picture.work, self.around.now_ms() + ALONE_MS
-        waits = (
-            work.tasks[one.task]
-            for one in picture.tasks.values()
-            if one.state == "ready" and one.ready_ms < soon_ms
-        )
-        if not self.orders.joins or self.orders.race > 1 or any(map(self._may_take, waits)):
+        if not self.orders.joins or self.orders.race > 1 or startable(work, found, soon_ms):
             return
         while len(self.running) < self.orders.jobs and self._free(work):
             some = joinable(work, found, self.around.now_ms(), self.orders.until_ms)
+            some = [task for task in some if find_start_point(picture, task)]
             if not some:
                 return
             standing = self.planner.any(some)
@@ -431,7 +450,10 @@ class Worker:
         if not task.ours or not {*self.orders.labels} <= {*task.labels}:
             return False
         most, db = self.orders.task_microusd, self.hands.space.fresh()
-        return most is None or (cost(bills(db, 0, task.id), ()).cost_microusd or 0) < most
+        if most is None:
+            return True
+        task_bills = [*bills(db, 0, task.id), *asks.bills(db, 0, task.id)]
+        return (cost(task_bills, ()).cost_microusd or 0) < most
 
     def _is_spent(self) -> bool:
         """Tell whether agents have cost as much as they may."""
@@ -455,16 +477,12 @@ class Worker:
         why = "each is at a limit, or has twice ended at once without a change"
         return f"no agent can start before {clock(ends_ms)}: {why}"
 
-    def _place(self, picture: Picture, task: str) -> int | None:
-        """The place on the branch from which an agent could start on a task now."""
-        return ground(picture.trees, picture.branch, picture.work, picture.work.tasks.get(task))
-
     async def _take(
         self, task: WorkTask, standing: ScheduledTask, first: Attempt | None = None
-    ) -> None:
+    ) -> Picture:
         """Claim a task, hear whether anybody was earlier, and start an agent on it.
 
-        `first` is the attempt that it joins, if it does.
+        `first` is the attempt that it joins, if it does. Returns the picture after the claim.
         """
         space = self.hands.space
         claim = self.hands.claim(task.id, () if first else self._replaceable(task))
@@ -472,29 +490,30 @@ class Worker:
             # A sync fetches before it pushes: two that claim at once hear of it at their next one.
             await asyncio.to_thread(self.around.sync)
         picture, _ = await self._look()
-        place = self._place(picture, task.id)
-        why = picture.branch.unfit.get(standing.refit or "", "")
+        start = find_start_point(picture, standing)
+        why = picture.review_branch.unfit.get(standing.refit or "", "")
         free = self._free(picture.work)  # one may have met its limit meanwhile
         if (
-            place is None
+            start is None
             or not free
             or not self._is_mine(picture, task.id, claim, place=1 if first else 0)
-            or (standing.refit and fitting(picture.work, picture.branch).get(why) != task.id)
+            or (standing.refit and fitting(picture.work, picture.review_branch).get(why) != task.id)
             or (first is None and not await asyncio.to_thread(self.around.reserve, task.id))
         ):
             self.hands.release(claim)
-            return
+            return picture
         remote = picture.target.remote
         last = [one for one in picture.work.attempts if one.task == task.id][-1:]
         if last and remote and not first:
             await asyncio.to_thread(bring, space, remote, last[0], self.around.environ)
         busy = [one.plan.agent for one in self.running.values()]
-        plan = self.planner.plan(picture, standing, place, free, busy, first)
+        plan = self.planner.plan(picture, standing, start, free, busy, first)
         plans = self.planner.rivals(plan, self.orders.race, free) if self.orders.race > 1 else []
         authors = set[str]()
         job = asyncio.create_task(self._attempt(plans or [plan], claim, authors))
         self.running[claim] = RunningAttempt(job, plan, authors)
         self.started += max(1, len(plans))
+        return picture
 
     def _replaceable(self, task: WorkTask) -> list[str]:
         """Claims on a task that keep nobody off any more."""
@@ -552,14 +571,15 @@ class Worker:
             task = one.plan.task
             standing = picture.tasks[task]
             result = picture.work.results.get(standing.result or "")
-            is_over = standing.state in {"done", "review"}
+            # A blamed candidate may be back only to be tested again, so its rebase goes on.
+            is_over = result is not None and (result.id != one.plan.refits or result.approved)
             if standing.state == "dropped":
                 self._stop(one, "the task was dropped or removed")
             elif is_over and result and result.author not in one.authors:
                 is_here = result.author.startswith(f"{self.hands.space.replica}/")
                 where = "by another agent" if is_here else "on another device"
                 self._stop(one, f"it is done {where}")
-            elif stood_on(picture.branch, picture.work.tasks[task]) != {*one.plan.on}:
+            elif stood_on(picture.review_branch, picture.work.tasks[task]) != {*one.plan.on}:
                 self._stop(one, "what it stood on has gone")
 
     # --- telling ---------------------------------------------------------------------------

@@ -121,6 +121,17 @@ def as_told(repository: Repository, before: str, after: str) -> str:
     return ""
 
 
+def is_same_change(repository: Repository, first: tuple[str, str], second: tuple[str, str]) -> bool:
+    """Return whether two pairs of commits differ by the same lines, wherever those lines are."""
+    git = commits.main_git(repository)
+    try:
+        patches = [commits.compare(repository, *pair, "-p", "-U0") for pair in (first, second)]
+        ids = [git.run("patch-id", "--stable", data=patch).split()[:1] for patch in patches]
+    except WaggleError:  # one of them cannot be read, so nobody can tell
+        return False
+    return ids[0] == ids[1]
+
+
 # --- obeyed --------------------------------------------------------------------------------------
 # Files that the user's own tools obey or run: to be named before they enter the work tree.
 #

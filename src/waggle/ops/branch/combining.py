@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
 from waggle.agents.publish import Claims, publish_commit
+from waggle.agents.task_verdicts import TaskJudge
 from waggle.base.errors import FAILED, WaggleError
 from waggle.base.shape import Shape
-from waggle.base.words import few, short
+from waggle.base.words import few, printable, short
 from waggle.choice.ballot import Standing
+from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.exam import exam
 from waggle.exam.exam import TestPlan, TestRun
+from waggle.exam.gate import record_verdict
+from waggle.exam.verdict import Evidence
 from waggle.log.entry import called
 from waggle.ops import boxes
 from waggle.ops.call import Call, Durable
@@ -21,7 +26,7 @@ from waggle.ops.operation import arg, operation, opt
 from waggle.state.tasks import Task, bounds_of
 from waggle.work.differences import File
 from waggle.work.laying import Collision, Layer, NewCommit, PathChange, write
-from waggle.worktree import commits
+from waggle.worktree import commits, folders
 
 
 class Combined(Shape, frozen=True, kw_only=True):
@@ -34,13 +39,17 @@ class Combined(Shape, frozen=True, kw_only=True):
     """Whether it passed the task's tests."""
     failing: list[str]
     """The commands that failed."""
+    verdict: Verdict | None = None
     durable: Durable = Durable()
 
 
 def _show(result: Combined) -> Iterator[str]:
     first, second = map(short, result.of)
-    said = "passes its tests" if result.passed else f"fails {few(result.failing, 3)}"
+    said = "passes its tests" if result.passed else "did not pass"
+    said = f"fails {few(result.failing, 3)}" if result.failing else said
     yield f"result {short(result.candidate)}, of {first} and {second}: {said}"
+    if result.verdict is not None:
+        yield printable(format_verdict(result.verdict), REASON_CHARS_MAX)
     name = short(result.candidate)
     yield f"`waggle diff {name}` shows it, `waggle approve {name}` lets it count before the others"
 
@@ -75,7 +84,7 @@ def combine(
             )
     ranking.need_here(call.space, one, other)
     commit = _laid(call, one, other, _taken(take, first, second))
-    test_runs = call.run(_tested(call, task, commit)) if task.body.tests else []
+    test_runs, verdict = call.run(_test_combined(call, task, task.body.base or one.base, commit))
     who = " and ".join(called(each.author, call.space.replica) for each in (one, other))
     written = publish_commit(
         call.space,
@@ -91,6 +100,7 @@ def combine(
             "this is what you published last",
             "See it with `waggle show`; nothing was added.",
         )
+    record_verdict(call.space, written.id, verdict)
     for test_run in test_runs:
         exam.record(call.space, task.id, written.id, test_run)
     failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
@@ -98,8 +108,9 @@ def combine(
         candidate=written.id,
         task=task.id,
         of=(one.id, other.id),
-        passed=bool(test_runs) and not failing,
+        passed=bool(test_runs) and not failing and verdict.kind != "failed",
         failing=failing,
+        verdict=verdict,
     )
 
 
@@ -145,18 +156,29 @@ def _laid(call: Call, one: Standing, other: Standing, taken: Mapping[str, bool])
     return write(repository, ours, [step])[0].commit
 
 
-async def _tested(call: Call, task: Task, commit: str) -> list[TestRun]:
-    """Test it as results of a race are tested: with the base's tests."""
+async def _test_combined(
+    call: Call, task: Task, base: str | None, commit: str
+) -> tuple[list[TestRun], Verdict]:
+    """Test and judge `commit` like a candidate of a race."""
     folder = os.path.join(call.worktrees, call.space.replica[:12], f"combine-{commit[:12]}")
     logs = call.space.notes(task.id, f"combined-{commit[:12]}")
     os.makedirs(os.path.dirname(logs), exist_ok=True)
-    test_env = await boxes.prepared(call, task, task.body.base or "", f"{folder}-set-up", logs)
-    test_plan = TestPlan(
-        base=task.body.base or "",
+    plan = TestPlan(
+        base=base or "",
         commit=commit,
         tests=task.body.tests,
         bounds=bounds_of(call.space.fresh(), task),
         results=task.body.results,
         timeout_s=task.body.timeout_s or exam.TEST_S,
     )
-    return await exam.examine(exam.known_of(call.space, task.id), test_env, test_plan, folder, logs)
+    environments = boxes.build_environments(call, task, folder)
+    judge = TaskJudge(call.space, task.id, environments, plan, folder)
+    test_runs: list[TestRun] = []
+    try:
+        if plan.tests:
+            test_env = await judge.find_environment(commit, await environments.prepare(plan.base))
+            known, place = exam.known_of(call.space, task.id), os.path.join(folder, "candidate")
+            test_runs = await exam.examine(known, test_env, plan, place, logs)
+        return test_runs, await judge.judge(commit, test_runs, Evidence())
+    finally:
+        await asyncio.to_thread(folders.remove, folder)

@@ -13,6 +13,7 @@ from waggle.base.shape import Shape
 from waggle.base.words import counted, few, printable, short
 from waggle.choice.verdicts import format_verdict
 from waggle.exam.environments import EnvironmentCache
+from waggle.exam.verdict import format_failing
 from waggle.git.locate import Repository
 from waggle.git.program import Git
 from waggle.ops import boxes
@@ -39,7 +40,6 @@ from waggle.work.picture import Picture, look
 from waggle.work.pull_request_branch import check_branch_name, find_own_branch, update_branch
 from waggle.work.reading import read_work, tests_digest
 from waggle.work.target import Target, WorkSettings
-from waggle.work.testing import tell_failing
 from waggle.worktree import commits
 
 _FIND_CULPRIT = "`waggle work` finds the candidate at fault; `waggle reject ID` takes one out."
@@ -275,7 +275,9 @@ def _run_tests(
     call.space.append(Draft(body=check), call.by)
     if check.exit:
         raise WaggleError(
-            "failed", f"nothing landed: {tell_failing(check.failing)} on the branch", _FIND_CULPRIT
+            "failed",
+            f"nothing landed: {format_failing(check.failing)} on the branch",
+            _FIND_CULPRIT,
         )
 
 

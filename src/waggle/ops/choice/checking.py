@@ -7,14 +7,21 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.task_verdicts import HIDDEN_TESTS_FAIL, TaskJudge
 from waggle.base.errors import FAILED, WaggleError
 from waggle.base.shape import Shape
-from waggle.base.words import short
+from waggle.base.words import printable, short
 from waggle.choice import candidates
+from waggle.choice.ballot import Standing
 from waggle.choice.checks import Check
+from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.exam import asking, exam
 from waggle.exam.ecosystems.project import Project
 from waggle.exam.exam import TEST_S, TestPlan, TestRun
+from waggle.exam.gate import record_verdict
 from waggle.exam.project import after, build_options, find_tests_near
 from waggle.exam.typed import run_in
 from waggle.ops import boxes
@@ -54,6 +61,8 @@ class Checked(Shape, frozen=True, kw_only=True):
     checks: list[CheckShape]
     counts: bool = True
     """Whether it decides: the task's own tests do, any other command is an opinion."""
+    verdict: Verdict | None = None
+    """The candidate's verdict. It is decided again when the check runs all of the task's tests."""
     durable: Durable = Durable()
 
 
@@ -73,10 +82,17 @@ def _show_checked(result: Checked) -> Iterator[str]:
         yield f"{word} in {check.duration_ms} ms: {check.command}"
         if check.exit:
             yield f"  its output: {check.log}"
+    if result.verdict is not None:
+        yield printable(format_verdict(result.verdict), REASON_CHARS_MAX)
     if result.own:
         yield "this candidate is your own, so the check counts for nothing; another agent's does"
     elif not result.counts:
         yield "an opinion: it decides nothing, as the task's own tests do; without --test they run"
+
+
+def _find_exit_status(result: Checked) -> int:
+    was_judged_failed = result.counts and result.verdict and result.verdict.kind == "failed"
+    return FAILED if was_judged_failed or any(check.exit for check in result.checks) else 0
 
 
 @operation(
@@ -85,7 +101,7 @@ def _show_checked(result: Checked) -> Iterator[str]:
     show=_show_checked,
     tells="progress",
     writes=True,
-    status=lambda result: FAILED if any(one.exit for one in result.checks) else 0,
+    status=_find_exit_status,
     tool=Tool(
         "Run tests on a candidate in a clean worktree and record the outcome. Takes a while.",
         takes=(
@@ -150,45 +166,71 @@ def check(
         results=call.globs(results) or task.body.results,
         timeout_s=timeout or task.body.timeout_s or TEST_S,
     )
-    logs = space.notes(task.id, candidate[:12])
+    mine = standing.author == call.writer
+    # A worker has judged its candidate by the queue's tests, and that verdict stands.
+    is_worked = candidates.origin(space.fresh(), candidate).worked
+    decides = not mine and not is_worked and timeout is None and {*tests} == {*task.body.tests}
+    request = _CheckRequest(
+        task=task,
+        candidate=standing,
+        plan=test_plan,
+        setup=setup and call.typed(setup),
+        asks=own and not test,
+        decides=decides,
+    )
     folder = tempfile.mkdtemp(prefix="check-", dir=call.worktrees)
-    asked = standing.author if own and not test else None
     try:
-        test_runs = call.run(_run_tests(call, task, test_plan, folder, logs, asked, setup))
+        test_runs, verdict = call.run(_run_tests(call, request, folder))
     finally:
         folders.remove(folder)
+    if verdict is not None:
+        record_verdict(space, candidate, verdict)
     # Under a limit of the caller's own anything fails: that is no exam.
     exams = task.body.tests if timeout is None else ()
     checks = [
         _recorded(call, task.id, candidate, test_run, n, exams)
         for n, test_run in enumerate(test_runs)
     ]
-    mine = standing.author == call.writer
     counts = not mine and any(one.command in exams for one in checks)
-    return Checked(candidate=candidate, own=mine, checks=checks, counts=counts)
+    verdict = verdict or standing.verdict
+    return Checked(candidate=candidate, own=mine, checks=checks, counts=counts, verdict=verdict)
+
+
+class _CheckRequest(Struct, frozen=True, kw_only=True):
+    task: Task
+    candidate: Standing
+    plan: TestPlan
+    setup: str | None
+    asks: bool
+    """Whether the candidate is also held to the answered questions of its task."""
+    decides: bool
+    """Whether this check gives the candidate a new verdict."""
 
 
 async def _run_tests(
-    call: Call,
-    task: Task,
-    test_plan: TestPlan,
-    folder: str,
-    logs: str,
-    asked: str | None,
-    setup: str | None,
-) -> list[TestRun]:
-    """Run the tests in a box; the candidate of the author `asked` gets answered questions, too."""
+    call: Call, request: _CheckRequest, folder: str
+) -> tuple[list[TestRun], Verdict | None]:
+    """Run the tests in the sandbox, and judge the candidate if the request decides."""
+    task, plan, candidate = request.task, request.plan, request.candidate
 
     def begins(command: str) -> None:
         call.tell("checking", f"running {command}", task.id)
 
-    where = os.path.join(folder, "set-up"), f"{logs}-setup.log"
-    test_env = await boxes.prepared(call, task, test_plan.base, *where, setup and call.typed(setup))
+    environments = boxes.build_environments(call, task, folder, request.setup)
+    judge = TaskJudge(call.space, task.id, environments, plan, folder)
+    test_env = await judge.find_environment(plan.commit, await environments.prepare(plan.base))
     place, known = os.path.join(folder, "candidate"), exam.known_of(call.space, task.id)
-    test_runs = await exam.examine(known, test_env, test_plan, place, logs, begins)
-    if asked is not None:
-        await asking.ask_again(test_env, call.space, task, asked, f"{place}-asked")
-    return test_runs
+    logs = call.space.notes(task.id, candidate.id[:12])
+    os.makedirs(os.path.dirname(logs), exist_ok=True)
+    test_runs = await exam.examine(known, test_env, plan, place, logs, begins)
+    if request.asks:
+        await asking.ask_again(test_env, call.space, task, candidate.author, f"{place}-asked")
+    if not request.decides:
+        return test_runs, None
+    outcome = judge.read_agent_outcome(candidate.id, candidate.author)
+    if candidate.verdict and candidate.verdict.reason == HIDDEN_TESTS_FAIL:  # not rerun here
+        outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
+    return test_runs, await judge.judge(plan.commit, test_runs, outcome)
 
 
 def _recorded(

@@ -12,6 +12,7 @@ from typing import Annotated
 import msgspec
 
 from waggle.agents import joining, judging, prompts
+from waggle.agents.task_verdicts import ENVIRONMENTS
 from waggle.base.errors import WaggleError
 from waggle.base.files import read_note, write_note
 from waggle.base.shape import Shape
@@ -121,9 +122,8 @@ def question(
 
 def _test_env(call: Call, task: Task) -> TestEnvironment:
     """Box with what the task's set-up makes: its race's, where that is still here."""
-    folder = os.path.join(call.worktrees, call.space.replica[:12], task.id[:16], "set-up")
-    log = call.space.notes(task.id, "set-up.log")
-    return asyncio.run(boxes.prepared(call, task, task.body.base or "", folder, log))
+    folder = os.path.join(call.worktrees, call.space.replica[:12], task.id[:16], ENVIRONMENTS)
+    return asyncio.run(boxes.build_environments(call, task, folder).prepare(task.body.base or ""))
 
 
 def open_questions(

@@ -24,6 +24,7 @@ from waggle.base.process import ending, heeded
 from waggle.base.words import short
 from waggle.box.ways import announce
 from waggle.choice.outcome import Outcome
+from waggle.choice.verdicts import format_verdict
 from waggle.exam import exam
 from waggle.exam.exam import TEST_S, TestEnvironment, was_rehearsed
 from waggle.exam.untested import untested
@@ -251,6 +252,8 @@ def _landed(call: Call, task: Task, result: RaceResult) -> RaceResult:
     why = None
     if result.winner is None or not result.passed:
         why = "no result passed all tests"
+    elif (verdict := ranking.standing(call, result.winner.id).verdict) and verdict.awaits_review:
+        why = f"{format_verdict(verdict)}; `waggle apply` takes it once you have looked at it"
     elif result.equals:
         why = f"{result.equals} results pass all tests and differ"
     else:

@@ -4,30 +4,25 @@ from __future__ import annotations
 
 import contextlib
 import os
-from functools import partial
 
-from msgspec.structs import replace
-
-from waggle.agents.attempt import AGENT_S, Options, agent_of
-from waggle.agents.logins import Logins
+from waggle.agents.attempt import agent_of
 from waggle.agents.race import UNDER_WAY
 from waggle.agents.submission import Publish
 from waggle.base.errors import WaggleError
-from waggle.exam import exam
-from waggle.exam.exam import TEST_S, TestEnvironment
+from waggle.exam.exam import TestEnvironment
 from waggle.ops.call import Call
 from waggle.ops.choice.checking import own_tests
-from waggle.ops.race.doors import Door
 from waggle.ops.race.entering import RaceRequest
 from waggle.ops.race.race import carry_out, folder_of, test_envs
-from waggle.ops.work.equipping import with_own
+from waggle.ops.work.suites import build_tests
 from waggle.space import Draft
 from waggle.state.remarks import sent_back
 from waggle.state.runs import Run, RunEnd, runs, worked
 from waggle.state.tasks import Task
 from waggle.work import policy, target
-from waggle.work.attempts import AttemptContext, AttemptPlan
-from waggle.work.laying import Layer
+from waggle.work.delivery import Delivery, DeliveryContext, ReviewPolicy
+from waggle.work.model import AttemptPlan
+from waggle.work.reading import read_work
 from waggle.work.target import WorkSettings
 from waggle.work.testing import Tests
 
@@ -56,32 +51,30 @@ def carry_out_alone(call: Call, task: Task, after: str, slot: int) -> None:
 def _carry_out(call: Call, task: Task, after: str, slot: int) -> None:
     test_env, _ = test_envs(call, RaceRequest())
     tests, review = _tests(call, task, test_env)
-    call.run(tests.stand_on(tests.onto))
-    hands = AttemptContext(
+    context = DeliveryContext(
         space=call.space,
         by=call.by,
-        test_env=tests.test_env,
-        logins=Logins(test_env.home, test_env.environ),
-        doors=partial(Door, call),
-        layer=Layer(call.repository),
-        options=Options(
-            folder=tests.folder,
-            jobs=1,
-            timeout_s=AGENT_S,
-            session=call.environ.get("WAGGLE_SESSION"),
-        ),
-        tests=with_own(tests),
-        review=review.needs_person,
+        tests=tests,
+        reviews=ReviewPolicy(explain_operator_review=review.needs_person),
         listen=call.listen,
+        session=call.environ.get("WAGGLE_SESSION"),
     )
+    old = read_work(call.space, tests.commands).results[after]
     planned = (one for one in worked(call.space.fresh()) if one.candidate == after)
     on = next((one.stood_on for one in planned), ())
 
     def publish(run: Run) -> Publish:
-        plan = AttemptPlan(task=task.id, agent=run.command, base=run.base or "", on=on)
-        return hands.publishing(task, run, plan)
+        plan = AttemptPlan(
+            task=task.id,
+            agent=run.command,
+            base=run.base or "",
+            on=on,
+            held_for=old.held_for,
+            message=old.message,
+        )
+        return Delivery(context, task, run, plan).publish
 
-    places = (tests.test_env, None)
+    places = (call.run(tests.runner.environments.prepare(old.commit)), None)
     carry_out(call, task, RaceRequest(), places, (slot,), publish)[0].clear()
 
 
@@ -92,15 +85,8 @@ def _tests(call: Call, task: Task, test_env: TestEnvironment) -> tuple[Tests, po
     wanted = policy.read(call.repository, onto).policy
     setup, folder = known.setup or wanted.setup, folder_of(call, task)
     commands = known.tests or tuple(map(call.shared, wanted.tests)) or own_tests(call, setup=setup)
-    if setup:
-        logs = call.space.notes(task.id)
-        os.makedirs(logs, exist_ok=True)
-        call.tell("set_up", f"running {setup}", task.id)
-        place, log = os.path.join(folder, f"set-up-{onto[:12]}"), os.path.join(logs, "set-up.log")
-        prepared = call.run(exam.set_up(test_env, setup, onto, place, log))
-        test_env = replace(test_env, prepared=prepared)
-    tests = Tests(call.space, test_env, commands, folder, TEST_S)
-    tests.onto = onto
+    tests = build_tests(call, test_env, WorkSettings(tests=commands, setup=setup), folder)
+    call.run(tests.stand_on(onto))
     return tests, wanted
 
 

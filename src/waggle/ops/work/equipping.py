@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Callable
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Annotated
@@ -18,7 +17,6 @@ from waggle.agents.joining import anchored
 from waggle.agents.logins import Logins
 from waggle.base.errors import WaggleError
 from waggle.box.starting import must_exist
-from waggle.exam import exam
 from waggle.exam.exam import TEST_S, TestEnvironment
 from waggle.log.entry import Agent
 from waggle.ops.boxes import NoBoxOpt, PortOpt, ReadableOpt, TimeoutOpt, WritableOpt
@@ -26,12 +24,13 @@ from waggle.ops.call import Call
 from waggle.ops.choice.checking import own_tests
 from waggle.ops.operation import opt
 from waggle.ops.race.doors import Door
+from waggle.ops.work.suites import build_tests
 from waggle.work import policy, target
 from waggle.work.attempts import AttemptContext
+from waggle.work.delivery import DeliveryContext, ReviewPolicy
 from waggle.work.laying import Layer
 from waggle.work.policy import LoadedPolicy, WorkPolicy
 from waggle.work.target import WorkSettings
-from waggle.work.testing import Tests
 from waggle.work.worker import Equipment, WorkerOptions
 
 
@@ -46,7 +45,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         tuple[str, ...], opt("a command that tests the project; default: its own", "CMD")
     ] = ()
     setup: Annotated[
-        str | None, opt("a command that prepares tests, run once, with network", "CMD")
+        str | None, opt("a command that installs dependencies; rerun when they change", "CMD")
     ] = None
     onto: Annotated[
         str | None, opt("the branch to land on; default: the remote's default branch", "BRANCH")
@@ -65,9 +64,12 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     reviewer: Annotated[
         str | None,
         opt(
-            "an agent that looks at each result that passes; what it refuses is tried again", "CMD"
+            "an agent that reviews every candidate that passes; default: a known client among the"
+            " agents reviews what the tests cannot settle",
+            "CMD",
         ),
     ] = None
+    no_reviewer: Annotated[bool, opt("let no agent review candidates")] = False
     budget: Annotated[
         float | None,
         opt("what agents may cost since noon, on all devices, in dollars", "USD", least=0),
@@ -86,6 +88,12 @@ def asked_for(call: Call, request: WorkRequest, found: LoadedPolicy) -> WorkPoli
     Where no agent is named, those of the branch work that are installed here. Raises `usage` where
     there are none, `environment` where one cannot start.
     """
+    if request.reviewer and request.no_reviewer:
+        raise WaggleError(
+            "usage",
+            "--reviewer and --no-reviewer contradict each other; nothing was started",
+            "Pass only one of them.",
+        )
     for warning in found.warnings:
         call.tell("warning", warning)
     wanted = policy.tightened(
@@ -153,16 +161,15 @@ class Equipping:
         wanted = asked_for(self._call, self._request, found)
         if changes := policy.changes(self._wanted, wanted):
             self._call.tell("policy", f"{policy.FILE} has changed: {changes}")
-        return await self.equip(found, wanted, onto)
+        return self.equip(found, wanted, onto)
 
-    async def equip(self, found: LoadedPolicy, wanted: WorkPolicy, onto: str) -> Equipment:
-        """Set up what tests need, and give what the worker goes by from now on."""
+    def equip(self, found: LoadedPolicy, wanted: WorkPolicy, onto: str) -> Equipment:
+        """Return what the worker goes by from now on."""
         call, request = self._call, self._request
         commands = tuple(map(call.shared, wanted.tests)) or own_tests(call, setup=wanted.setup)
         settings = WorkSettings(onto=self._onto, tests=commands, setup=wanted.setup)
         target.keep_settings(call.repository.store_dir, settings)
-        test_env = await self._set_up(wanted.setup, onto)
-        tests = Tests(call.space, test_env, commands, self._folder, request.timeout or TEST_S)
+        tests = build_tests(call, self._test_env, settings, self._folder, request.timeout or TEST_S)
         agents = (anchored(one, call.repository, onto, call.cwd) for one in wanted.agents)
         orders = WorkerOptions(
             agents=tuple(agents),
@@ -184,48 +191,31 @@ class Equipping:
             timeout_s=request.timeout or AGENT_S,
             session=call.environ.get("WAGGLE_SESSION"),
         )
+        reviews = ReviewPolicy(
+            reviewer=request.reviewer
+            and anchored(request.reviewer, call.repository, onto, call.cwd),
+            pool=() if request.no_reviewer else orders.agents,
+            explain_operator_review=wanted.needs_person,
+        )
         hands = AttemptContext(
             space=call.space,
             by=self.by,
-            test_env=test_env,
             logins=self.logins,
             doors=partial(Door, call),
             layer=Layer(call.repository),
             options=options,
-            tests=with_own(tests),
-            review=wanted.needs_person,
+            delivery=DeliveryContext(
+                space=call.space,
+                by=self.by,
+                tests=tests,
+                reviews=reviews,
+                listen=call.listen,
+                session=options.session,
+            ),
             listen=call.listen,
-            reviewer=request.reviewer
-            and anchored(request.reviewer, call.repository, onto, call.cwd),
         )
         self._found, self._wanted = found, wanted
         return Equipment(orders=orders, hands=hands, tests=tests)
-
-    async def _set_up(self, command: str | None, onto: str) -> TestEnvironment:
-        if command is None:
-            return self._test_env
-        logs = self._call.space.notes(self.by.name)
-        os.makedirs(logs, exist_ok=True)
-        self._call.tell("set_up", f"running {command}")
-        folder = os.path.join(self._folder, f"set-up-{onto[:12]}")
-        log = os.path.join(logs, "set-up.log")
-        prepared = await exam.set_up(self._test_env, command, onto, folder, log)
-        return msgspec.structs.replace(self._test_env, prepared=prepared)
-
-
-def with_own(tests: Tests) -> Callable[[tuple[str, ...]], Tests]:
-    """The branch's tests with a task's own besides."""
-    more: dict[tuple[str, ...], Tests] = {}
-
-    def found(own: tuple[str, ...]) -> Tests:
-        commands = tuple(dict.fromkeys((*tests.commands, *own)))
-        if commands == tests.commands:
-            return tests
-        one = more.setdefault(commands, tests.of(commands))
-        one.onto = tests.onto
-        return one
-
-    return found
 
 
 def _microusd(dollars: float | None) -> int | None:

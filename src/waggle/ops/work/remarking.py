@@ -15,7 +15,9 @@ from waggle.base.errors import FAILED, WaggleError
 from waggle.base.shape import Shape
 from waggle.base.words import few, printable, short
 from waggle.choice import candidates
+from waggle.choice.ballot import Standing
 from waggle.choice.candidates import CandidateOrigin
+from waggle.choice.rules import has_failed
 from waggle.git.locate import Repository
 from waggle.log.entry import called
 from waggle.ops.call import Call, Durable
@@ -299,6 +301,7 @@ def _result(call: Call, task: Task, entry: str, slot: int) -> SentBack:
         changed = size(repository, old.commit, new.commit)
         files = [one.path for one in commits.file_changes(repository, old.commit, new.commit)]
         lines = _changed_lines(repository, old.commit, new.commit)
+    is_worked = bool(candidates.origin(space.fresh(), entry).worked)
     return SentBack(
         task=task.id,
         remarks=[one.id for one in said],
@@ -310,9 +313,16 @@ def _result(call: Call, task: Task, entry: str, slot: int) -> SentBack:
         changed=changed,
         files=[commits.readable(one) for one in files],
         lines=lines,
-        passed=new is not None and not new.exams.failed,
-        worked=bool(candidates.origin(space.fresh(), entry).worked),
+        passed=new is not None and _has_passed(new, is_worked=is_worked),
+        worked=is_worked,
     )
+
+
+def _has_passed(candidate: Standing, *, is_worked: bool) -> bool:
+    verdict = candidate.verdict
+    if is_worked and verdict is not None:  # the queue excuses tests that fail on the target
+        return verdict.is_accepted or verdict.awaits_review
+    return not has_failed(candidate)
 
 
 def _changed_lines(repository: Repository, old: str, new: str) -> list[str]:

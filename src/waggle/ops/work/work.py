@@ -182,7 +182,7 @@ async def _work(
         tell=call.tell,
         **_reserving(call, equipping.by.name),
     )
-    equipment = await equipping.equip(found, wanted, onto)
+    equipment = equipping.equip(found, wanted, onto)
     over = asyncio.Event()
     watching = asyncio.create_task(equipping.logins.watch(over))
     try:

@@ -1,0 +1,95 @@
+"""Verdicts for candidates of a task with its own tests: in `race`, `remark`, `combine` and `check`.
+
+These commands first run the start commit's tests on the candidate's code, for the ranking. That is
+the gate's `old` run, so it is reused here. Unlike in the queue, no failing test is excused, because
+making it pass is usually the task.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from waggle.agents.submission import describe_unfinished
+from waggle.choice.verdicts import Verdict
+from waggle.exam import exam
+from waggle.exam.environments import EnvironmentCache, SetupError
+from waggle.exam.exam import TEST_S, TestEnvironment, TestPlan, TestRun
+from waggle.exam.gate import GateRequest, judge_candidate
+from waggle.exam.mixed_trees import TreeMixer
+from waggle.exam.suite_runner import SuiteRunner
+from waggle.exam.verdict import Evidence
+from waggle.space import LocalSpace
+from waggle.state.agent_questions import find_question
+from waggle.state.runs import runs
+
+HIDDEN_TESTS_FAIL = "hidden tests fail"
+ENVIRONMENTS = "set-up-environments"
+"""The directory of a race in which its environments are set up."""
+
+
+class TaskJudge:
+    """Judges candidates that were made for one task on one base."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        task: str,
+        environments: EnvironmentCache,
+        plan: TestPlan,
+        folder: str,
+    ) -> None:
+        """`plan` has the task's base, tests and limits; trees are checked out below `folder`."""
+        self._space = space
+        self._task = task
+        self._environments = environments
+        self._plan = plan
+        timeout_s = plan.timeout_s or TEST_S
+        self._runner = SuiteRunner(space, environments, plan.tests, folder, timeout_s, plan.results)
+
+    async def find_environment(self, commit: str, base_env: TestEnvironment) -> TestEnvironment:
+        """Return the environment for the base's tests on the code of `commit`.
+
+        If its set-up fails, `base_env` is returned, and the verdict reports the failure.
+        """
+        plan, environments = self._plan, self._environments
+        keys = await asyncio.to_thread(
+            lambda: set(map(environments.compute_key, (plan.base, commit)))
+        )
+        if len(keys) == 1:
+            return base_env
+        mixer = TreeMixer(self._space.repository, plan.tests, plan.bounds, base_env.environ)
+        mixed = await asyncio.to_thread(mixer.combine, harness=plan.base, work=commit)
+        try:
+            return await environments.prepare(mixed)
+        except SetupError:
+            return base_env
+
+    async def judge(self, commit: str, old_runs: Sequence[TestRun], known: Evidence) -> Verdict:
+        """Return the verdict on `commit`, given the base's tests on its code."""
+        plan, runner = self._plan, self._runner
+        baseline = exam.known_of(self._space, self._task)
+        if plan.tests and baseline.keys() >= set(plan.tests):
+            runner.adopt_baseline(plan.base, baseline)
+        elif not known.unfinished and not known.question:
+            await runner.run_baseline(plan.base)
+        known = replace(known, required_commands=plan.tests)
+        if old_runs and old_runs[0].laid is not None:
+            old = runner.adopt_runs(old_runs[0].laid.commit, old_runs)
+            known = replace(known, runs={"old": old.suite})
+        request = GateRequest(base=plan.base, commit=commit, bounds=plan.bounds, evidence=known)
+        return (await judge_candidate(runner, request)).verdict
+
+    def read_agent_outcome(self, candidate: str, author: str) -> Evidence:
+        """Return what the log says about how the agent ended that made `candidate`."""
+        db, replica = self._space.fresh(), author.partition("/")[0]
+        for run in runs(db, self._task, replica):
+            if run.candidate == candidate:
+                question = find_question(db, self._task, replica, run.slot)
+                return Evidence(
+                    question=question.text if question else "",
+                    unfinished=describe_unfinished(run.status, run.exit),
+                )
+        return Evidence()

@@ -1,0 +1,288 @@
+"""Turns what a worker's agent submitted into a candidate with a verdict.
+
+The candidate is judged before it is published, so every device learns both at the same moment.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from collections.abc import Callable, Sequence
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from waggle.agents import prompts
+from waggle.agents.attempt import agent_of
+from waggle.agents.events import Event, EventName
+from waggle.agents.publish import WorkerReport, publish_commit
+from waggle.agents.resuming import format_answers
+from waggle.agents.reviewing import Review, choose_reviewer, review
+from waggle.agents.submission import DeliveryResult, Submission
+from waggle.base.errors import WaggleError
+from waggle.choice import candidates
+from waggle.choice.candidates import HELD_FOR_MAX, MESSAGE_CHARS_MAX
+from waggle.choice.verdicts import Verdict
+from waggle.choice.votes import Vote
+from waggle.exam import exam
+from waggle.exam.gate import GateRequest, GateResult, judge_candidate, reject_candidate
+from waggle.exam.verdict import Evidence
+from waggle.log.entry import Agent
+from waggle.space import Draft, LocalSpace
+from waggle.state.agent_questions import list_questions
+from waggle.state.runs import Run
+from waggle.state.tasks import Task, bounds_of
+from waggle.view.trust import believed
+from waggle.work.commit_hooks import run_commit_hooks
+from waggle.work.commit_message import format_subject
+from waggle.work.model import NEWER_GATE, AttemptPlan
+from waggle.work.testing import Tests
+from waggle.worktree import commits
+from waggle.worktree.change import is_same_change
+
+OUTPUT_CHARS_MAX = 1200
+"""This much of a failing command's output is kept for the next attempt's prompt."""
+_NOBODY = "waggle <waggle@localhost>"
+
+
+class ReviewPolicy(Struct, frozen=True, kw_only=True):
+    """Who reviews a worker's candidates."""
+
+    reviewer: str | None = None
+    """The agent that `--reviewer` names. It reviews every candidate that has not failed."""
+    pool: tuple[str, ...] = ()
+    """Otherwise a known client among these reviews what the tests cannot settle."""
+    explain_operator_review: Callable[[Sequence[str]], str]
+    """Returns why a change of the given paths needs the operator; "" if it does not."""
+
+
+class DeliveryContext(Struct, frozen=True, kw_only=True):
+    """What all deliveries of one worker share."""
+
+    space: LocalSpace
+    by: Agent
+    """The worker."""
+    tests: Tests
+    reviews: ReviewPolicy
+    listen: Callable[[Event], None]
+    session: str | None = None
+    under_test: set[tuple[str, int]] = field(default_factory=set)
+    """The task and slot of each run whose candidate is being tested now."""
+
+
+class Delivery:
+    """Judges and publishes the candidate of one run."""
+
+    def __init__(self, context: DeliveryContext, task: Task, run: Run, plan: AttemptPlan) -> None:
+        self.context = context
+        self.space = context.space
+        self.task = task
+        self.run = run
+        self.plan = plan
+        self.base = run.base or plan.base
+        self.verdict: Verdict | None = None
+        """Set once the candidate is published."""
+
+    async def publish(self, submission: Submission) -> DeliveryResult:
+        """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
+        self._emit("checking")
+        message = submission.claims.message or self.plan.message or None
+        submission = replace(submission, claims=replace(submission.claims, message=message))
+        self.context.under_test.add((self.task.id, self.run.slot))
+        try:
+            tests = await self.context.tests.extend(self.task.body.tests)
+            judged = await judge_candidate(tests.runner, self._build_request(submission))
+        finally:
+            self.context.under_test.discard((self.task.id, self.run.slot))
+        if _may_land(judged.verdict):
+            judged, submission = await self._run_hooks(judged, submission)
+        vote = await self._request_review(judged, submission.commit)
+        if vote is not None:
+            judged = self._apply_vote(judged, vote)
+        if _may_land(judged.verdict) and judged.own and tests is self.context.tests:
+            # Merged onto its own base, the candidate gives this tree, which is tested now.
+            check = tests.describe_tree(submission.commit, judged.own, passes=True)
+            self.space.append(Draft(body=check), self.context.by)
+        written = publish_commit(
+            self.space,
+            self.task,
+            submission.commit,
+            agent_of(self.run, self.context.session),
+            claims=submission.claims,
+            flags=submission.flags,
+            made=submission.made,
+            worked=await self._build_report(judged, submission.commit),
+            key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
+        )
+        if written is not None:
+            self._record_checks(written.id, tests, judged)
+            if vote is not None:
+                body = Vote(candidate=written.id, score=0 if vote.refuses else 100, reason=vote.why)
+                self.space.append(Draft(body=body), vote.by)
+        self.verdict = judged.verdict
+        return DeliveryResult(written.id if written else None, self._describe_outcome(judged))
+
+    def _build_request(self, submission: Submission) -> GateRequest:
+        branch_tests, own_tests = self.context.tests, self.task.body.tests
+        return GateRequest(
+            base=self.base,
+            commit=submission.commit,
+            # The target as it was when the agent started: it cannot pass tests added since.
+            target=commits.fork_point(self.space.repository, branch_tests.onto, self.base),
+            bounds=bounds_of(self.space.fresh(), self.task),
+            evidence=Evidence(
+                question=submission.question,
+                unfinished=submission.unfinished,
+                required_commands=own_tests,
+                uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
+            ),
+        )
+
+    async def _run_hooks(
+        self, judged: GateResult, submission: Submission
+    ) -> tuple[GateResult, Submission]:
+        """Run the user's commit hooks; return the verdict and the message as they leave them."""
+        message = submission.claims.message or format_subject(self.task.body.title)
+        runner = self.context.tests.runner
+        outcome = await run_commit_hooks(
+            self.context.tests.test_env,
+            self.base,
+            submission.commit,
+            message,
+            os.path.join(runner.folder, f"test-hooks-{self.task.id[:12]}-{self.run.slot}"),
+            self.space.notes(self.task.id, f"{self.run.label}.hooks.log"),
+            runner.environments,
+        )
+        if outcome.blocker:  # not the candidate's fault; `land` runs the hooks again
+            self._emit("warning", message=f"{outcome.blocker}. {outcome.next_step}")
+        elif outcome.rejection:
+            return reject_candidate(self.space, judged, outcome.rejection), submission
+        elif outcome.message.strip() != message.strip():
+            claims = replace(submission.claims, message=outcome.message[:MESSAGE_CHARS_MAX])
+            return judged, replace(submission, claims=claims)
+        return judged, submission
+
+    def _select_reviewer(self, verdict: Verdict) -> str | None:
+        policy = self.context.reviews
+        if not _may_land(verdict):
+            return None
+        if policy.reviewer is not None:
+            return policy.reviewer
+        # Counting cannot detect a disarmed assertion, so edited tests are always reviewed.
+        if verdict.kind == "verified" and not verdict.edited_tests:
+            return None
+        return choose_reviewer(self.plan.agent, policy.pool)
+
+    async def _request_review(self, judged: GateResult, commit: str) -> Review | None:
+        """Return the reviewer's vote; None if nobody was asked or the reviewer did not vote."""
+        reviewer = self._select_reviewer(judged.verdict)
+        if reviewer is None:
+            return None
+        space, task, runner = self.space, self.task, self.context.tests.runner
+        questions = list_questions(space.fresh(), believed(space.fresh(), space.replica), task.id)
+        answers = format_answers(questions)
+        os.makedirs(runner.folder, exist_ok=True)
+        try:
+            return await review(
+                await runner.environments.prepare(commit),
+                (self.base, commit),
+                reviewer,
+                f"{prompts.whole(space, task)}{answers}",
+                tempfile.mkdtemp(prefix="review-", dir=runner.folder),
+                space.notes(task.id, f"{self.run.label}.review.log"),
+                lambda answer: space.append(
+                    Draft(body=answer.bill("reviewer", task.id)), self.context.by
+                ),
+                verdict=judged.verdict,
+            )
+        except WaggleError as error:
+            self._emit("warning", message=f"{error.message}; the verdict of the tests stands")
+            return None
+
+    def _apply_vote(self, judged: GateResult, vote: Review) -> GateResult:
+        if vote.refuses:
+            reason = f"the reviewer {vote.by.name} refuses it: {vote.why}"
+            return reject_candidate(self.space, judged, reason)
+        return replace(judged, verdict=replace(judged.verdict, approved_by=vote.by.name))
+
+    async def _build_report(self, judged: GateResult, commit: str) -> WorkerReport:
+        verdict, rebased = judged.verdict, self.plan.refits
+        repeats = None
+        if rebased is not None:
+            old = candidates.origin(self.space.fresh(), rebased)
+            old_change = (old.base or "", old.commit or "")
+            is_same = await asyncio.to_thread(
+                is_same_change, self.space.repository, old_change, (self.base, commit)
+            )
+            repeats = rebased if is_same else None
+        return WorkerReport(
+            base=self.base,
+            on=self.plan.on,
+            passed=_may_land(verdict),
+            rivals=self.plan.rivals,
+            person=await asyncio.to_thread(self._read_git_identity),
+            review=await asyncio.to_thread(self._explain_review, judged, commit) or None,
+            verdict=verdict,
+            held_for=self.plan.held_for[-HELD_FOR_MAX:],
+            repeats=repeats,
+        )
+
+    def _explain_review(self, judged: GateResult, commit: str) -> str:
+        """Return why the candidate needs the operator's approval, or the mark for old versions."""
+        if judged.verdict.awaits_review:
+            return judged.verdict.reason
+        changed = commits.file_changes(self.space.repository, self.base, commit)
+        if reason := self.context.reviews.explain_operator_review([file.path for file in changed]):
+            return reason
+        change, environments = judged.evidence.change, self.context.tests.runner.environments
+        is_beyond_old_gate = (
+            self.plan.held_for
+            or change.harness
+            or change.opened_tests
+            or environments.compute_key(self.base) != environments.compute_key(commit)
+        )
+        return NEWER_GATE if is_beyond_old_gate else ""
+
+    def _read_git_identity(self) -> str:
+        """Return who answers for candidates made here, as `Name <address>`."""
+        git = commits.main_git(self.space.repository)
+        name, email = (
+            git.text("config", key, ok=(0, 1)).replace("<", "").replace(">", "").strip()
+            for key in ("user.name", "user.email")
+        )
+        return f"{name or email} <{email}>"[:1024] if name or email else _NOBODY
+
+    def _record_checks(self, candidate: str, tests: Tests, judged: GateResult) -> None:
+        base_notes = tests.runner.name_notes(self.base)
+        for number, test_run in enumerate(judged.own.test_runs if judged.own else (), 1):
+            key = f"work/check/{candidate[:16]}/{number}"
+            exam.record(self.space, base_notes, candidate, test_run, key=key)
+            self._emit(
+                "check",
+                candidate=candidate,
+                command=test_run.command,
+                exit=test_run.ended.exit,
+                duration_ms=test_run.ended.duration_ms,
+                message=None if _may_land(judged.verdict) else judged.verdict.reason,
+                log=test_run.log,
+            )
+
+    def _describe_outcome(self, judged: GateResult) -> str:
+        """Return the note on the run: what the next agent needs to know about a failure."""
+        verdict = judged.verdict
+        if verdict.kind != "failed":
+            return ""
+        output = judged.read_failure_output()[-OUTPUT_CHARS_MAX:] if verdict.failing_tests else ""
+        if not output.strip() or self.space.suspects(output, place="note"):
+            return verdict.reason
+        return f"{verdict.reason}\n{output}"
+
+    def _emit(self, event: EventName, **fields: str | int | None) -> None:
+        fields |= {"slot": self.run.slot, "agent": self.run.name}
+        self.context.listen(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
+
+
+def _may_land(verdict: Verdict) -> bool:
+    """Return whether the candidate lands, at the latest once it is approved."""
+    return verdict.is_accepted or verdict.awaits_review
