@@ -93,7 +93,7 @@ def _read_loose_commit(tree: Worktree, commit: str) -> bytes:
     compressed = homes.beginning(tree.tree, path, _COMMIT_BYTES_MAX) or b""
     try:
         data = zlib.decompressobj().decompress(compressed, _COMMIT_BYTES_MAX)
-    except zlib.error:
+    except zlib.error:  # it is missing or corrupt, so there is no message
         return b""
     return data.partition(b"\0")[2] if data.startswith(b"commit ") else b""
 
