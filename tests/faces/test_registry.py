@@ -28,7 +28,7 @@ WRITES = (
     "publish", "vote", "check", "question", "ruling", "checkpoint", "release", "ask",
     "members trust", "members distrust", "members admit", "join", "beat", "leave",
     "effects approve",
-    "fact add", "fact retract", "fact import", "import", "plan", "combine", "remark",
+    "fact add", "fact retract", "fact import", "import", "plan", "combine", "remark", "answer",
     "approve", "reject", "pause", "resume", "files restore",
 )  # fmt: skip
 

@@ -150,3 +150,13 @@ def test_the_commit_message_is_kept_unless_it_holds_a_secret(
     (candidate,) = field.entries("candidate.publish")
     assert candidate.get("message") == message
     assert field.refused("answer", raced.result["task"], "EUR")[1]["code"] == "not_found"
+
+
+def test_an_agent_cannot_answer_a_question(field: Field) -> None:
+    script = (
+        f"import os, subprocess\n{WRITE_FIX}"
+        f"words = [{sys.executable!r}, '-m', 'waggle', 'answer', os.environ['WAGGLE_TASK'], 'y']\n"
+        "subprocess.run(words, stderr=open('refusal.txt', 'w'))\n"
+    )
+    raced = field.race("--agent", field.agent("fixer", script), "--test", TEST)
+    assert "only the operator" in field.content(raced.result["winner"]["commit"], "refusal.txt")
