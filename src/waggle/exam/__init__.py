@@ -8,6 +8,7 @@ setup_inputs     the files that a set-up command depends on; commit_files: reads
 dependencies     the packages that a commit adds
 layout           what it is laid out from; work, test_scripts: what is whose
 changes          what a candidate changes; file_tree: the files of a commit, read on demand
+command_trace    the scripts and targets that the test commands really reach
 mixed_trees      commits with the work of one commit and the test harness of another
 reporting/       how test runners tell of single tests, and prove that they can; results compares
 single_tests     how they ended on each result, as far as this device saw it

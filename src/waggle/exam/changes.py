@@ -5,6 +5,7 @@ Pure: file contents come from the two `FileTree` arguments.
 
 from __future__ import annotations
 
+import functools
 import posixpath
 from collections import Counter
 from collections.abc import Sequence
@@ -14,11 +15,10 @@ from msgspec.structs import replace
 
 from waggle.base.globs import matched
 from waggle.exam import layout, work
-from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments
-from waggle.exam.ecosystems.inspection.inline_tests import (
-    extract_inline_tests,
-    transplant_inline_tests,
-)
+from waggle.exam.command_trace import trace_commands
+from waggle.exam.ecosystems.inspection import assertions, inline_tests, tools
+from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments, has_known_comments
+from waggle.exam.ecosystems.inspection.settings import list_changed_keys
 from waggle.exam.ecosystems.project import folders_of
 from waggle.exam.file_tree import FileTree
 from waggle.exam.layout import TreeEntry
@@ -79,6 +79,13 @@ class Change:
     ) -> None:
         self._before, self._after, self._bounds = before, after, bounds
         self._classifier = _build_classifier(before, after, commands, bounds, installed)
+        self._traces = old, new = [
+            trace_commands(tree, tuple(commands)) for tree in (before, after)
+        ]
+        script = f"{old.text}\n{new.text}"
+        self._tools = tools.ToolSettings(script, old.directories | new.directories)
+        settings = map(before.read_text, inline_tests.DOCTEST_SETTINGS)
+        self._runs_doctests = inline_tests.runs_doctests(script, settings)
         self._paths = {path: self._classify(path) for path in before.list_changed_paths(after)}
         mixed = {path: change.mixed for path, change in self._paths.items()}
         kept = {
@@ -103,6 +110,7 @@ class Change:
             rewritten_tests=_make_readable([path for path in edited if self._is_rewritten(path)]),
             opened_tests=_make_readable(select("is_opened")),
             runner_settings=_make_readable(select("is_runner_setting")),
+            lost_assertions=self._count_lost_assertions(tests),
         )
 
     def list_old_harness(self) -> dict[str, Content]:
@@ -122,7 +130,7 @@ class Change:
                     files[path] = self._after.files.get(path)
             elif self._before.is_regular(path) and self._after.is_regular(path):
                 old, new = self._read_versions(path)
-                files[path] = transplant_inline_tests(path, tests=new, code=old)
+                files[path] = inline_tests.transplant_tests(path, tests=new, code=old)
         for path in layout.find_obstructed_paths(self._before.files, files):
             del files[path]
         return files
@@ -149,34 +157,62 @@ class Change:
     def _classify_by_kind(self, path: str) -> PathChange:
         old, new = self._before.files.get(path), self._after.files.get(path)
         kind = layout.classify_path(self._classifier, path, old, new)
-        is_setting = kind != "test" and path in self._classifier.led_to
-        is_setting |= posixpath.basename(path) == "conftest.py"
-        if kind == "work" and not is_setting:
-            return self._classify_work(path)
+        if any(path in trace.tests for trace in self._traces) and kind != "work":
+            kind = "test"
+        read = functools.partial(self._read_versions, path)
+        if kind == "driver" and self._is_edit(path) and tools.changes_only_dependencies(path, read):
+            return PathChange(mixed=new, is_code=True)
+        is_setting = self._changes_runner(path, kind)
         if kind == "merge":
-            return self._classify_manifest(path, is_setting=False)
-        if old and new and self._is_comment_edit(path):
-            return PathChange(mixed=new)
-        if not is_setting and path.startswith(".github/"):
+            return self._classify_manifest(path, is_setting=is_setting)
+        is_inert = not is_setting and kind != "test" and self._is_inert(path)
+        if kind == "work" and not is_setting and not is_inert:
+            return self._classify_work(path)
+        if is_inert or (self._is_edit(path) and self._is_same_harness(path)):
             return PathChange(mixed=new)
         return PathChange(
             mixed=old, is_harness=True, is_test=kind == "test", is_runner_setting=is_setting
         )
 
+    def _changes_runner(self, path: str, kind: work.Kind) -> bool:
+        """Return whether the change of `path` alters what the commands run, or their settings."""
+        old, new = (trace.reached_parts.get(path) for trace in self._traces)
+        if old is not None and new is not None:
+            if old != new or not self._is_edit(path):
+                return True
+        elif any(path in trace.scripts for trace in self._traces):
+            return True
+        return (
+            self._tools.is_settings_file(path)
+            or self._tools.changes_settings(path, functools.partial(self._read_versions, path))
+            or (kind == "driver" and self._tools.replaces_runner(self._classifier, path))
+        )
+
+    def _is_same_harness(self, path: str) -> bool:
+        """Return whether only comments, or the layout of settings, change in `path`."""
+        if work.is_test_data(path):  # its comments may be what is tested
+            return False
+        if self._tools.is_settings_file(path):
+            return not list_changed_keys(path, *self._read_versions(path))
+        return self._is_comment_edit(path) and not self._changes_inline_tests(path)
+
+    def _is_inert(self, path: str) -> bool:
+        is_named = any(path in trace.text or path in trace.scripts for trace in self._traces)
+        return self._tools.is_inert_file(path) and not is_named
+
     def _classify_work(self, path: str) -> PathChange:
         entry = self._after.files.get(path)
         if work.is_prose(path, self._classifier.source_folders):
+            if self._runs_doctests and self._changes_inline_tests(path):
+                return PathChange(mixed=self._before.files.get(path), is_harness=True, is_test=True)
             return PathChange(mixed=entry, is_code=path in self._classifier.searched)
         if posixpath.splitext(path)[1].lower() not in work.SOURCE:
             return PathChange(mixed=entry, is_code=True)
-        old, new = self._read_versions(path)
-        tests = extract_inline_tests(path, old), extract_inline_tests(path, new)
-        if tests[0] == tests[1] or (
-            path.endswith(".rs") and differs_only_in_comments(path, *tests)
-        ):
+        if not self._changes_inline_tests(path):
             return PathChange(mixed=entry, is_code=not self._is_comment_edit(path))
-        mixed = transplant_inline_tests(path, tests=old, code=new)
-        code = (transplant_inline_tests(path, tests=b"", code=text) for text in (old, new))
+        old, new = self._read_versions(path)
+        mixed = inline_tests.transplant_tests(path, tests=old, code=new)
+        code = (inline_tests.transplant_tests(path, tests=b"", code=text) for text in (old, new))
         return PathChange(
             mixed=mixed if entry and mixed != new else entry,
             is_code=not differs_only_in_comments(path, *code),
@@ -187,24 +223,52 @@ class Change:
 
     def _classify_manifest(self, path: str, *, is_setting: bool) -> PathChange:
         old_entry, new_entry = self._before.files.get(path), self._after.files.get(path)
-        if new_entry is None:
-            return PathChange(
-                mixed=old_entry, is_code=True, is_harness=True, is_runner_setting=is_setting
-            )
         old, new = self._read_versions(path)
-        merged = work.merge_manifest(path, old if old_entry else None, new)
-        mixed = new_entry if merged == new else old_entry if merged in {old, None} else merged
+        merged = work.merge_manifest(path, old if old_entry else None, new) if new_entry else old
+        withheld = list_changed_keys(path, merged or b"", new)
+        is_harness = is_setting or not self._tools.are_inert_keys(path, withheld)
+        mixed: Content = new_entry
+        if is_harness and merged != new:
+            mixed = old_entry if merged in {old, None} else merged
         return PathChange(
             mixed=mixed,
-            is_code=mixed != old_entry,
-            is_harness=is_setting or mixed != new_entry,
+            is_code=tools.affects_program(path, list_changed_keys(path, old, new)),
+            is_harness=is_harness,
             is_runner_setting=is_setting,
         )
 
+    def _is_edit(self, path: str) -> bool:
+        """Return whether `path` is a regular file with the same mode in both trees."""
+        old, new = self._before.files.get(path), self._after.files.get(path)
+        return bool(old and new and old.mode == new.mode) and self._after.is_regular(path)
+
+    def _changes_inline_tests(self, path: str) -> bool:
+        return inline_tests.differ_in_tests(path, *self._read_versions(path))
+
+    def _count_lost_assertions(self, tests: Sequence[str]) -> int:
+        if not any(path in self._before.paths for path in tests):
+            return 0
+        before, after = (
+            {
+                path: self._read_tests(tree, path)
+                for path in filter(assertions.can_count_assertions, tests)
+                if not (self._paths[path].has_inline_tests and inline_tests.holds_doctests(path))
+            }
+            for tree in (self._before, self._after)
+        )
+        unchanged = [path for path in self._before.paths - self._paths.keys() if work.is_test(path)]
+        lost = assertions.count_lost_assertions(before, after, unchanged, self._before.read_bytes)
+        for path in filter(inline_tests.holds_doctests, tests if self._runs_doctests else ()):
+            old, new = (
+                inline_tests.count_doctests(path, text) for text in self._read_versions(path)
+            )
+            lost += old - new
+        return max(lost, 0)
+
     def _is_comment_edit(self, path: str) -> bool:
         """Return whether only comments change in `path`, which may be new but not deleted."""
-        old, new = self._before.files.get(path), self._after.files.get(path)
-        if new is None or not self._after.is_regular(path) or (old and old.mode != new.mode):
+        is_new = path not in self._before.paths and self._after.is_regular(path)
+        if not has_known_comments(path) or not (is_new or self._is_edit(path)):
             return False
         if path in self._classifier.searched:  # the command reads its text, comments included
             return False
@@ -227,7 +291,9 @@ class Change:
     def _read_tests(self, tree: FileTree, path: str) -> bytes:
         content = tree.read_bytes(path)
         return (
-            extract_inline_tests(path, content) if self._paths[path].has_inline_tests else content
+            inline_tests.extract_tests(path, content)
+            if self._paths[path].has_inline_tests
+            else content
         )
 
     def _is_rewritten(self, path: str) -> bool:

@@ -14,6 +14,7 @@ from collections.abc import Collection, Mapping, Sequence
 from waggle.exam import layout, work
 from waggle.exam.changes import Change, ChangeSummary, Content
 from waggle.exam.ecosystems import ECOSYSTEMS
+from waggle.exam.ecosystems.inspection.assertions import IMPLICIT_HELPERS
 from waggle.exam.file_tree import FileTree
 from waggle.git.locate import Repository
 from waggle.state.tasks import WorkPaths
@@ -72,7 +73,7 @@ class TreeMixer:
             path
             for path in tree.paths - standalone
             if posixpath.splitext(path)[1] in work.SOURCE
-            and (work.is_test(path) or path.endswith("conftest.py"))
+            and (work.is_test(path) or _get_module_name(path) in IMPLICIT_HELPERS)
             and _is_near(path, keep)
         ]
         pending = [*keep, *helpers]

@@ -76,7 +76,7 @@ def led_to(
         new = {path for folder, text in texts for path in trail.named(text, folder)} - found
         found |= new
         texts = [
-            (posixpath.dirname(path), _orders_of(path, read)) for path in sorted(new)[:READ_MAX]
+            (posixpath.dirname(path), read_orders(path, read)) for path in sorted(new)[:READ_MAX]
         ]
     return frozenset(found)
 
@@ -127,7 +127,7 @@ class _ScriptTracer:
         # Where a script finds its own folder: "$(dirname "$0")/lib.sh".
         names = map(posixpath.basename, words)
         beside = {self._scripts[name] for name in names if name in self._scripts}
-        return beside.union(filter(_is_script, self._files(words, folder)))
+        return beside.union(filter(is_script, self._files(words, folder)))
 
     def _files(self, words: Iterable[str], folder: str) -> Iterator[str]:
         return (path for word in words for path in _places(word, folder) if path in self._paths)
@@ -139,7 +139,7 @@ class _ScriptTracer:
         return bool(_SCRIPT_NAME.search(path) or _TESTS.search(self._read(path)))
 
 
-def _is_script(path: str) -> bool:
+def is_script(path: str) -> bool:
     """Tell whether a file is named in order to be run: a shell's, or one that names no language."""
     name = posixpath.basename(path)
     plain = "." not in name and not PLAIN_PROSE.fullmatch(name)
@@ -158,7 +158,7 @@ def _places(word: str, folder: str) -> set[str]:
     return {posixpath.normpath(posixpath.join(top, name)) for name in names for top in tops}
 
 
-def _orders_of(path: str, read: Callable[[str], str]) -> str:
+def read_orders(path: str, read: Callable[[str], str]) -> str:
     """What a script orders to be run; code that tests something orders in its own words."""
     ending = posixpath.splitext(path)[1]
     if ending in SOURCE and ending not in _SHELL:

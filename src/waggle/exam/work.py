@@ -37,6 +37,9 @@ PLAIN_PROSE = re.compile(
     re.IGNORECASE,
 )
 _DOCS = re.compile(r"(?:^|/)(?:docs?|documentation|examples?|man|site|website)/", re.IGNORECASE)
+_TEST_DATA = re.compile(
+    r"(?:^|/)(?:test[-_]?data|data|_*fixtures?_*|golden|expected|_*snapshots_*|cases|resources|ui)/"
+)
 _LOCKS = frozenset(name for one in ECOSYSTEMS for name in one.locks)
 MANIFEST_BYTES_MAX = 256 * 1024
 """A larger one is not read."""
@@ -123,6 +126,11 @@ def merge_manifest(path: str, base: bytes | None, theirs: bytes) -> bytes | None
 def is_test(path: str) -> bool:
     """Tell whether a path is a test, or belongs to tests, by its name."""
     return bool(_TESTS.fullmatch(path))
+
+
+def is_test_data(path: str) -> bool:
+    """Return whether `path` is in a directory of files that tests read instead of running them."""
+    return bool(_TEST_DATA.search(path))
 
 
 def is_prose(path: str, folders_with_source: frozenset[str]) -> bool:

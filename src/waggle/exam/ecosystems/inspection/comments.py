@@ -72,7 +72,7 @@ _SYNTAXES = {
     ".swift": Syntax("swift", r"swift-tools-version", keep_from=r'"""|#"'),
     ".rb": Syntax(
         "ruby",
-        r"(?i)(?:frozen.string.literal|coding|warn.indent|shareable.constant.value)\s*[:=]",
+        r"(?i:frozen.string.literal|coding|warn.indent|shareable.constant.value)\s*[:=]",
         keep_from=rf"{_HEREDOC}|__END__",
     ),
     ".php": Syntax("php", r"\?>|^#\[|^/\*\*(?s:.*)@(?!param|return|throws|var)", keep_from="<<<"),
@@ -97,7 +97,7 @@ def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
     if path.endswith(PYTHON_SUFFIXES):
         program = _describe_python(before)
         return program is not None and program == _describe_python(after)
-    syntax = find_syntax(path)
+    syntax = _SYNTAXES.get(posixpath.splitext(path)[1])
     if syntax is None:
         return False
     try:
@@ -107,9 +107,9 @@ def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
         return False
 
 
-def find_syntax(path: str) -> Syntax | None:
-    """Return the syntax of `path`, or None if its language is unknown."""
-    return _SYNTAXES.get(posixpath.splitext(path)[1])
+def has_known_comments(path: str) -> bool:
+    """Return whether comments can be told from code in the language of `path`."""
+    return path.endswith((*PYTHON_SUFFIXES, *_SYNTAXES))
 
 
 def iterate_tokens(syntax: Syntax, text: str) -> Iterator[tuple[int, str, str]]:
@@ -199,5 +199,6 @@ def _iterate_code(syntax: Syntax, text: str) -> Iterator[str]:
         else:
             if gap and started:
                 yield gap[gap.rindex("\n") :] if "\n" in gap else " "
-            yield value
-            gap, started = "", True
+            gap = "\n" if kind == "comment" and value.endswith("\n") else ""
+            yield value.removesuffix(gap)
+            started = True

@@ -4,31 +4,58 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import accumulate
 
-from waggle.exam.ecosystems.inspection.comments import parse_python
+from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments, parse_python
+from waggle.exam.ecosystems.python import PYTHON
 from waggle.exam.ecosystems.rust import inline_tests as rust_tests
 
+DOCTEST_SETTINGS = PYTHON.settings
+"""Files that may tell the runner to collect doctests."""
+
 _EXAMPLE = re.compile(rb"^[ \t]*(?:[rR]?(?:\"\"\"|'''))?>>>.*(?:\n[ \t]*\S.*)*", re.MULTILINE)
+_QUOTES = re.compile(rb"[rR]?(?:\"\"\"|''')")
+_EXPECTED_OUTPUT = re.compile(rb"^(?:>>>|\.\.\.)(?!.*\+SKIP).*\n(?!>>>|\.\.\.)", re.MULTILINE)
 _Definition = ast.Module | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
 
 
-def extract_inline_tests(path: str, content: bytes) -> bytes:
-    """Return the text of the tests inside the source file `path`; empty if it has none."""
+def runs_doctests(script: str, settings: Iterable[str]) -> bool:
+    """Return whether the command lines in `script`, or the runner's `settings`, run doctests."""
+    return "doctest" in script or ("pytest" in script and any("--doctest" in s for s in settings))
+
+
+def holds_doctests(path: str) -> bool:
+    """Return whether doctests are collected from files such as `path`."""
+    return path.endswith((".py", ".md", ".rst", ".txt"))
+
+
+def count_doctests(path: str, content: bytes) -> int:
+    """Return the number of doctest examples in `content` that expect some output."""
+    return len(_EXPECTED_OUTPUT.findall(extract_tests(path, content)))
+
+
+def differ_in_tests(path: str, before: bytes, after: bytes) -> bool:
+    """Return whether two contents of `path` have different inline tests, comments aside."""
+    old, new = extract_tests(path, before), extract_tests(path, after)
+    return old != new and (holds_doctests(path) or not differs_only_in_comments(path, old, new))
+
+
+def extract_tests(path: str, content: bytes) -> bytes:
+    """Return the text of the tests inside the file `path`; empty if it has none."""
     if path.endswith(".rs"):
         text = content.decode(errors="replace")
         modules = rust_tests.modules(text)
         return "\n".join(text[module.start : module.end] for module in modules).encode()
-    if path.endswith(".py") and b">>>" in content:
-        docstrings = (content[span] for span in _locate_docstrings(content).values())
-        examples = (example for text in docstrings for example in _EXAMPLE.findall(text))
-        lines = (line.strip().strip(b'"') for example in examples for line in example.splitlines())
-        return b"\n".join(filter(None, lines))
-    return b""
+    if not holds_doctests(path) or b">>>" not in content:
+        return b""
+    spans = _locate_docstrings(content).values() if path.endswith(".py") else [slice(None)]
+    examples = (example for span in spans for example in _EXAMPLE.findall(content[span]))
+    lines = (line for example in examples for line in example.splitlines())
+    return b"\n".join(filter(None, (_QUOTES.sub(b"", line).strip() for line in lines)))
 
 
-def transplant_inline_tests(path: str, *, tests: bytes, code: bytes) -> bytes:
+def transplant_tests(path: str, *, tests: bytes, code: bytes) -> bytes:
     """Return the source file `code` with the inline tests of the source file `tests`."""
     if path.endswith(".rs"):
         return rust_tests.restore(tests, code)

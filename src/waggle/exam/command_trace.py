@@ -1,0 +1,120 @@
+"""What the test commands of one tree really run: scripts, make targets and package scripts.
+
+`test_scripts.led_to` errs towards more files, because it decides what a candidate may not write.
+This narrows it to the targets and scripts that are reached, to decide what needs a review.
+"""
+
+from __future__ import annotations
+
+import functools
+import posixpath
+import re
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from waggle.exam import test_scripts, work
+from waggle.exam.ecosystems.inspection import makefiles, package_scripts
+from waggle.exam.ecosystems.project import folders_of
+from waggle.exam.file_tree import FileTree
+from waggle.exam.typed import run_in
+
+ROUNDS_MAX = 8
+"""How often the trace is repeated with the command lines that the last round found."""
+_WORD = re.compile(r"[\w.@+/-]+")
+_MENTION = re.compile(
+    r"^[ \t]*#.*|\b(?:which|command -v) [\w.-]+|\$\((?:warning|info|error) (?!.*shell).*"
+    r"|\becho (?:\"[^\"$`\n]*\"|'[^'\n]*')[ \t]*$",
+    re.MULTILINE,
+)
+"""Comments, messages and look-ups, which name a program without running it."""
+_SUPPORT_NAME = re.compile(
+    r"(?i)(?:^|[_.-])(?:run|runner|main|all)(?:tests?)?[_.-]|setup|preload|register|hooks?\b"
+    r"|reporter|environment|global|bootstrap"
+)
+_TEST_NAME = re.compile(r"(?i)test|spec")
+
+
+class CommandTrace(Struct, frozen=True, kw_only=True):
+    """The files that the test commands lead to, and the command lines in them."""
+
+    scripts: frozenset[str]
+    """Files that run or set up tests, or that results are compared with."""
+    tests: frozenset[str]
+    """Files that the commands lead to and that are tests or test data themselves."""
+    reached_parts: Mapping[str, str]
+    """For scripts of which only a part is reached, that part."""
+    text: str
+    """The commands, and the text of all that they reach."""
+    directories: frozenset[str]
+    """The directories that `text` names, with their parents and the top."""
+
+
+@functools.lru_cache(maxsize=8)
+def trace_commands(tree: FileTree, commands: tuple[str, ...]) -> CommandTrace:
+    """Follow `commands` through the scripts of `tree`."""
+    pattern = re.compile(f"{makefiles.FILE.pattern}|{package_scripts.FILE.pattern}")
+    divisible = frozenset(filter(pattern.fullmatch, tree.paths))
+    text, found, parts = "\n".join(commands), frozenset[str](), dict[str, str]()
+
+    def read_reached(path: str) -> str:
+        return parts.get(path, "") if path in divisible else tree.read_text(path)
+
+    def read_commands(path: str) -> str:
+        return test_scripts.read_orders(path, read_reached) or read_reached(path)
+
+    for _ in range(ROUNDS_MAX):
+        nested = _find_nested_scripts(divisible, text)
+        parts = _reduce_scripts(
+            {path: tree.read_text(path) for path in (found | nested) & divisible}, text
+        )
+        inner = [run_in(posixpath.dirname(path), read_commands(path)) for path in sorted(nested)]
+        found = nested | test_scripts.led_to([*commands, *inner], tree.paths, read_reached)
+        scripts = sorted(path for path in found if not _is_test_itself(path))
+        lines = (read_commands(path) for path in scripts[: test_scripts.READ_MAX])
+        previous, text = text, _MENTION.sub("", "\n".join([*commands, *lines]))
+        if text == previous and found & divisible <= parts.keys():
+            break
+    return CommandTrace(
+        scripts=frozenset(scripts),
+        tests=found.difference(scripts),
+        reached_parts=parts,
+        text=text,
+        directories=_list_directories(text),
+    )
+
+
+def _reduce_scripts(files: Mapping[str, str], text: str) -> dict[str, str]:
+    rules = {path: files[path] for path in sorted(files) if makefiles.FILE.fullmatch(path)}
+    packages = {path: content for path, content in files.items() if path not in rules}
+    return makefiles.reduce_makefiles(rules, text) | package_scripts.reduce_packages(packages, text)
+
+
+def _find_nested_scripts(paths: frozenset[str], text: str) -> frozenset[str]:
+    """Return the `paths` below the top that the command lines in `text` may switch to."""
+    moves = re.findall(r"(?:\bcd|\bpushd|\s-C|--(?:prefix|cwd|dir|directory))[ =]*(\S+)", text)
+    entered = _list_directories(" ".join(moves))
+    if any("$" in move for move in moves):
+        entered |= _list_directories(text)
+    everywhere = package_scripts.WORKSPACES.search(text)
+    return frozenset(
+        path
+        for path in paths
+        for kind in (makefiles, package_scripts)
+        if "/" in path and kind.FILE.fullmatch(path) and kind.PROGRAM.search(text)
+        if posixpath.dirname(path) in entered or (everywhere and kind is package_scripts)
+    )
+
+
+def _list_directories(text: str) -> frozenset[str]:
+    words = {posixpath.normpath(word) for word in _WORD.findall(text)}
+    return frozenset({"", *words}.union(*map(folders_of, words)))
+
+
+def _is_test_itself(path: str) -> bool:
+    """Return whether `path` holds test cases or their data, and not what runs them."""
+    name = posixpath.basename(path)
+    if test_scripts.is_script(path) or _SUPPORT_NAME.search(name):
+        return False
+    is_source = posixpath.splitext(name)[1] in work.SOURCE
+    return work.is_test(path) or (is_source and bool(_TEST_NAME.search(name)))
