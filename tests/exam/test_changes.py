@@ -234,12 +234,8 @@ def test_mixed_trees_take_work_and_tests_from_different_commits(tmp_path: Path) 
 
 def test_the_combined_tree_has_no_harness_change_left(tmp_path: Path) -> None:
     project = Project(tmp_path)
-    choices = [
-        *INERT,
-        *(edits for edits, _, _ in RUNNER_SETTINGS),
-        *({path: None} for path in BASE),
-    ]
-    choices += [{"tests": "a file"} | {path: None for path in BASE if path.startswith("tests/")}]
+    choices = [*INERT, *(edits for edits, _, _ in RUNNER_SETTINGS)]
+    choices += [{path: None} for path in BASE]
     for seed in range(15):
         chosen = random.Random(seed).sample(choices, 1 + seed % 4)
         commit = project.commit({path: text for edits in chosen for path, text in edits.items()})
@@ -248,6 +244,13 @@ def test_the_combined_tree_has_no_harness_change_left(tmp_path: Path) -> None:
         left = project.mixer.summarize_change(project.base, mixed)
         assert not left.runner_settings, seed
         assert set(left.harness) <= set(left.code), seed  # deleted source with inline tests
+
+
+def test_the_old_tests_return_where_a_file_replaced_their_directory(tmp_path: Path) -> None:
+    project = Project(tmp_path)
+    deleted: Edits = {path: None for path in BASE if path.startswith("tests/")}
+    commit = project.commit({**deleted, "tests": "a file"})
+    assert project.has_tree(project.mixer.combine(harness=project.base, work=commit), {})
 
 
 def test_files_that_kept_tests_import_are_not_emptied(tmp_path: Path) -> None:
