@@ -102,7 +102,7 @@ def test_unknown_data_is_harness() -> None:
 
 
 # Edits, a command for which they change the runner, and one for which they do not.
-RUNNER_SETTINGS = [
+RUNNER_SETTINGS: list[tuple[Edits, str, str]] = [
     ({"tests/conftest.py": "X = 2\n"}, "pytest", "python -m unittest"),
     ({"pytest.ini": ""}, "make test", "npm test"),
     ({"sub/pytest.ini": ""}, "cd sub && pytest", "pytest"),
