@@ -71,7 +71,6 @@ def upstream(tmp_path: Path) -> Path:
 
 
 def run_benchmark(upstream: Path, revision_range: str, *options: str) -> ProjectResult:
-    pytest.importorskip("waggle.work.delivery", reason="the worker produces no verdicts yet")
     result = upstream.parent / "result.json"
     arguments = [str(upstream), revision_range, "--test", TEST_COMMAND, "--json", str(result)]
     command = [sys.executable, "-m", "bench.replay", *arguments, *options]
