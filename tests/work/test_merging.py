@@ -39,14 +39,18 @@ def _each_git(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -
 class Editor:
     """Makes random changes, among so few names that they often meet."""
 
-    def __init__(self, rng: random.Random) -> None:
+    def __init__(self, rng: random.Random, insert_weight: int) -> None:
         self.rng = rng
         operations = [
             self.add, self.insert, self.replace_line, self.delete, self.rename,
             self.move_directory, self.change_type, self.set_attributes,
         ]  # fmt: skip
         # Each seed has its own mix, so that rare combinations are common in some.
-        self.operations = [*operations, self.insert, *rng.sample(operations, 2) * 4]
+        self.operations = [
+            *operations,
+            *[self.insert] * insert_weight,
+            *rng.sample(operations, 2) * 4,
+        ]
 
     def create_files(self) -> Files:
         files = Files()
@@ -61,7 +65,7 @@ class Editor:
         for _ in range(self.rng.randint(1, 3)):
             paths = [path for path in sorted(files) if not path.endswith(".gitattributes")]
             operation = self.rng.choice(self.operations) if paths else self.add
-            operation(files, self.rng.choice(paths or [""]))
+            operation(files, self.rng.choice(paths[: self.rng.choice((1, 99))] or [""]))
         return files
 
     def _create_lines(self, count: int) -> list[bytes]:
@@ -168,7 +172,7 @@ class Oracle:
         kinds = re.findall(r"CONFLICT \((.*?)\)", self._run_merge(ours, theirs, "diff3").stdout)
         stages = [row.split() for row in self.git("ls-files", "--unmerged").splitlines()]
         paths = Counter(path for mode, _, _, path in stages if mode.startswith("100"))
-        if set(kinds) != {"content"} or len(stages) != 3 * len(paths):
+        if set(kinds) != {"content"} or not len(stages) == paths.total() == 3 * len(paths):
             return "conflict", ""
         for path in paths:
             file = Path(self.repository.work_tree or "", path)
@@ -196,7 +200,7 @@ class Oracle:
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_a_chain_of_candidates_merges_as_with_git_merge(world: World, seed: int) -> None:
     rng, oracle = random.Random(seed), Oracle(world)
-    editor = Editor(rng)
+    editor = Editor(rng, insert_weight=60 if seed % 2 else 1)
     files = editor.create_files()
     history = [(oracle.commit(files), files)]
     layer, onto = Layer(oracle.repository), history[0][0]
