@@ -44,7 +44,7 @@ def passes_fsck(objects: Objects, path: str, mode: str, oid: str, data: bytes | 
     if mode != GITLINK:
         try:
             pack.add("blob", objects.raw(oid, CHECKED_BYTES_MAX) if data is None else data)
-        except TooLargeError:
+        except TooLargeError:  # an ordinary large file may merely have "~1" in its name
             return ".git" not in path.lower()
     root.put(path.encode(errors="surrogateescape"), mode.encode(), oid)
     root.write(pack)

@@ -295,7 +295,7 @@ class MemoryTree:
             paths += [*since.files, *self.files]  # the file may have been renamed to any of these
         try:
             attributes = self._read_attributes(paths)
-        except TooLargeError:
+        except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
             return _WHOLE_CHANGE
         with open_scratch(objects.common_dir) as scratch:
             base, theirs = tree_of(objects, before), tree_of(objects, after)

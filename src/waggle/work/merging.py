@@ -64,7 +64,7 @@ def merge_trees(
                 change = _resolve_file(scratch, path, marked.get(path), resolve)
             else:
                 change = _load_change(scratch, path, files[path], stored_blobs)
-        except TooLargeError:
+        except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
             change = None
         if change is None:
             conflicts.append(path)
