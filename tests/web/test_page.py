@@ -114,7 +114,9 @@ def test_a_night_is_judged_on_the_page(desk: Desk, page: Page) -> None:
     row.get_by_label("Why").fill("no bees, please")
     row.get_by_label("Your passphrase").fill(WORD)
     row.get_by_role("button", name="Take back").click()
-    expect(page.get_by_role("heading", level=1)).to_have_text("2 results would land on main", timeout=60_000)
+    expect(page.get_by_role("heading", level=1)).to_have_text(
+        "2 results would land on main", timeout=60_000
+    )
     page.get_by_role("button", name="Land on main").click()
     heading = page.get_by_role("heading", level=1)
     expect(heading).to_have_text("main has all that counts", timeout=60_000)  # it is tested first

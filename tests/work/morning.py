@@ -39,7 +39,7 @@ _AGENT = f"""
 import os
 title = os.environ["WAGGLE_PROMPT"].splitlines()[0]
 if title == "price the order":
-    open(os.environ["WAGGLE_QUESTION_FILE"], "w").write({QUESTION!r})
+    print("QUESTION:", {QUESTION!r})
 for path, text in {EDITS!r}.get(title, {{}}).items():
     open(path, "w").write(text)
 """

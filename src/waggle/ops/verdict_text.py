@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from waggle.base.words import few, printable, short
-from waggle.choice.verdicts import Verdict, format_verdict_label, list_evidence
+from waggle.choice.verdicts import NAMES_MAX, Verdict, format_verdict_label, list_evidence
 
 NAMES_SHOWN = 3
 """Summaries name this many tests of each kind; `waggle show` names all of them."""
 _LABEL_ORDER = ("verified", "approved", "unverified", "no code change", "no verdict")
 _CAVEATS = {
     "unverified": "no test proves that it works",
-    "no code change": "only comments, docs or tests; no test proves a feature",
-    "no verdict": "no test is known to prove that it works",
+    "no code change": "no test proves it; only comments, docs, tests or settings",
 }
 
 
@@ -38,25 +39,41 @@ def format_caveat(verdict: Verdict | None) -> str:
 
 def format_reason(verdict: Verdict | None) -> str:
     """Return the sentence that explains `verdict`, safe to print."""
-    reason = verdict.reason if verdict else ""
-    return format_caveat(verdict) or printable(reason, len(reason))
+    if verdict is None or (verdict.kind == "verified" and verdict.proving_tests):
+        return ""  # The evidence says it.
+    return format_caveat(verdict) or printable(verdict.reason, len(verdict.reason))
 
 
 def format_verdict_lines(
-    verdict: Verdict | None, *, accepted: bool = False, names_max: int = NAMES_SHOWN
+    verdict: Verdict | None, *, accepted: bool = False, brief: bool = False
 ) -> Iterator[str]:
     """Yield the name and reason of `verdict`, then its evidence; nothing if there is none."""
     if verdict is None:
         return
     label, reason = format_label(verdict, accepted=accepted), format_reason(verdict)
-    yield f"{label}: {reason}" if reason else label
-    yield from format_evidence(verdict, names_max)
+    evidence = list(format_evidence(verdict, brief=brief, reason=reason))
+    if label == "verified" and evidence and verdict.proving_tests:
+        yield f"verified, {evidence.pop(0)}"
+    else:
+        yield f"{label}: {reason}" if reason else label
+    yield from evidence
 
 
-def format_evidence(verdict: Verdict | None, names_max: int = NAMES_SHOWN) -> Iterator[str]:
-    """Yield the evidence of `verdict`, safe to print."""
-    for line in list_evidence(verdict, names_max) if verdict else ():
-        yield printable(line, len(line))
+def format_evidence(
+    verdict: Verdict | None, *, brief: bool = False, reason: str = ""
+) -> Iterator[str]:
+    """Yield the evidence of `verdict`, safe to print.
+
+    The `brief` form is for lists. It names few tests, does not repeat the `reason` printed above
+    it, and leaves the tests that already fail to the line about the whole branch.
+    """
+    if verdict is None:
+        return
+    if brief:
+        verdict = replace(verdict, already_failing=())
+    for line in list_evidence(verdict, NAMES_SHOWN if brief else NAMES_MAX):
+        if not (brief and reason.endswith(f" {line.partition(': ')[2]}")):
+            yield printable(line, len(line))
 
 
 def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:

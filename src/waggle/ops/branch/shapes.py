@@ -196,7 +196,7 @@ def _show_next(shape: BranchShape) -> Iterator[str]:
     shown = [
         task
         for task in shape.results
-        if task.task in latest or (task.verdict and verdict_text.format_caveat(task.verdict))
+        if task.task in latest or verdict_text.format_caveat(task.verdict)
     ]
     for task in shown:
         yield _format_candidate(task)
@@ -221,11 +221,7 @@ def _format_candidate(task: TaskStanding) -> str:
 
 
 def _show_accepted_verdict(verdict: Verdict | None) -> Iterator[str]:
-    if verdict is not None:  # The excused tests are named once, for the whole branch.
-        verdict = msgspec.structs.replace(verdict, already_failing=())
-    lines = list(verdict_text.format_verdict_lines(verdict, accepted=True))
-    if verdict is not None and verdict.kind == "verified" and verdict.proving_tests:
-        lines[:2] = [f"verified, {lines[1]}"]
+    lines = verdict_text.format_verdict_lines(verdict, accepted=True, brief=True)
     yield from (f"      {line}" for line in lines)
 
 
@@ -243,7 +239,8 @@ def _show_review(shape: BranchShape) -> Iterator[str]:
         if task.verdict and not task.verdict.awaits_review:  # A rule asks for it, not the tests.
             yield from _show_accepted_verdict(task.verdict)
         else:
-            yield from (f"      {line}" for line in verdict_text.format_evidence(task.verdict))
+            evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
+            yield from (f"      {line}" for line in evidence)
     names = {task.task: short(task.result or task.task) for task in shape.tasks}
     for task in shape.held:
         behind = few([names.get(other, short(other)) for other in task.waits_for], 5)
@@ -270,7 +267,7 @@ def _show_tasks(shape: BranchShape) -> Iterator[str]:
             yield from verdict_text.format_question(task.task, task.why)
             continue
         yield from verdict_text.format_with_reason(heading, task.why)
-        if unfit is not None:
+        if unfit is not None and not task.why.endswith(unfit.why):
             yield f"  {short(unfit.result)} does not fit: {printable(unfit.why, len(unfit.why))}"
     if len(unfinished) > shown:
         yield f"and {len(unfinished) - shown} more: `waggle next --json` has all"

@@ -15,7 +15,6 @@ from waggle.choice import candidates, rulings, votes
 from waggle.choice.ballot import Standing
 from waggle.choice.outcome import Outcome
 from waggle.choice.rulings import Ruling
-from waggle.choice.verdicts import NAMES_MAX
 from waggle.log import statements
 from waggle.log.entry import called
 from waggle.ops.call import Call, Durable
@@ -307,12 +306,13 @@ def _show_shown(result: Shown) -> Iterator[str]:
     yield f"task {short(result.task)}  {printable(result.title)}"
     if result.prompt != result.title:
         yield from (f"  {printable(row)}" for row in result.prompt.splitlines()[:20])
-    if result.review_reason:
+    reasons = {one.verdict.reason for one in result.candidates if one.verdict}
+    if result.review_reason and result.review_reason not in reasons:
         yield f"in review: {printable(result.review_reason, 2000)}"
     for one in result.candidates:
         author = printable(one.author or "(hidden)", 40)
         yield f"  {short(one.id)}  {author:<20} {one.tested}"
-        yield from (f"      {row}" for row in shapes.show_verdict(one, NAMES_MAX))
+        yield from (f"      {row}" for row in shapes.show_verdict(one, brief=False))
         if one.summary:
             yield f"      {quoted(one.summary, shapes.SAID_MAX)}"
         for said in (said for said in result.remarks if said.candidate == one.id):

@@ -28,7 +28,7 @@ from waggle.choice.rules import (
 )
 from waggle.choice.verdicts import Verdict
 from waggle.ops.call import Call
-from waggle.ops.verdict_text import NAMES_SHOWN, format_verdict_lines
+from waggle.ops.verdict_text import format_verdict_lines
 from waggle.worktree.change import Obeyed
 
 PATHS_SHOWN = 5
@@ -120,10 +120,10 @@ def find_decision(standing: Standing) -> Literal["approved", "rejected"] | None:
     return "approved" if standing.ruled > 0 else None
 
 
-def show_verdict(candidate: CandidateShape, names_max: int = NAMES_SHOWN) -> Iterator[str]:
-    """Yield the verdict of `candidate` and its evidence, with at most `names_max` names a line."""
+def show_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[str]:
+    """Yield the verdict of `candidate` and its evidence, in full unless `brief`."""
     approved = candidate.decision == "approved"
-    lines = format_verdict_lines(candidate.verdict, accepted=approved, names_max=names_max)
+    lines = format_verdict_lines(candidate.verdict, accepted=approved, brief=brief)
     for number, line in enumerate(lines):
         is_overruled = number == 0 and candidate.decision == "rejected"
         yield f"rejected by the operator; it was {line}" if is_overruled else line

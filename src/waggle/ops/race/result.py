@@ -155,9 +155,8 @@ def _summarize_evidence(candidate: CandidateShape, *, leads: bool) -> str:
     verdict = candidate.verdict
     if verdict is None or (verdict.is_accepted and not leads):
         return ""
-    evidence = list(format_evidence(verdict, 1))
-    if verdict.kind != "verified":
-        evidence.insert(0, format_reason(verdict))
+    reason = format_reason(verdict)
+    evidence = [reason, *format_evidence(verdict, brief=True, reason=reason)]
     return "; ".join(filter(None, evidence))
 
 

@@ -10,7 +10,7 @@ import msgspec
 from waggle.base.shape import Shape
 from waggle.base.words import printable, short, when_ms
 from waggle.choice import candidates
-from waggle.choice.verdicts import NAMES_MAX, Verdict
+from waggle.choice.verdicts import Verdict
 from waggle.log.entry import called
 from waggle.ops.call import Call
 from waggle.ops.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
@@ -180,9 +180,7 @@ def _show_progress(result: TaskDetail) -> Iterator[str]:
         heading = "in review" if result.queue_state == "review" else "failed"
         yield from format_with_reason(heading, result.queue_reason)
     if result.best_candidate and result.verdict:
-        first, *evidence = format_verdict_lines(
-            result.verdict, accepted=result.approved, names_max=NAMES_MAX
-        )
+        first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)
         yield f"candidate {short(result.best_candidate)}: {first}"
         yield from (f"  {line}" for line in evidence)
 

@@ -198,7 +198,8 @@ def _show_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
     for task in reviews[:REVIEWS_MAX]:
         yield _format_heading("for you", task)
         yield from verdict_text.format_with_reason("  needs review", task.why)
-        yield from (f"  {line}" for line in verdict_text.format_evidence(task.verdict))
+        evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
+        yield from (f"  {line}" for line in evidence)
     if len(reviews) > REVIEWS_MAX:
         yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
     elif reviews:
@@ -228,10 +229,10 @@ def _show_unproven(results: Sequence[WaitingTask]) -> Iterator[str]:
     """Name what would land although no test proves it."""
     unproven: dict[tuple[str, str], list[WaitingTask]] = {}
     for task in results:
-        if task.verdict and (caveat := verdict_text.format_caveat(task.verdict)):
+        if caveat := verdict_text.format_caveat(task.verdict):
             unproven.setdefault((verdict_text.format_label(task.verdict), caveat), []).append(task)
     for (label, caveat), tasks in unproven.items():
-        yield f"  {label} ({caveat}):"
+        yield f"  {label}: {caveat}"
         for task in tasks[:UNPROVEN_MAX]:
             yield f"    {short(task.result or '')} {printable(task.title, TITLE_CHARS_MAX)}"
         if len(tasks) > UNPROVEN_MAX:
