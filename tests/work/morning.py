@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.race.field import Field
 
-TEST = "python3 -B -S -m unittest discover -s tests -t ."
+TEST = "python3 -B -m unittest discover -s tests -t ."
 QUESTION = "Which currency?\n<b>EUR</b> or \x1b[31mUSD, " + "given the old invoices " * 8 + "END"
 PROJECT = {
     "tests/__init__.py": "",

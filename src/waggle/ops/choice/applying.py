@@ -24,6 +24,7 @@ from waggle.sharing.offered import difference
 from waggle.state import tasks
 from waggle.state.runs import runs
 from waggle.state.tasks import Task
+from waggle.work import last_look
 from waggle.worktree import applied
 from waggle.worktree.applied import AppliedRecord
 from waggle.worktree.apply import apply as put
@@ -50,6 +51,12 @@ def leading(call: Call, task: Task) -> Standing:
     if found.winner is not None:
         ranking.need_here(call.space, found.winner)
         return found.winner
+    seen = last_look.find_task(call.space.store_dir, task.id)
+    if seen is not None and seen.result is not None:  # The queue excuses tests that already fail.
+        queued = standing(call, seen.result)
+        if queued.rejected is None:
+            ranking.need_here(call.space, queued)
+            return queued
     if not found.places:
         raise WaggleError(
             "not_found",

@@ -303,7 +303,9 @@ def reject(
     call: Call,
     results: Annotated[
         tuple[str, ...],
-        arg("RESULT...", "candidate ids; a task id means its candidate in review, or its leader"),
+        arg(
+            "RESULT...", "candidate ids; a task id means the one that the queue uses, or its leader"
+        ),
     ],
     *,
     reason: ReasonOpt,
@@ -354,5 +356,4 @@ def _resolve_rejection(call: Call, name: str) -> str:
     if candidate is not None:
         return candidate
     seen = last_look.find_task(call.space.store_dir, task.id)
-    is_waiting = seen is not None and seen.state in {"review", "waiting"}
-    return (seen.result if seen and is_waiting else None) or leading(call, task).id
+    return (seen.result if seen else None) or leading(call, task).id

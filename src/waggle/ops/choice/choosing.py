@@ -322,6 +322,8 @@ def _show_shown(result: Shown) -> Iterator[str]:
         yield from (f"      {row}" for row in shapes.show_taken_back(one))
         yield from (f"      {row}" for row in shapes.show_obeyed(result.obeyed.get(one.id, ())))
         failed = [failure for failure in result.failures if failure.candidate == one.id]
+        if one.verdict and one.verdict.already_failing and one.verdict.kind != "failed":
+            failed = []  # The verdict has named these tests, which do not count against it.
         yield from shapes.show_failures(failed, "      ")
         for diff in (diff for diff in result.in_review if diff.candidate == one.id):
             yield from (f"      {row}" for row in format_review_diff(diff))

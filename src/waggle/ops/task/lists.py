@@ -190,7 +190,7 @@ def _show_detail(result: TaskDetail) -> Iterator[str]:
     for name, text in (("prompt", result.prompt), ("note", result.note)):
         if text and text != result.task.title:
             yield from (f"{name}: {printable(line)}" for line in text.splitlines())
-    if result.result:
+    if result.result and not (result.verdict and result.result == result.best_candidate):
         yield f"result: candidate {short(result.result)}"
     yield from _show_progress(result)
     for claim in result.claims[1:]:
