@@ -100,7 +100,7 @@ def page(call: Call, asked: PageRequest) -> PageView:
     task = call.task(asked.path["task"])
     found = ranking.outcome_of(call.space, task.id)
     if not found.places:
-        return _without_results(call, task)
+        return _without_results(call, task, _find_agent_question(asked, task))
     groups = _groups(found)
     names_hidden = asked.get("names") == "no"
     if names_hidden:
@@ -136,7 +136,8 @@ def page(call: Call, asked: PageRequest) -> PageView:
             "spot": asked.get("at"),
             "about": _spot(asked, compared),
             "question": None if names_hidden else _question(asked, task),
-            "agent_asks": seen.why if seen and seen.state == "needs_input" else "",
+            "agent_asks": "" if names_hidden else _find_agent_question(asked, task),
+            "queue_state": seen.state if seen and seen.result else "",
             "diffs": {diff.candidate: diff for diff in list_review_diffs(call, standings, seen)},
             "opinions": () if names_hidden else _opinions(call, groups),
             "has_runs": bool(runs(call.space.fresh(), task.id)),
@@ -400,6 +401,12 @@ def _question(asked: PageRequest, task: Task) -> Need | None:
     return next((one for one in waits if one.kind == "question" and one.task == task.id), None)
 
 
+def _find_agent_question(asked: PageRequest, task: Task) -> str:
+    """Return what an agent asked about `task`, or "" if none waits for an answer."""
+    waits = asked.needs.waits
+    return next((need.why for need in waits if need.kind == "input" and need.task == task.id), "")
+
+
 def _applied(call: Call, task: Task) -> str | None:
     """Whose result of the task is in the user's files, where it can be taken back."""
     if call.repository.work_tree is None:
@@ -484,7 +491,7 @@ class Try(Struct, frozen=True, kw_only=True):
     said: str
 
 
-def _without_results(call: Call, task: Task) -> PageView:
+def _without_results(call: Call, task: Task, question: str) -> PageView:
     tries = [
         Try(
             agent=one["agent"],
@@ -505,6 +512,7 @@ def _without_results(call: Call, task: Task) -> PageView:
             "found": found,
             "titles": {one.id: one.body.title for one in needed},
             "tries": tries,
+            "agent_asks": question,
             "has_runs": bool(tries),
         },
     )

@@ -64,6 +64,11 @@ def morning(call: Call, asked: PageRequest) -> PageView:
         values={
             "headline": _headline(asked.needs, work),
             "needs": asked.needs,
+            "waits": [
+                need
+                for need in asked.needs.waits
+                if need.kind != "review" or need.task not in listed
+            ],
             "work": work,
             "running": groups["running"],
             "diffs": {
@@ -161,16 +166,18 @@ def _standing(call: Call, asked: PageRequest) -> Iterator[tuple[str, str, str, s
     known = seen.tasks if seen else {}
     rows = task_list(call, all_=True, limit=5 * CARDS_MAX).tasks
     titles = {one.id: one.title for one in rows}
-    waiting = {one.task for one in asked.needs.waits if one.kind not in {"input", "review"}}
+    waiting = {one.task for one in asked.needs.waits if one.kind != "review"}
+    questions = {need.task: need.why for need in asked.needs.waits if need.kind == "input"}
     for one in rows:
         if one.removed:
             continue
-        if one.id in waiting:
+        if one.id in questions:
+            state, why = "needs_input", questions[one.id]
+        elif one.id in waiting:
             state, why = "review", f"{one.candidates} result{'s' * (one.candidates != 1)}"
         elif one.id in known:
             state, why = known[one.id].state, known[one.id].why
-            if state == "running":
-                why = called(why, call.space.replica)
+            why = called(why, call.space.replica) if state == "running" else why
         elif one.state != "open":
             state, why = one.state, ""
         elif one.holder:

@@ -302,6 +302,26 @@ class Shown(Shape, frozen=True, kw_only=True):
     """Why the queue holds a candidate of this task in review."""
 
 
+def _show_candidate(result: Shown, one: shapes.CandidateShape) -> Iterator[str]:
+    author = printable(one.author or "(hidden)", 40)
+    yield f"  {short(one.id)}  {author:<20} {one.tested}"
+    yield from (f"      {row}" for row in shapes.show_verdict(one, brief=False))
+    if one.summary:
+        yield f"      {quoted(one.summary, shapes.SAID_MAX)}"
+    for said in (said for said in result.remarks if said.candidate == one.id):
+        place = f" at {printable(place_of(said.path, said.line))}" if said.path else ""
+        yield f"      {said.by} remarked{place}: {quoted(said.text, shapes.SAID_MAX)}"
+    yield from (f"      ! {printable(flag)}" for flag in one.flags)
+    yield from (f"      {row}" for row in shapes.show_taken_back(one))
+    yield from (f"      {row}" for row in shapes.show_obeyed(result.obeyed.get(one.id, ())))
+    failed = [failure for failure in result.failures if failure.candidate == one.id]
+    if one.verdict and one.verdict.already_failing and one.verdict.kind != "failed":
+        failed = []  # The verdict has named these tests, which do not count against it.
+    yield from shapes.show_failures(failed, "      ")
+    for diff in (diff for diff in result.in_review if diff.candidate == one.id):
+        yield from (f"      {row}" for row in format_review_diff(diff))
+
+
 def _show_shown(result: Shown) -> Iterator[str]:
     yield f"task {short(result.task)}  {printable(result.title)}"
     if result.prompt != result.title:
@@ -310,23 +330,7 @@ def _show_shown(result: Shown) -> Iterator[str]:
     if result.review_reason and result.review_reason not in reasons:
         yield f"in review: {printable(result.review_reason, 2000)}"
     for one in result.candidates:
-        author = printable(one.author or "(hidden)", 40)
-        yield f"  {short(one.id)}  {author:<20} {one.tested}"
-        yield from (f"      {row}" for row in shapes.show_verdict(one, brief=False))
-        if one.summary:
-            yield f"      {quoted(one.summary, shapes.SAID_MAX)}"
-        for said in (said for said in result.remarks if said.candidate == one.id):
-            place = f" at {printable(place_of(said.path, said.line))}" if said.path else ""
-            yield f"      {said.by} remarked{place}: {quoted(said.text, shapes.SAID_MAX)}"
-        yield from (f"      ! {printable(flag)}" for flag in one.flags)
-        yield from (f"      {row}" for row in shapes.show_taken_back(one))
-        yield from (f"      {row}" for row in shapes.show_obeyed(result.obeyed.get(one.id, ())))
-        failed = [failure for failure in result.failures if failure.candidate == one.id]
-        if one.verdict and one.verdict.already_failing and one.verdict.kind != "failed":
-            failed = []  # The verdict has named these tests, which do not count against it.
-        yield from shapes.show_failures(failed, "      ")
-        for diff in (diff for diff in result.in_review if diff.candidate == one.id):
-            yield from (f"      {row}" for row in format_review_diff(diff))
+        yield from _show_candidate(result, one)
     for run in result.runs:
         note = f": {printable(str(run['note']), 120)}" if run["note"] else ""
         yield f"  run {run['slot']}  {run['agent']:<20} {run['status']}{note}"

@@ -68,8 +68,7 @@ def read_review_diff(call: Call, candidate: str, verdict: Verdict | None) -> Rev
         return ReviewDiff(candidate=candidate, error=error.message)
     # A large new file must not push a weakened assertion out of sight.
     parts = sorted(file_parts(patch), key=lambda part: b"\nnew file mode " in part)
-    lines = b"".join(parts).decode(errors="backslashreplace").split("\n")[:-1]
-    lines = [line for line in lines if not line.startswith("index ")]
+    lines = [line for part in parts for line in _split_file_diff(part)]
     more_files = len(paths) - FILES_MAX
     return ReviewDiff(
         candidate=candidate,
@@ -87,6 +86,13 @@ def _diff_paths(call: Call, base: str | None, commit: str, paths: list[str]) -> 
         "-c", "core.quotePath=false", "diff-tree", *options, base or EMPTY_TREE, commit,
         "--", *pathspecs,
     )  # fmt: skip
+
+
+def _split_file_diff(part: bytes) -> list[str]:
+    """Return the lines of one file's diff, without the headers that repeat its name."""
+    header, marker, hunks = part.decode(errors="backslashreplace").partition("\n@@")
+    kept = [line for line in header.split("\n") if not line.startswith(("index ", "--- ", "+++ "))]
+    return ("\n".join(kept) + marker + hunks).removesuffix("\n").split("\n")
 
 
 def _shorten(line: str) -> str:

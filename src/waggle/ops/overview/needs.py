@@ -27,6 +27,7 @@ from waggle.ops.choice.question import ASKED
 from waggle.ops.member.agents import present_agents
 from waggle.ops.once.effects import effects
 from waggle.ops.overview.overview import WINDOW
+from waggle.ops.overview.race_questions import list_race_questions
 from waggle.ops.work.morning import Morning, WaitingTask, morning
 from waggle.state import runs, task_lists
 from waggle.state.facts import FACTS, Fact
@@ -86,10 +87,16 @@ class Needs(Shape, frozen=True, kw_only=True):
 def needs(call: Call, doubts: Iterable[Need] = ()) -> Needs:
     """Look what needs the person; `doubts` are what `in_doubt` found, which may take long."""
     work = morning(call)
+    asked = list_race_questions(call)
+    listed = {task.task for task in (*asked, *(work.for_you if work else ()))}
     found = [
         *doubts,
+        *(
+            Need(kind="input", of=task.task, title=task.title, why=task.why, task=task.task)
+            for task in asked
+        ),
         *_of_work(work),
-        *_results(call, {one.task for one in work.for_you} if work else set()),
+        *_results(call, listed),
         *_effects(call),
         *_facts(call),
         *_tasks(call),
@@ -163,7 +170,14 @@ def _results(call: Call, reviewed: set[str]) -> Iterator[Need]:
 def _result(call: Call, title: str, found: Outcome, *, is_ruled: bool) -> Iterator[Need]:
     leader, task = found.winner, found.task
     if leader is None:
-        if found.places and not is_ruled:
+        nearest = found.places[0].candidate if found.places and not is_ruled else None
+        verdict = nearest.verdict if nearest and nearest.rejected is None else None
+        if nearest and verdict and verdict.awaits_review:
+            why = verdict.reason
+            yield Need(
+                kind="review", of=nearest.id, title=title, why=why, task=task, verdict=verdict
+            )
+        elif nearest:
             yield Need(kind="failed", of=task, title=title, why=found.said, task=task)
         return
     if found.equals and not is_ruled:

@@ -21,8 +21,9 @@ from waggle.ops.files.looking import look
 from waggle.ops.member.agents import present_agents
 from waggle.ops.operation import operation
 from waggle.ops.overview.overview import WINDOW, count_candidates, unvoted
+from waggle.ops.overview.race_questions import list_race_questions
 from waggle.ops.verdict_text import format_label
-from waggle.ops.work.morning import Morning, morning, show_morning
+from waggle.ops.work.morning import Morning, WaitingTask, morning, show_morning, show_questions
 from waggle.space import LocalSpace
 from waggle.state.facts import FACTS
 from waggle.state.fields import result
@@ -118,9 +119,12 @@ class StatusShape(Shape, frozen=True, kw_only=True):
     race: LatestRace | None = None
     work: Morning | None = None
     """How the work on the tasks stands, where `waggle work` ran."""
+    race_questions: tuple[WaitingTask, ...] = ()
+    """Tasks in whose races an agent asked something; `why` is the question."""
 
 
 def _show(result: StatusShape) -> Iterator[str]:
+    yield from show_questions(result.race_questions)
     if result.work:
         yield from show_morning(result.work)
     for line in (*_show_logs(result), *_show_remotes(result.remotes), *_show_work(result)):
@@ -169,6 +173,7 @@ def status(call: Call) -> StatusShape:
         refused=len({name.split(",")[2] for name in private_among(refs, "refused", space.name)}),
         race=_race(call),
         work=_work(call),
+        race_questions=tuple(list_race_questions(call)),
     )
 
 

@@ -175,7 +175,9 @@ def _without_result(result: RaceResult) -> Iterator[str]:
             until = f" until {run.until}" if run.until else ""
             rows = run.note.strip().splitlines() or [""]
             told = rows if run.status == "held" else rows[-1:]  # that has the way out
-            words = f": {printable(' '.join(told), 400)}" if told[0] else ""
+            text = " ".join(told)
+            is_question = "`waggle answer " in text  # It is shown whole.
+            words = f": {printable(text, len(text) if is_question else 400)}" if text else ""
             yield f"  -  {printable(run.agent, 40)}  {run.status}{until}{words}"
 
 
@@ -203,6 +205,10 @@ def _next(result: RaceResult) -> Iterator[str]:
     if result.winner is None:
         nearest = result.choice.rivals[0]
         name = short(nearest.id)
+        if nearest.verdict and nearest.verdict.awaits_review:
+            yield f"next: `waggle show {name}` shows the tests that it changes,"
+            yield f"      `waggle apply {name}` puts it into your files"
+            return
         yield f"next: `waggle diff {name}` shows the nearest one's change"
         if nearest.taken_back:
             path = printable(shlex.quote(nearest.taken_back[0]), 80)

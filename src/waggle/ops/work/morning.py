@@ -172,9 +172,7 @@ def show_morning(found: Morning) -> Iterator[str]:
         yield from verdict_text.format_with_reason(_format_heading("failed", task), task.why)
     if len(found.failed) > ROWS_MAX:
         yield f"… {len(found.failed) - ROWS_MAX} more failed: `waggle next`"
-    for task in found.questions:
-        yield _format_heading("question", task)
-        yield from verdict_text.format_question(task.task, task.why)
+    yield from show_questions(found.questions)
     yield from _show_reviews(found.for_you, len(found.held))
     yield from _show_landing(found)
     states = {**found.counts, "held": len(found.held)}
@@ -186,6 +184,13 @@ def show_morning(found: Morning) -> Iterator[str]:
     for rest in found.resting[:ROWS_MAX]:
         until = f" until {rest.until}" if rest.until else ""
         yield f"paused   {rest.name}{until}: {printable(rest.why, len(rest.why))}"
+
+
+def show_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield the whole question of each of `tasks`, with the command that answers it."""
+    for task in tasks:
+        yield _format_heading("question", task)
+        yield from verdict_text.format_question(task.task, task.why)
 
 
 def _format_heading(label: str, task: WaitingTask) -> str:
