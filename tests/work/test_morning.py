@@ -104,7 +104,7 @@ def test_a_name_decides_nothing_while_it_could_mean_two_races(desk: Desk) -> Non
 
 def test_a_question_in_a_race_is_shown_until_it_is_answered(desk: Desk) -> None:
     agent = desk.agent("ant", "print('QUESTION: EUR or USD?')")
-    task = desk.race("--agent", agent, *TEST).result["task"]
+    task = desk.race("--agent", agent, *TEST, status=10).result["task"]
     assert f"  | EUR or USD?\n  answer it: `waggle answer {task[:8]} " in read(desk, "status")
     desk.agent("ant", "open('a.txt', 'w').write('x')")
     read(desk, "answer", task, "EUR")
