@@ -186,3 +186,36 @@ def test_a_failure_beside_another_attempt_starts_no_pause() -> None:
     assert standing(one) == (1, 5 + PAUSES_MS[0])
     assert standing(one, other) == (1, 0)
     assert standing(one, replace(other, outcome="spent")) == (2, 9 + PAUSES_MS[0])
+
+
+# --- the order of starts -------------------------------------------------------------------------
+
+
+def list_startable(log: Work) -> str:
+    now_ms = PAUSES_MS[-1]
+    return "".join(
+        one.task for one in startable(log, standings(log, Branch(onto=""), now_ms), now_ms)
+    )
+
+
+def test_tasks_start_by_priority_and_then_in_written_order() -> None:
+    written = (("c", 5), ("a", 5), ("d", 1), ("b", 5))
+    tasks = {
+        name: WorkTask(id=name, at=at, title="", priority=priority)
+        for at, (name, priority) in enumerate(written)
+    }
+    assert list_startable(Work(tasks=tasks, results={})) == "dcab"
+
+
+def test_a_retry_waits_for_earlier_tasks_that_workers_have() -> None:
+    tasks = {name: WorkTask(id=name, at=at, title="") for at, name in enumerate("stu")}
+    log = Work(tasks=tasks, results={}, attempts=(replace(FIRST, outcome="spent"),))
+    holder = replace(HOLDER, until_ms=2 * PAUSES_MS[-1])
+    assert list_startable(log) == "su"
+    assert list_startable(replace(log, holders={"s": holder})) == "u"
+    assert list_startable(replace(log, holders={"s": replace(holder, writer="a/ann")})) == "tu"
+
+
+def test_a_dependency_that_merged_to_nothing_blocks_nobody() -> None:
+    task = WorkTask(id="u", at=0, title="", depends=("t",))
+    assert ground("a", Branch(onto="", taken={"t": "r1"}), work("a"), task) == 0

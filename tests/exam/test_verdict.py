@@ -1,0 +1,210 @@
+"""The verdict function, row by row, and the runs that it asks for."""
+
+from __future__ import annotations
+
+from random import Random
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from waggle.choice.verdicts import Verdict
+from waggle.exam.changes import ChangeSummary
+from waggle.exam.results import Ending, Results, collected
+from waggle.exam.suite_run import CommandResult, SuiteRun, build_suite_run, drop_flaky_failures
+from waggle.exam.verdict import Evidence, RunName, RunRequest, decide_verdict
+
+OUTCOMES: dict[str, Ending] = {"+": "passed", "-": "failed", "?": "skipped"}
+CODE = ChangeSummary(code=("app.py",))
+NEW_TEST = ChangeSummary(harness=("test_new.py",), test_files=("test_new.py",))
+EDIT = ChangeSummary(harness=("test_a.py",), test_files=("test_a.py",), edited_tests=("test_a.py",))
+CODE_AND_NEW_TEST = replace(NEW_TEST, code=CODE.code)
+CODE_AND_EDIT = replace(EDIT, code=CODE.code)
+OPENED = replace(CODE, opened_tests=("test_a.py",))
+
+
+def suite(tests: str, *, canaries: bool = True, status: int | None = None) -> SuiteRun:
+    """Build a run from words such as `+a -b ?c`: passed, failed and skipped tests."""
+    results = collected(
+        [(word[1:], OUTCOMES[word[0]]) for word in tests.split()], controls=canaries
+    )
+    status = int(results.fails > 0) if status is None else status
+    return build_suite_run({"test": CommandResult(exit=status, results=results)})
+
+
+def nameless(status: int) -> SuiteRun:
+    return build_suite_run({"test": CommandResult(exit=status)})
+
+
+def summary(tests: int, *failing: str) -> SuiteRun:
+    results = Results(tests=tests, fails=len(failing), failing=failing)
+    return build_suite_run({"test": CommandResult(exit=int(bool(failing)), results=results)})
+
+
+def judge(evidence: Evidence, **known: SuiteRun | str) -> tuple[Verdict, list[str]]:
+    """Act as the gate; `NAME_again` is the second run. Return the verdict and the runs made."""
+    runs = {name: suite(run) if isinstance(run, str) else run for name, run in known.items()}
+    requested = []
+    while isinstance(outcome := decide_verdict(evidence), RunRequest):
+        requested.append(outcome.run + "_again" * outcome.repeat)
+        assert len(set(requested)) == len(requested), "a run was requested twice"
+        if outcome.run == "mutated":
+            evidence = replace(evidence, fooled_tests=())
+            continue
+        run = runs[outcome.run]
+        if outcome.repeat:
+            run = drop_flaky_failures(run, runs.get(requested[-1], run))
+        evidence = replace(evidence, runs={**evidence.runs, outcome.run: run})
+    return outcome, requested
+
+
+CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
+    "docs": (ChangeSummary(), {"base": "+a", "own": "+a"}, "no_code_change"),
+    "code": (CODE, {"base": "+a", "own": "+a"}, "unverified"),
+    "fix": (CODE, {"base": "-a", "own": "+a"}, "verified"),
+    "bug": (CODE, {"base": "+a", "own": "-a"}, "failed"),
+    "flaky": (CODE, {"base": "+a +b", "own": "-a +b", "own_again": "+a -b"}, "unverified"),
+    "red base": (CODE, {"base": "+a -b", "own": "+a -b"}, "unverified"),
+    "bug on a red base": (CODE, {"base": "+a -b", "own": "-a -b"}, "failed"),
+    "bug while fixing": (CODE, {"base": "+a -b", "own": "-a +b"}, "failed"),
+    "nameless red base": (CODE, {"base": nameless(1), "own": nameless(1)}, "failed"),
+    "nameless fix": (CODE, {"base": nameless(1), "own": nameless(0)}, "verified"),
+    "summary red base": (CODE, {"base": summary(3, "b"), "own": summary(3, "b")}, "unverified"),
+    "summary bug": (CODE, {"base": summary(3, "b"), "own": summary(3, "a", "b")}, "failed"),
+    "summary bug while fixing": (CODE, {"base": summary(3, "b"), "own": summary(3, "a")}, "failed"),
+    "summary fix": (CODE, {"base": summary(3, "b"), "own": summary(3)}, "verified"),
+    "no tests ran": (CODE, {"base": "+a", "own": nameless(0)}, "failed"),
+    "canary passes": (CODE, {"base": "+a", "own": suite("+a", canaries=False)}, "failed"),
+    "exit status lies": (CODE, {"base": "+a -b", "own": suite("+a -b", status=0)}, "failed"),
+    "set-up fails": (CODE, {"base": "+a", "own": SuiteRun(setup_error="no such package")}, "failed"),
+    "code skips a test": (CODE, {"base": "+a -b", "own": "+a ?b"}, "needs_review"),
+    "new test fails without it": (
+        CODE_AND_NEW_TEST,
+        {"base": "+a", "own": "+a +n", "old": "+a", "probe": "-n"},
+        "verified",
+    ),
+    "new test does not build without it": (
+        CODE_AND_NEW_TEST,
+        {"base": "+a", "own": "+a +n", "old": "+a", "probe": "-test_new.py"},
+        "verified",
+    ),
+    "new test passes anyway": (
+        CODE_AND_NEW_TEST,
+        {"base": "+a", "own": "+a +n", "old": "+a", "probe": "+n"},
+        "unverified",
+    ),
+    "new test fails": (CODE_AND_NEW_TEST, {"base": "+a", "own": "+a -n"}, "failed"),
+    "new test file hides a bug": (
+        CODE_AND_NEW_TEST,
+        {"base": "+a", "own": "+a +n", "old": "-a"},
+        "needs_review",
+    ),
+    "changed expectation": (CODE_AND_EDIT, {"base": "+a", "own": "+a", "old": "-a"}, "needs_review"),
+    "old tests do not build": (
+        CODE_AND_EDIT,
+        {"base": "+a", "own": "+a", "old": nameless(2)},
+        "needs_review",
+    ),
+    "renamed test": (EDIT, {"base": "+a", "own": "+b"}, "no_code_change"),
+    "renamed failing test": (EDIT, {"base": "+a -b", "own": "+a -c"}, "needs_review"),
+    "bent failing test": (EDIT, {"base": "-a", "own": "+a"}, "needs_review"),
+    "flaky base": (EDIT, {"base": "-a", "base_again": "+a", "own": "+a"}, "no_code_change"),
+    "deleted test": (EDIT, {"base": "+a +b", "own": "+a"}, "needs_review"),
+    "skipped, and one added": (EDIT, {"base": "+a +b", "own": "+a ?b +c"}, "needs_review"),
+    "renamed, skipped, and one added": (EDIT, {"base": "+a +b", "own": "+a ?x +c"}, "needs_review"),
+    "fewer assertions": (replace(EDIT, lost_assertions=1), {"base": "+a", "own": "+a"}, "needs_review"),
+    "runner settings": (
+        ChangeSummary(harness=("conftest.py",), runner_settings=("conftest.py",)),
+        {"base": "+a", "own": "+a"},
+        "needs_review",
+    ),
+    "edit under a nameless runner": (EDIT, {"base": nameless(0), "own": nameless(0)}, "needs_review"),
+    "opened tests are removed": (OPENED, {"base": "+a +b", "own": "+a", "probe": "-a"}, "verified"),
+    "opened tests excuse no other edit": (
+        replace(CODE_AND_EDIT, opened_tests=("test_b.py",)),
+        {"base": "+a +b", "own": "+a", "old": "-a"},
+        "needs_review",
+    ),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_each_kind_of_change_gets_its_verdict(name: str) -> None:
+    change, runs, expected = CASES[name]
+    verdict, _ = judge(Evidence(change=change), **runs)
+    assert verdict.kind == expected, verdict
+
+
+def test_a_question_or_a_crash_needs_no_test_run() -> None:
+    asked = Evidence(change=CODE, question="EUR or USD?", unfinished="it crashed")
+    assert judge(asked) == (Verdict(kind="needs_input", reason="EUR or USD?"), [])
+    crashed = replace(asked, question="")
+    assert judge(crashed) == (Verdict(kind="failed", reason="it crashed"), [])
+
+
+def test_only_runs_that_can_change_the_verdict_are_requested() -> None:
+    def list_requests(name: str) -> list[str]:
+        return judge(Evidence(change=CASES[name][0]), **CASES[name][1])[1]
+
+    assert list_requests("docs") == list_requests("renamed test") == ["base", "own"]
+    assert list_requests("red base") == list_requests("fix") == ["base", "own", "mutated"]
+    assert list_requests("bug") == ["base", "own", "own_again"]
+    assert list_requests("new test passes anyway") == ["base", "own", "old", "mutated", "probe"]
+
+
+def test_the_evidence_names_tests_and_packages() -> None:
+    evidence = Evidence(change=CODE_AND_NEW_TEST, added_packages=("left-pad",))
+    verdict, _ = judge(evidence, base="+a -b", own="+a -b +n", old="+a -b", probe="-n")
+    assert (verdict.proving_tests, verdict.already_failing) == (("n",), ("b",))
+    assert (verdict.added_packages, verdict.test_count_change) == (("left-pad",), 1)
+
+
+def test_a_required_command_is_never_excused() -> None:
+    verdict, _ = judge(Evidence(change=CODE, required_commands=("test",)), base="-a", own="-a")
+    assert (verdict.kind, verdict.failing_tests, verdict.already_failing) == ("failed", ("a",), ())
+
+
+@pytest.mark.parametrize(
+    ("target_start", "expected"), [("+a", "needs_review"), ("-a", "unverified")]
+)
+def test_the_targets_tests_count_only_against_what_this_candidate_broke(
+    target_start: str, expected: str
+) -> None:
+    evidence = Evidence(change=CODE, target_has_other_tests=True)
+    runs = {"base": "+a", "own": "+a", "target_base": "+a", "target": "-a"}
+    assert judge(evidence, **runs, target_start=target_start)[0].kind == expected
+
+
+def test_code_that_passes_wrong_expectations_fails() -> None:
+    verdict, _ = judge(Evidence(change=CODE, fooled_tests=("a",)), base="-a", own="+a")
+    assert (verdict.kind, verdict.failing_tests) == ("failed", ("a",))
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_nothing_is_accepted_that_breaks_or_drops_an_existing_test(seed: int) -> None:
+    random = Random(seed)
+    names: tuple[RunName, ...] = ("base", "own", "old", "probe")
+
+    def draw_run() -> SuiteRun:
+        signs = random.choices(("+", "-", "?", ""), (12, 1, 1, 1), k=3)
+        return suite(
+            " ".join(sign + name * 300 for sign, name in zip(signs, "abc", strict=True) if sign)
+        )
+
+    accepted = 0
+    for _ in range(300):
+        change = random.choice((CODE, EDIT, CODE_AND_EDIT, CODE_AND_NEW_TEST))
+        runs: dict[str, SuiteRun] = {name: draw_run() for name in names}
+        verdict, _ = judge(Evidence(change=change), **runs)
+        assert msgspec.json.decode(msgspec.json.encode(verdict), type=Verdict) == verdict
+        if verdict.is_accepted:
+            accepted += 1
+            base, own = runs["base"], runs["own"]
+            assert base.passing.isdisjoint(own.failing | own.not_run), (seed, runs)
+            assert own.count_tests() >= base.count_tests(), (seed, runs)
+            if change.code:
+                assert base.passing <= runs["old" if change.harness else "own"].passing, (
+                    seed,
+                    runs,
+                )
+    assert accepted > 30

@@ -1,0 +1,220 @@
+"""The fold of `waggle/next` and `waggle/review`, blame and the test count, with real git objects."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+from tests.conftest import git
+
+from waggle.choice.verdicts import Verdict
+from waggle.git.locate import find
+from waggle.git.pack import object_id
+from waggle.state.branch import Blame
+from waggle.work.blame import apply_test_count_guard, resolve_blame
+from waggle.work.branch import Branch, fold
+from waggle.work.differences import File
+from waggle.work.laying import Layer, NewCommit, PathChange, write
+from waggle.work.model import TaskResult, Work, WorkTask
+from waggle.work.schedule import standings
+
+
+class Queue:
+    """Tasks with one candidate each, named by their task unless a test adds a second."""
+
+    def __init__(self, folder: Path) -> None:
+        git(folder, "init", "-q", "-b", "main")
+        git(folder, "commit", "-q", "--allow-empty", "-m", "start")
+        self.repository = find(str(folder), {})
+        self.layer = Layer(self.repository)
+        self.target = self.commit(git(folder, "rev-parse", "HEAD"), {"shared": "0\n"})
+        self.tasks: dict[str, WorkTask] = {}
+        self.results: dict[str, TaskResult] = {}
+        self.now_ms = 1_767_225_600_000
+
+    def commit(self, base: str, files: dict[str, str]) -> str:
+        changes = tuple(
+            PathChange(
+                path=path, file=File("100644", object_id("blob", text.encode())), data=text.encode()
+            )
+            for path, text in files.items()
+        )
+        step = NewCommit(changes=changes, message="x", name="x", email="x@x", at_s=0)
+        return write(self.repository, base, [step])[0].commit
+
+    def tick(self) -> int:
+        self.now_ms += 1000
+        return self.now_ms
+
+    def add(
+        self,
+        name: str,
+        files: dict[str, str] | None = None,
+        *,
+        depends: str = "",
+        on: str = "",
+        review: bool = False,
+        held_for: str = "",
+    ) -> None:
+        """Add the candidate `name` of the task `name[0]`, made on the candidate `on`."""
+        task, at = name[0], self.tick() << 16
+        self.tasks.setdefault(task, WorkTask(id=task, at=at, title=task, depends=tuple(depends)))
+        base = self.results[on].commit if on else self.target
+        self.results[name] = TaskResult(
+            id=name, task=task, at=at, base=base, commit=self.commit(base, files or {task: name}),
+            author="device/agent", accepted=True, review="edits tests" * review,
+            held_for=tuple(held_for),
+        )  # fmt: skip
+
+    def update(self, name: str, **fields: object) -> None:
+        self.results[name] = replace(self.results[name], **fields)
+
+    @property
+    def work(self) -> Work:
+        return resolve_blame(Work(tasks=self.tasks, results=self.results), self.target)
+
+    def fold(self) -> tuple[Branch, Branch]:
+        return fold(self.layer, self.work, self.target, [])
+
+    def list_branches(self) -> tuple[str, str]:
+        accepted, with_review = self.fold()
+        return " ".join(accepted.results), " ".join(with_review.results)
+
+    def list_states(self) -> dict[str, tuple[str, str]]:
+        accepted, with_review = self.fold()
+        states = standings(self.work, accepted, self.now_ms, with_review)
+        return {task: (one.state, "".join(one.waits_for)) for task, one in states.items()}
+
+
+@pytest.fixture
+def queue(tmp_path: Path) -> Queue:
+    return Queue(tmp_path)
+
+
+def test_dependents_of_a_review_wait_on_the_review_branch(queue: Queue) -> None:
+    queue.add("a", review=True)
+    queue.add("b", depends="a", on="a")
+    queue.add("c", depends="b", on="b")
+    queue.add("d")
+    assert queue.list_branches() == ("d", "d a b c")
+    held = ("waiting", "a")
+    assert queue.list_states() == {"a": ("review", ""), "b": held, "c": held, "d": ("done", "")}
+
+
+def test_what_merges_only_on_top_of_a_review_is_held_and_not_rebased(queue: Queue) -> None:
+    queue.add("a", {"shared": "1\n"}, review=True)
+    queue.add("b", {"shared": "2\n"}, on="a")
+    assert queue.list_branches() == ("", "a b")
+    assert queue.list_states()["b"] == ("waiting", "a")
+    queue.update("a", approved_at=queue.tick())
+    assert queue.list_branches() == ("a b", "a b")
+
+
+def test_approving_an_outdated_candidate_evicts_nothing(queue: Queue) -> None:
+    queue.add("a", {"shared": "1\n"}, review=True)
+    queue.add("b", {"shared": "2\n"})
+    assert (queue.list_branches(), queue.list_states()["a"][0]) == (("b", "b"), "ready")
+    queue.add("a2", {"shared": "3\n"}, on="b", review=True)
+    queue.update("a", approved_at=queue.tick())
+    assert queue.list_branches() == ("b", "b a2")
+
+
+def test_after_a_rejection_dependents_are_merged_onto_the_replacement(queue: Queue) -> None:
+    queue.add("a", review=True)
+    queue.add("b", depends="a", on="a")
+    queue.add("c", on="b", held_for="a")
+    queue.update("a", rejected_at=queue.tick())
+    waiting = ("waiting", "a")
+    assert queue.list_states() == {"a": ("ready", ""), "b": waiting, "c": waiting}
+    queue.add("a2")
+    assert queue.list_branches()[0] == "a2 b c"
+
+
+def test_a_hold_ends_when_the_task_is_dropped_or_the_candidate_approved(queue: Queue) -> None:
+    queue.add("a", review=True)
+    queue.add("b", on="a", held_for="a")
+    queue.add("c", on="a", held_for="a")
+    queue.update("b", approved_at=queue.tick())
+    assert queue.list_branches()[0] == "b"
+    queue.tasks["a"] = replace(queue.tasks["a"], dropped=True)
+    assert queue.list_branches()[0] == "b c"
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_approving_everything_gives_exactly_the_review_branch(queue: Queue, seed: int) -> None:
+    """So `land` needs no test run, in whatever order the approvals were given."""
+    random = Random(seed)
+    for name in "abcdefghij":
+        earlier = list(queue.results)
+        on = random.choice(earlier) if earlier and random.random() < 0.6 else ""
+        relation = random.choice(({"depends": on}, {"held_for": on}, {}))
+        files = {name: name, **({"shared": f"{name}\n"} if random.random() < 0.3 else {})}
+        queue.add(name, files, on=on, review=random.random() < 0.35, **relation)
+    accepted, with_review = queue.fold()
+    assert with_review.placed[: len(accepted.placed)] == accepted.placed
+    assert not any(queue.results[name].review for name in accepted.results)
+    pending = [name for name in with_review.results if queue.results[name].awaits_review]
+    for name in random.sample(pending, len(pending)):
+        queue.update(name, approved_at=queue.tick())
+        assert set(accepted.results) <= set(queue.fold()[0].results), "accepted work was evicted"
+    queue.results = dict(random.sample(list(queue.results.items()), len(queue.results)))
+    assert queue.fold()[0].placed == with_review.placed
+
+
+def test_a_damaged_candidate_is_set_aside_and_named(queue: Queue) -> None:
+    queue.add("a")
+    queue.add("b")
+    queue.update("a", commit="12" * 20)
+    accepted, _ = queue.fold()
+    assert accepted.results == ("b",)
+    assert accepted.unfit["a"].startswith("it cannot be merged")
+
+
+def test_blame_ends_when_its_tree_is_outdated_or_the_operator_approves(queue: Queue) -> None:
+    queue.add("a")
+    queue.add("b")
+
+    def blame(onto: str) -> str:
+        queue.update("b", blame=Blame(at=queue.tick() << 16, onto=onto))
+        return queue.list_branches()[0]
+
+    assert blame("an earlier commit of the target") == "a b"
+    assert blame(queue.target) == "a"
+    queue.update("a", rejected_at=queue.tick())
+    assert queue.list_branches()[0] == "b"
+    assert blame(queue.target) == ""
+    queue.update("b", approved_at=queue.tick())
+    assert queue.list_branches()[0] == "b"
+
+
+def test_expired_blame_does_not_displace_the_rebased_candidate(queue: Queue) -> None:
+    queue.add("a")
+    queue.update("a", blame=Blame(at=queue.tick() << 16, onto="an earlier commit"))
+    queue.add("a2")
+    assert queue.list_branches()[0] == "a2"
+
+
+def test_a_rebase_that_returns_the_same_change_is_not_requested_again(queue: Queue) -> None:
+    for name in ("a", "a2"):
+        queue.add(name)
+        queue.update(name, blame=Blame(at=queue.tick() << 16, onto=queue.target))
+    assert queue.list_states()["a"][0] == "ready"
+    queue.update("a2", repeats="a")
+    assert queue.list_states()["a"][0] == "failed"
+
+
+@pytest.mark.parametrize(
+    ("counts", "passes"), [({"here": 12}, True), ({"here": 11}, False), ({"elsewhere": 3}, True)]
+)
+def test_a_tree_must_run_the_tests_that_its_candidates_promise(
+    queue: Queue, counts: dict[str, int], passes: bool
+) -> None:
+    for name, change in (("a", 3), ("b", -1)):
+        queue.add(name)
+        queue.update(name, verdict=Verdict(kind="verified", test_count_change=change))
+    test_counts = {"target": {"here": 10}, "ab": counts}
+    work = replace(queue.work, passing=frozenset(test_counts), test_counts=test_counts)
+    guarded = apply_test_count_guard(work, queue.fold()[0], ["target", "a", "ab"])
+    assert ("ab" in guarded.passing, "ab" in guarded.failing) == (passes, not passes)
