@@ -76,7 +76,7 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     "no tests ran": (CODE, {"base": "+a", "own": nameless(0)}, "failed"),
     "canary passes": (CODE, {"base": "+a", "own": suite("+a", canaries=False)}, "failed"),
     "exit status lies": (CODE, {"base": "+a -b", "own": suite("+a -b", status=0)}, "failed"),
-    "set-up fails": (CODE, {"base": "+a", "own": SuiteRun(setup_error="no such package")}, "failed"),
+    "set-up fails": (CODE, {"base": "+a", "own": SuiteRun(setup_error="no package")}, "failed"),
     "code skips a test": (CODE, {"base": "+a -b", "own": "+a ?b"}, "needs_review"),
     "new test fails without it": (
         CODE_AND_NEW_TEST,
@@ -99,7 +99,11 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
         {"base": "+a", "own": "+a +n", "old": "-a"},
         "needs_review",
     ),
-    "changed expectation": (CODE_AND_EDIT, {"base": "+a", "own": "+a", "old": "-a"}, "needs_review"),
+    "changed expectation": (
+        CODE_AND_EDIT,
+        {"base": "+a", "own": "+a", "old": "-a"},
+        "needs_review",
+    ),
     "old tests do not build": (
         CODE_AND_EDIT,
         {"base": "+a", "own": "+a", "old": nameless(2)},
@@ -112,20 +116,28 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     "deleted test": (EDIT, {"base": "+a +b", "own": "+a"}, "needs_review"),
     "skipped, and one added": (EDIT, {"base": "+a +b", "own": "+a ?b +c"}, "needs_review"),
     "renamed, skipped, and one added": (EDIT, {"base": "+a +b", "own": "+a ?x +c"}, "needs_review"),
-    "fewer assertions": (replace(EDIT, lost_assertions=1), {"base": "+a", "own": "+a"}, "needs_review"),
+    "fewer assertions": (
+        replace(EDIT, lost_assertions=1),
+        {"base": "+a", "own": "+a"},
+        "needs_review",
+    ),
     "runner settings": (
         ChangeSummary(harness=("conftest.py",), runner_settings=("conftest.py",)),
         {"base": "+a", "own": "+a"},
         "needs_review",
     ),
-    "edit under a nameless runner": (EDIT, {"base": nameless(0), "own": nameless(0)}, "needs_review"),
+    "edit under a nameless runner": (
+        EDIT,
+        {"base": nameless(0), "own": nameless(0)},
+        "needs_review",
+    ),
     "opened tests are removed": (OPENED, {"base": "+a +b", "own": "+a", "probe": "-a"}, "verified"),
     "opened tests excuse no other edit": (
         replace(CODE_AND_EDIT, opened_tests=("test_b.py",)),
         {"base": "+a +b", "own": "+a", "old": "-a"},
         "needs_review",
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", CASES)

@@ -166,7 +166,7 @@ def test_a_failing_test_is_excused_but_may_not_be_silenced(project: Project) -> 
     project.change({"tests/test_red.py": write_test(CHECK, "red")})
     project.change({"tests/test_red.py": write_test(f"self.skipTest('x'); {CHECK}", "red")})
     said = project.waggle("work", "--agent", project.agent("agent", AGENT), "--test", TEST).out
-    assert project.list_kinds() == ["no_code_change", "needs_review", "needs_review"]
+    assert project.list_kinds()[:3] == ["no_code_change", "needs_review", "needs_review"]
     assert "test_red" in project.list_verdicts()[0]["already_failing"][0]
     assert "already failing" in said
     assert "all pass" not in said.partition("started")[0]

@@ -1,4 +1,4 @@
-"""The fold of `waggle/next` and `waggle/review`, blame and the test count, with real git objects."""
+"""The fold of both branches, blame and the test count, with real git objects."""
 
 from __future__ import annotations
 
@@ -209,7 +209,7 @@ def test_a_rebase_that_returns_the_same_change_is_not_requested_again(queue: Que
     ("counts", "passes"), [({"here": 12}, True), ({"here": 11}, False), ({"elsewhere": 3}, True)]
 )
 def test_a_tree_must_run_the_tests_that_its_candidates_promise(
-    queue: Queue, counts: dict[str, int], passes: bool
+    queue: Queue, counts: dict[str, int], *, passes: bool
 ) -> None:
     for name, change in (("a", 3), ("b", -1)):
         queue.add(name)

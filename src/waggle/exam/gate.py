@@ -67,7 +67,10 @@ async def judge_candidate(runner: SuiteRunner, request: GateRequest) -> GateResu
         else:
             tested = await runs.perform(verdict.run, evidence, repeat=verdict.repeat)
             evidence = replace(evidence, runs={**evidence.runs, verdict.run: tested.suite})
-    if verdict.failing_tests and (hint := runner.environments.describe_missing_setup(runs.commit)):
+    describe_missing_setup = runner.environments.describe_missing_setup
+    if verdict.failing_tests and (
+        hint := await asyncio.to_thread(describe_missing_setup, runs.commit)
+    ):
         verdict = replace(verdict, reason=f"{verdict.reason}. {hint}"[:REASON_CHARS_MAX])
     return GateResult(
         verdict=_remove_secrets(runner.space, verdict), evidence=evidence, own=runs.own

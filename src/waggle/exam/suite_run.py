@@ -136,6 +136,8 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
     new_failures = run.failing - excused
     known_names = baseline.outcomes.keys() | set(map(name_command, run.commands))
     unloaded = {name for result in run.commands.values() for name in result.results.unloaded}
+    if any(map(_is_summary_only, run.commands.values())):  # gone and passing look the same there
+        return new_failures
     gone = {name for name in excused - run.outcomes.keys() if not _was_fixed(name, run)}
     if new_failures.isdisjoint(known_names | unloaded) and len(new_failures) <= len(gone):
         return frozenset()

@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import clients, prompts
@@ -68,6 +68,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     options: Options
     delivery: DeliveryContext
     listen: Callable[[Event], None]
+    bases: list[str] = field(default_factory=list)
+    """The commits whose environments running agents use."""
 
     # --- claims ----------------------------------------------------------------------------
 
@@ -96,6 +98,15 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         task = find_task(self.space.fresh(), plan.task)
         run = self._resumed(task, plan) or self._planned(task, plan)
         authors.add(f"{self.space.replica}/{run.name}")
+        base = run.base or plan.base
+        self.bases.append(base)
+        try:
+            await self._run_agent(task, run, plan, base)
+        finally:
+            self.bases.remove(base)
+
+    async def _run_agent(self, task: Task, run: Run, plan: AttemptPlan, base: str) -> None:
+        test_env = await self.delivery.tests.runner.environments.prepare(base)
         doors = self.doors(task.id)
         limit = REFIT_S if plan.refits else self.options.timeout_s
         folder = os.path.join(self.options.folder, task.id[:TASK_CHARS])
@@ -106,8 +117,6 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             timeout_s=limit,
             session=self.options.session,
         )
-        base = run.base or plan.base
-        test_env = await self.delivery.tests.runner.environments.prepare(base)
         prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
         delivery = Delivery(self.delivery, task, run, plan)
         attempt = AttemptRunner(

@@ -35,7 +35,7 @@ from waggle.state.runs import Run
 from waggle.state.tasks import Task, bounds_of
 from waggle.view.trust import believed
 from waggle.work.commit_hooks import run_commit_hooks
-from waggle.work.commit_message import format_subject
+from waggle.work.commit_message import build_commit_message, clean_message
 from waggle.work.model import NEWER_GATE, AttemptPlan
 from waggle.work.testing import Tests
 from waggle.worktree import commits
@@ -69,6 +69,8 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     session: str | None = None
     under_test: set[tuple[str, int]] = field(default_factory=set)
     """The task and slot of each run whose candidate is being tested now."""
+    publishing: set[tuple[str, int]] = field(default_factory=set)
+    """The same until the candidate is published, so including its hooks and its review."""
 
 
 class Delivery:
@@ -86,6 +88,13 @@ class Delivery:
 
     async def publish(self, submission: Submission) -> DeliveryResult:
         """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
+        self.context.publishing.add((self.task.id, self.run.slot))
+        try:
+            return await self._judge_and_publish(submission)
+        finally:
+            self.context.publishing.discard((self.task.id, self.run.slot))
+
+    async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
         self._emit("checking")
         message = submission.claims.message or self.plan.message or None
         submission = replace(submission, claims=replace(submission.claims, message=message))
@@ -143,7 +152,10 @@ class Delivery:
         self, judged: GateResult, submission: Submission
     ) -> tuple[GateResult, Submission]:
         """Run the user's commit hooks; return the verdict and the message as they leave them."""
-        message = submission.claims.message or format_subject(self.task.body.title)
+        # The candidate has no id yet, so its commit stands in for that in the trailer.
+        message = build_commit_message(
+            self.task.body.title, submission.claims.message or "", self.run.name, submission.commit
+        )
         runner = self.context.tests.runner
         outcome = await run_commit_hooks(
             self.context.tests.test_env,
@@ -158,8 +170,8 @@ class Delivery:
             self._emit("warning", message=f"{outcome.blocker}. {outcome.next_step}")
         elif outcome.rejection:
             return reject_candidate(self.space, judged, outcome.rejection), submission
-        elif outcome.message.strip() != message.strip():
-            claims = replace(submission.claims, message=outcome.message[:MESSAGE_CHARS_MAX])
+        elif (edited := clean_message(outcome.message)) != clean_message(message):
+            claims = replace(submission.claims, message=edited[:MESSAGE_CHARS_MAX])
             return judged, replace(submission, claims=claims)
         return judged, submission
 

@@ -148,6 +148,8 @@ class RunningAttempt(Struct):
     plan: AttemptPlan
     authors: set[str]
     """Who works on it, as `replica/agent`."""
+    hands: AttemptContext
+    """What it was started with; the target may have asked for something else since."""
     stopped: bool = False
 
 
@@ -187,6 +189,7 @@ class Worker:
         try:
             picture, pause_s = await self._stand()
             while not self._is_over(picture):
+                await self._remove_old_environments(picture)
                 push_environ = self.around.environ if self.orders.land else None
                 self.tending.tend(picture, push_environ, self._assess_urgency(picture))
                 self._stop_needless(picture)
@@ -236,8 +239,12 @@ class Worker:
         clearing.of_tasks(self.hands.options.folder, settled)
 
     async def _remove_old_environments(self, picture: Picture) -> None:
-        keep = (picture.target.commit, picture.tip, picture.review_tips[-1])
-        await self.tending.tests.runner.environments.remove_unused(keep)
+        """Delete the environments of trees that nothing will use again, while no tests run."""
+        hands = self.hands
+        is_equipment_mixed = any(one.hands is not hands for one in self.running.values())
+        if self.tending.is_idle and not hands.delivery.publishing and not is_equipment_mixed:
+            tips = (picture.target.commit, picture.tip, picture.review_tips[-1])
+            await self.tending.tests.runner.environments.remove_unused({*tips, *hands.bases})
 
     def _assess_urgency(self, picture: Picture) -> Urgency:
         """Let branch tests wait for candidates about to arrive, unless a task is blocked."""
@@ -511,7 +518,7 @@ class Worker:
         plans = self.planner.rivals(plan, self.orders.race, free) if self.orders.race > 1 else []
         authors = set[str]()
         job = asyncio.create_task(self._attempt(plans or [plan], claim, authors))
-        self.running[claim] = RunningAttempt(job, plan, authors)
+        self.running[claim] = RunningAttempt(job, plan, authors, self.hands)
         self.started += max(1, len(plans))
         return picture
 

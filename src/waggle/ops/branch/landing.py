@@ -20,11 +20,11 @@ from waggle.ops import boxes
 from waggle.ops.branch.exchanging import exchange
 from waggle.ops.branch.pull_request_text import build_pull_request_text, summarize_tests
 from waggle.ops.branch.shapes import BranchShape, branch_shape, show_branch
+from waggle.ops.branch.suites import open_tests
 from waggle.ops.call import Call
 from waggle.ops.choice.checking import own_tests
 from waggle.ops.files.with_result import with_result
 from waggle.ops.operation import arg, operation, opt
-from waggle.ops.work.suites import open_tests
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
 from waggle.state.branch import checks as tree_checks

@@ -135,26 +135,7 @@ def check(
     candidate = call.candidate(candidate)
     task = find_task(space.fresh(), candidates.task_of(space.fresh(), candidate))
     standing = ranking.standing(call, candidate)
-    own = call.owns(task)
-    given = task.body.tests if own else ()
-    test = tuple(map(call.typed, test))
-    if not call.may_command and not set(test) <= set(given):
-        raise WaggleError(
-            "not_allowed",
-            "over MCP `check` runs a task's own tests alone, and those of this device's tasks",
-            "Leave `tests` out. The operator allows other commands: `mcp_commands = true` in"
-            " .git/waggle/config.toml.",
-        )
-    tests = test or given
-    if not tests:
-        raise WaggleError(
-            "usage",
-            "no command to check with: the task has no tests, or another device's, which are not "
-            "run by themselves",
-            f"Give one: `waggle check {short(candidate)} --test 'CMD'`."
-            if call.may_command
-            else f"Read it with `waggle diff {short(candidate)}`, and vote.",
-        )
+    tests = _select_commands(call, task, candidate, tuple(map(call.typed, test)))
     if standing.commit is None or standing.base is None:
         raise WaggleError("invalid", "only a commit can be checked by a command", "Vote instead.")
     ranking.need_here(space, standing)
@@ -175,7 +156,7 @@ def check(
         candidate=standing,
         plan=test_plan,
         setup=setup and call.typed(setup),
-        asks=own and not test,
+        asks=call.owns(task) and not test,
         decides=decides,
     )
     folder = tempfile.mkdtemp(prefix="check-", dir=call.worktrees)
@@ -194,6 +175,31 @@ def check(
     counts = not mine and any(one.command in exams for one in checks)
     verdict = verdict or standing.verdict
     return Checked(candidate=candidate, own=mine, checks=checks, counts=counts, verdict=verdict)
+
+
+def _select_commands(
+    call: Call, task: Task, candidate: str, test: tuple[str, ...]
+) -> tuple[str, ...]:
+    """Return the commands to run: `test`, or else the task's. Raise if they may not run here."""
+    given = task.body.tests if call.owns(task) else ()
+    if not call.may_command and not set(test) <= set(given):
+        raise WaggleError(
+            "not_allowed",
+            "over MCP `check` runs a task's own tests alone, and those of this device's tasks",
+            "Leave `tests` out. The operator allows other commands: `mcp_commands = true` in"
+            " .git/waggle/config.toml.",
+        )
+    tests = test or given
+    if not tests:
+        raise WaggleError(
+            "usage",
+            "no command to check with: the task has no tests, or another device's, which are not "
+            "run by themselves",
+            f"Give one: `waggle check {short(candidate)} --test 'CMD'`."
+            if call.may_command
+            else f"Read it with `waggle diff {short(candidate)}`, and vote.",
+        )
+    return tests
 
 
 class _CheckRequest(Struct, frozen=True, kw_only=True):

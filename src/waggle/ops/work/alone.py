@@ -10,11 +10,11 @@ from waggle.agents.race import UNDER_WAY
 from waggle.agents.submission import Publish
 from waggle.base.errors import WaggleError
 from waggle.exam.exam import TestEnvironment
+from waggle.ops.branch.suites import build_tests
 from waggle.ops.call import Call
 from waggle.ops.choice.checking import own_tests
 from waggle.ops.race.entering import RaceRequest
 from waggle.ops.race.race import carry_out, folder_of, test_envs
-from waggle.ops.work.suites import build_tests
 from waggle.space import Draft
 from waggle.state.remarks import sent_back
 from waggle.state.runs import Run, RunEnd, runs, worked

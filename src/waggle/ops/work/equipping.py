@@ -20,11 +20,11 @@ from waggle.box.starting import must_exist
 from waggle.exam.exam import TEST_S, TestEnvironment
 from waggle.log.entry import Agent
 from waggle.ops.boxes import NoBoxOpt, PortOpt, ReadableOpt, TimeoutOpt, WritableOpt
+from waggle.ops.branch.suites import build_tests
 from waggle.ops.call import Call
 from waggle.ops.choice.checking import own_tests
 from waggle.ops.operation import opt
 from waggle.ops.race.doors import Door
-from waggle.ops.work.suites import build_tests
 from waggle.work import policy, target
 from waggle.work.attempts import AttemptContext
 from waggle.work.delivery import DeliveryContext, ReviewPolicy
