@@ -54,6 +54,7 @@ CREATE TABLE run_question(id TEXT PRIMARY KEY, task TEXT NOT NULL, replica TEXT 
 CREATE INDEX run_question_task ON run_question(task);
 CREATE TABLE run_answer(id TEXT PRIMARY KEY, question TEXT NOT NULL, replica TEXT NOT NULL,
   slot INTEGER, text TEXT NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE INDEX run_question_replica ON run_question(replica);
 CREATE INDEX run_answer_question ON run_answer(question);
 """
     digests: Mapping[str, str] = {
