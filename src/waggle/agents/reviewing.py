@@ -19,6 +19,7 @@ from waggle.exam.exam import TestEnvironment
 from waggle.exam.work import is_test
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
+from waggle.store.secrets import scan_text
 from waggle.worktree import commits
 from waggle.worktree.change import file_parts, patch
 
@@ -105,7 +106,7 @@ async def review(
     log: str,
     heard: Callable[[ClientAnswer], object],
     *,
-    verdict: Verdict | None = None,
+    verdict: Verdict,
 ) -> Review:
     """Let the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
@@ -128,6 +129,8 @@ async def review(
             f"Its whole output: {log}.",
         )
     by = Agent(name=command.name, model=answer.told.model or command.model, vendor=command.vendor)
+    if scan_text(reason, place="review"):  # it would get the vote held, and the decision lost
+        reason = "(its reason may hold a secret and was dropped)"
     reason = shorten_text(clients.for_others(reason), REASON_CHARS_MAX)
     return Review(refuses=refuses, by=by, why=reason)
 
@@ -144,17 +147,17 @@ def parse_decision(message: str) -> tuple[bool | None, str]:
 
 
 def _prepare_review(
-    repository: Repository, change: tuple[str, str], task: str, verdict: Verdict | None
+    repository: Repository, change: tuple[str, str], task: str, verdict: Verdict
 ) -> tuple[str, str]:
     """Return the commit that the reviewer works in, and its prompt."""
     restored = list_changed_instructions(repository, *change)
-    evidence = [format_verdict(verdict), *list_evidence(verdict)] if verdict else ["they pass"]
+    evidence = [format_verdict(verdict), *list_evidence(verdict)]
     paths = few([commits.readable(path) for path in restored], 20)
     request = _PROMPT.format(
         task=task,
         verdict="\n- ".join(evidence),
         restored=_RESTORED.format(paths=paths) if restored else "",
-        diff=format_diff(patch(repository, *change), verdict.edited_tests if verdict else ()),
+        diff=format_diff(patch(repository, *change), verdict.edited_tests),
     )
     return commits.without(repository, *change, restored), request
 
