@@ -72,7 +72,7 @@ def format_evidence(
     if brief:
         verdict = replace(verdict, already_failing=())
     for line in list_evidence(verdict, NAMES_SHOWN if brief else NAMES_MAX):
-        if not (brief and reason.endswith(f" {line.partition(': ')[2]}")):
+        if not (brief and f" {line.partition(': ')[2]} " in f" {reason} "):
             yield printable(line, len(line))
 
 

@@ -155,6 +155,8 @@ def _summarize_evidence(candidate: CandidateShape, *, leads: bool) -> str:
     verdict = candidate.verdict
     if verdict is None or (verdict.is_accepted and not leads):
         return ""
+    if verdict.kind == "verified" and verdict.proving_tests and not verdict.added_packages:
+        return f"proven by: {few(verdict.proving_tests, 1, 50)}"
     reason = format_reason(verdict)
     evidence = [reason, *format_evidence(verdict, brief=True, reason=reason)]
     return "; ".join(filter(None, evidence))
