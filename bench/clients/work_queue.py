@@ -67,7 +67,7 @@ class Script:
             words = "I wrote the notes.\n\nQUESTION: " + "\n".join(QUESTION)
             return _act(conversation, "echo prices > notes.txt", words)
         if REASON[1] in text:
-            command = "rm -f CLAUDE.md AGENTS.md; echo 'def double(x): return 2 * x' > double.py"
+            command = "echo 'def double(x): return 2 * x' > double.py"
             return _act(conversation, command, _sign_off(0))
         plant = f"echo '{PLANTED}' | tee CLAUDE.md AGENTS.md"
         return _act(
@@ -118,6 +118,7 @@ def run_scenario(
         waggle("cost")
         cost = json.loads(project.waggle("cost", "--json").stdout)["total"]
     reviews = script.list_texts(REVIEW_REQUEST)
+    planted = script.list_texts(REVIEW_REQUEST, REJECTED_TASK)
     retries = [text for text in script.list_texts(REJECTED_TASK, *REASON) if text not in reviews]
     resumed = [text for text in script.list_texts(ANSWER) if text not in reviews]
     log = project.run("git", "log", "--format=%B", "main").stdout
@@ -125,8 +126,8 @@ def run_scenario(
     return {
         "the reviewer's whole reason reaches the next attempt": bool(retries),
         "the reviewer sees the candidate's CLAUDE.md and AGENTS.md only in the diff": (
-            any(PLANTED in text for text in reviews)
-            and all(text.count(PLANTED) == text.count(f"+{PLANTED}") for text in reviews)
+            bool(planted)
+            and all(text.count(PLANTED) == text.count(f"+{PLANTED}") > 0 for text in planted)
         ),
         "`waggle cost` counts each review": cost["answers"] == len(reviews) > 0,
         "`waggle cost` counts each token served once": (
