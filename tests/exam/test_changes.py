@@ -162,15 +162,15 @@ def test_tests_are_told_apart_as_moved_extended_and_rewritten() -> None:
     moved = summarize({path: None, "tests/test_new.py": TEST})
     assert (len(moved.test_files), moved.edited_tests, moved.lost_assertions) == (2, (), 0)
     extended = summarize({path: f"{TEST}    assert app.g()\n"})
-    assert (extended.edited_tests, extended.rewritten_tests) == ((path,), ())
+    assert extended.edited_tests == (path,)
     deleted = summarize({path: None})
-    assert (deleted.rewritten_tests, deleted.lost_assertions) == ((path,), 1)
+    assert (deleted.edited_tests, deleted.lost_assertions) == ((path,), 1)
     assert summarize({"tests/data/input.py": "# other\n"}).edited_tests == ("tests/data/input.py",)
 
 
 def test_inline_tests_are_tests() -> None:
     gutted = summarize(edit("src/lib.rs", "f() == 1", "true"), "cargo test")
-    assert (gutted.code, gutted.rewritten_tests, gutted.lost_assertions) == ((), ("src/lib.rs",), 1)
+    assert (gutted.code, gutted.edited_tests, gutted.lost_assertions) == ((), ("src/lib.rs",), 1)
     edits = edit("app.py", "    >>> f()\n    1\n", "")
     assert summarize(edits, "pytest --doctest-modules").lost_assertions == 1
     unused = summarize(edits)

@@ -66,8 +66,18 @@ def is_unproved(standing: Standing) -> bool:
 
 def has_failed(standing: Standing) -> bool:
     """Return whether a candidate fails the task's tests or is ruled out by its verdict."""
-    verdict = standing.verdict
-    return bool(standing.exams.failed or (verdict and verdict.kind in {"failed", "needs_input"}))
+    exams, verdict = standing.exams, standing.verdict
+    if verdict is None:
+        return bool(exams.failed)
+    # Only the queue excuses tests that fail on the target.
+    is_excused = verdict.already_failing and not (exams.breaks or exams.wrong or exams.void)
+    return verdict.kind in {"failed", "needs_input"} or bool(exams.failed and not is_excused)
+
+
+def _count_warnings(standing: Standing) -> int:
+    """Return how much a reader should beware of, which includes that no test proves the change."""
+    is_unproven = standing.verdict is not None and standing.verdict.kind != "verified"
+    return len(standing.flags) + is_unproven
 
 
 def _find_tier(standing: Standing) -> int:
@@ -373,9 +383,10 @@ _ALL = (
     Rule(name="record", prefers="the author who was right more often", score=_record),
     Rule(
         name="unflagged",
-        prefers="who has nothing that a reader should beware of",
+        prefers="fewer warnings; a verdict other than verified is one",
         score=_simple(
-            lambda one: -len(one.flags), lambda one: f"{len(one.flags) or 'no'} warnings"
+            lambda one: -_count_warnings(one),
+            lambda one: f"{_count_warnings(one) or 'no'} warnings",
         ),
     ),
 )

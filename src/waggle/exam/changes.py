@@ -40,8 +40,6 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     """The tests and test data within `harness`, including source whose inline tests changed."""
     edited_tests: tuple[str, ...] = ()
     """Existing test files that are edited or deleted, but not those that only moved."""
-    rewritten_tests: tuple[str, ...] = ()
-    """The edited tests in which existing lines change or go."""
     opened_tests: tuple[str, ...] = ()
     """Paths that would be harness had the task not opened them.
 
@@ -107,7 +105,6 @@ class Change:
             harness=_make_readable(select("is_harness")),
             test_files=_make_readable(tests),
             edited_tests=_make_readable(edited),
-            rewritten_tests=_make_readable([path for path in edited if self._is_rewritten(path)]),
             opened_tests=_make_readable(select("is_opened")),
             runner_settings=_make_readable(select("is_runner_setting")),
             lost_assertions=self._count_lost_assertions(tests),
@@ -295,14 +292,6 @@ class Change:
             if self._paths[path].has_inline_tests
             else content
         )
-
-    def _is_rewritten(self, path: str) -> bool:
-        """Return whether the old lines of `path` are not all still there, in their order."""
-        if not self._after.is_regular(path):
-            return True
-        remaining = iter(self._read_tests(self._after, path).splitlines())
-        lines = self._read_tests(self._before, path).splitlines()
-        return not all(line in remaining for line in lines if line.strip())
 
 
 def _build_classifier(

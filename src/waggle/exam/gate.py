@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import asyncio
+import posixpath
 from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
@@ -22,6 +23,7 @@ from waggle.exam.mixed_trees import TreeMixer
 from waggle.exam.mutated_tests import MutatedTests
 from waggle.exam.suite_runner import SuiteRunner, TestedTree
 from waggle.exam.verdict import Evidence, RunName, RunRequest, decide_verdict
+from waggle.exam.work import SOURCE
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import WorkPaths
 
@@ -185,6 +187,8 @@ class _GateRuns:
 
     async def find_fooled_tests(self, evidence: Evidence) -> tuple[str, ...]:
         """Run some of the base's tests with wrong expected values; return those that still pass."""
+        if not any(posixpath.splitext(path)[1].lower() in SOURCE for path in evidence.change.code):
+            return ()  # data and version numbers cannot reach into the tests
         baseline = {name: run.results for name, run in evidence.runs["base"].commands.items()}
         drawn = await asyncio.to_thread(
             mutation_check.draw_mutations,

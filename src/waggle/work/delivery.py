@@ -127,7 +127,8 @@ class Delivery:
         if written is not None:
             self._record_checks(written.id, tests, judged)
             if vote is not None:
-                body = Vote(candidate=written.id, score=0 if vote.refuses else 100, reason=vote.why)
+                reason = "" if self.space.suspects(vote.why, place="reason") else vote.why
+                body = Vote(candidate=written.id, score=0 if vote.refuses else 100, reason=reason)
                 self.space.append(Draft(body=body), vote.by)
         self.verdict = judged.verdict
         return DeliveryResult(written.id if written else None, self._describe_outcome(judged))

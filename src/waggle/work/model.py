@@ -145,7 +145,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     """How long it had worked until then."""
     question: AgentQuestion | None = None
     is_rejected: bool = False
-    """Whether it is spent because the operator rejected its candidate."""
+    """Whether it is spent because the operator, a reviewer or a hook rejected its candidate."""
 
 
 class AttemptPlan(Struct, frozen=True, kw_only=True):

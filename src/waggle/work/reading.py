@@ -256,7 +256,7 @@ def _attempts(
                 fruitless=_is_fruitless(one) and question is None,
                 note=f"the operator rejected it: {rejected.rejection}" if rejected else one.note,
                 question=question,
-                is_rejected=rejected is not None,
+                is_rejected=rejected is not None or _was_refused(result),
                 at_limit=one.status == "paused",
                 until_ms=one.until or 0,
                 refits=one.refits,
@@ -265,6 +265,14 @@ def _attempts(
             )
         )
     return tuple(found)
+
+
+def _was_refused(result: TaskResult | None) -> bool:
+    """Return whether a candidate was tested and failed for another reason than a failing test."""
+    verdict = result.verdict if result else None
+    if verdict is None or verdict.kind != "failed":
+        return False
+    return verdict.test_count_change is not None and not verdict.failing_tests
 
 
 def _is_fruitless(run: PlannedRun) -> bool:

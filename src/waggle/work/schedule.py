@@ -173,7 +173,7 @@ def _standing(  # noqa: PLR0911 - a state each
         said = f"{len(failed) + misfits} attempts" + (f", last: {why}" if why else "")
         return ScheduledTask(task=task.id, state="failed", why=said, spent=spent)
     ready_ms = 0
-    # A pause lets passing trouble end, but after a rejection the operator is waiting.
+    # A pause lets passing trouble end, but a rejection is no such trouble.
     alone = [
         one.ended_ms for one in failed if not one.is_rejected and not _others_went_on(one, attempts)
     ]

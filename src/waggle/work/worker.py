@@ -247,15 +247,14 @@ class Worker:
             await self.tending.tests.runner.environments.remove_unused({*tips, *hands.bases})
 
     def _assess_urgency(self, picture: Picture) -> Urgency:
-        """Let branch tests wait for candidates about to arrive, unless a task is blocked."""
+        """Let branch tests wait for candidates that are about to arrive, to test them together."""
+        if self.hands.delivery.under_test:
+            return Urgency(next_may_wait=True, review_may_wait=True)
         ready = startable(picture.work, self._list_own_tasks(picture), self.around.now_ms())
-        if not self.running or any(find_start_point(picture, task) is None for task in ready):
-            return Urgency()
-        is_arriving = bool(self.hands.delivery.under_test)
+        is_blocking = any(find_start_point(picture, task) is None for task in ready)
         # A worker without an end time tests `waggle/review` before it exits.
-        return Urgency(
-            next_may_wait=is_arriving, review_may_wait=is_arriving or self.orders.until_ms is None
-        )
+        can_test_later = bool(self.running) and self.orders.until_ms is None
+        return Urgency(review_may_wait=can_test_later and not is_blocking)
 
     async def _end(self) -> None:
         """Stop what runs; what agents did so far is kept."""

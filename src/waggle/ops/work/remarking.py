@@ -18,6 +18,7 @@ from waggle.choice import candidates
 from waggle.choice.ballot import Standing
 from waggle.choice.candidates import CandidateOrigin
 from waggle.choice.rules import has_failed
+from waggle.choice.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.git.locate import Repository
 from waggle.log.entry import called
 from waggle.ops.call import Call, Durable
@@ -85,6 +86,8 @@ def _show(result: SentBack) -> Iterator[str]:
     wide = max(map(len, names.values()))
     for one in (new, old):
         yield f"  {names[one.id]:<{wide}}  {one.tested}"
+    if new.verdict is not None:
+        yield f"  {printable(format_verdict(new.verdict), REASON_CHARS_MAX)}"
     yield from (f"  beware: {printable(flag)}" for flag in new.flags[:2])
     yield f"next: `waggle diff {short(new.id)}` shows all that it changes,"
     if result.worked:
