@@ -124,6 +124,21 @@ def test_the_key_follows_the_command_and_its_inputs(yard: Yard) -> None:
     assert len(set.union(*keys)) == 4 + 5 + 6
 
 
+def test_a_script_outside_the_repository_is_followed(yard: Yard, tmp_path: Path) -> None:
+    script = tmp_path / "setup.sh"
+    commits = [
+        yard.base,
+        *(commit_aside(yard, {path: "x\n"}) for path in ("README.md", "deps.txt")),
+    ]
+    keys = []
+    for text in ("cat deps.txt", "cat deps.txt > copy", "cargo build"):
+        script.write_text(text)
+        planner = make_planner(yard, f"sh {script}")
+        keys.append({planner.plan_setup(commit).key for commit in commits})
+    assert [len(distinct) for distinct in keys] == [2, 2, 3]
+    assert len(set.union(*keys)) == 7
+
+
 def test_a_version_or_script_does_not_leave_the_users_environment(yard: Yard) -> None:
     commit = commit_aside(
         yard,

@@ -12,7 +12,7 @@ import itertools
 import posixpath
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -57,22 +57,32 @@ class SetupInputs(Struct, frozen=True, kw_only=True):
     """Whether it may read any other file too."""
     created: frozenset[str]
     """The directories that it creates."""
+    external_scripts: tuple[str, ...] = ()
+    """The text of the scripts outside the repository that it runs."""
 
 
-def find_setup_inputs(command: str, files: CommitFiles) -> SetupInputs:
-    """Return what `command` depends on when it runs at the top of a commit's tree."""
-    tracer = _SetupTracer(files)
+def find_setup_inputs(
+    command: str, files: CommitFiles, external: Mapping[str, str] | None = None
+) -> SetupInputs:
+    """Return what `command` depends on when it runs at the top of a commit's tree.
+
+    `external` has the text of files outside the repository that it names, by absolute path.
+    """
+    tracer = _SetupTracer(files, external or {})
     tracer.trace_shell(command, "")
     return SetupInputs(
         paths=frozenset(tracer.inputs),
         whole_tree=tracer.whole_tree,
         created=frozenset(tracer.created),
+        external_scripts=tuple(tracer.external_scripts),
     )
 
 
 class _SetupTracer:
-    def __init__(self, files: CommitFiles) -> None:
+    def __init__(self, files: CommitFiles, external: Mapping[str, str]) -> None:
         self._files = files
+        self._external = external
+        self.external_scripts: list[str] = []
         self._paths = list(files.entries)
         self._tree_directories = {name for path in self._paths for name in folders_of(path)}
         self._seen: set[tuple[str, ...]] = set()
@@ -126,7 +136,7 @@ class _SetupTracer:
             self._trace_interpreter(arguments, is_shell=not is_interpreter)
         elif program in {"cd", "pushd"}:
             self._enter(arguments[-1] if arguments else "")
-        elif "/" in words[0] and self._resolve_files(words[0]):
+        elif words[0] in self._external or ("/" in words[0] and self._resolve_files(words[0])):
             self._trace_script(words[0], arguments, is_shell=None)
         elif program in _READS_NO_DIRECTORY or program in _READS_ITS_ARGUMENTS:
             self._trace_utility(program, arguments)
@@ -164,18 +174,25 @@ class _SetupTracer:
 
     def _trace_script(self, word: str, arguments: Sequence[str], *, is_shell: bool | None) -> None:
         """Trace a script that is run. With `is_shell` None, its first line decides."""
+        self._add_named(arguments, contents=True)
+        if word in self._external:
+            self.external_scripts.append(self._external[word])
+            self._trace_script_text(self._external[word], "", is_shell=is_shell)
+            return
         paths = self._resolve_files(word)
         self.whole_tree |= not paths and not word.endswith("/bin/activate")
-        self._add_named(arguments, contents=True)
         for path in paths:
             self.inputs.add(path)
-            text = self._files.read_text(path)
             self.whole_tree |= self._files.read_bytes(path) is None
-            if is_shell or (is_shell is None and re.match(r"(?!#!)|#!.*\b\w*sh\b", text)):
-                self.trace_shell(text, posixpath.dirname(path))
-            else:
-                self._directories.add(posixpath.dirname(path))
-                self._trace_program(text)
+            text = self._files.read_text(path)
+            self._trace_script_text(text, posixpath.dirname(path), is_shell=is_shell)
+
+    def _trace_script_text(self, text: str, directory: str, *, is_shell: bool | None) -> None:
+        if is_shell or (is_shell is None and re.match(r"(?!#!)|#!.*\b\w*sh\b", text)):
+            self.trace_shell(text, directory)
+        else:
+            self._directories.add(directory)
+            self._trace_program(text)
 
     def _trace_program(self, text: str) -> None:
         """Trace a program that is not a shell script, by its string literals and imports."""

@@ -21,7 +21,7 @@ from waggle.exam.ecosystems.packages.formats import (
     read_dependencies,
 )
 from waggle.exam.ecosystems.packages.installers import LockedInstall, find_locked_installs
-from waggle.exam.setup_inputs import SetupInputs, find_setup_inputs
+from waggle.exam.setup_inputs import SCRIPT_CHARS_MAX, SetupInputs, find_setup_inputs
 from waggle.git.locate import Repository
 from waggle.git.program import Git
 
@@ -63,7 +63,8 @@ class SetupPlanner:
         if self._command is None:
             return self._plan_locked_install(files)
         top = self._repository.work_tree
-        inputs = find_setup_inputs(self._command.replace(top, ".") if top else self._command, files)
+        command = self._command.replace(top, ".") if top else self._command
+        inputs = find_setup_inputs(command, files, _read_external_scripts(command, top))
         # Installers add to a directory and rarely remove from it.
         is_stale = bool(inputs.created) and self._removes_package(files, inputs)
         return _make_plan(self._command, files, inputs, inputs.created if is_stale else ())
@@ -183,6 +184,18 @@ def _list_outputs(directory: str, install: LockedInstall, files: CommitFiles) ->
     ]
 
 
+def _read_external_scripts(command: str, top: str | None) -> dict[str, str]:
+    """Return the shell scripts that the user's own `command` names by their absolute paths."""
+    scripts = {}
+    for path in re.findall(r"(?<![\w.$})/-])/[\w.@+/-]+\.(?:ba)?sh\b", command):
+        is_readable = os.path.isfile(path) and os.access(path, os.R_OK)
+        if is_readable and os.path.getsize(path) <= SCRIPT_CHARS_MAX:
+            with open(path, encoding="utf-8", errors="replace") as file:
+                text = file.read()
+            scripts[path] = text.replace(top, ".") if top else text
+    return scripts
+
+
 def _make_plan(
     command: str,
     files: CommitFiles,
@@ -193,5 +206,7 @@ def _make_plan(
     hidden = tuple(sorted(withheld))
     paths = sorted(files.entries if inputs.whole_tree else inputs.paths)
     content = [(path, files.entries[path].mode, files.entries[path].blob) for path in paths]
-    key = hashlib.sha256(ascii((command, hidden, content)).encode()).hexdigest()[:20]
+    key = hashlib.sha256(
+        ascii((command, hidden, content, inputs.external_scripts)).encode()
+    ).hexdigest()[:20]
     return SetupPlan(key=key, command=command, withheld=hidden, uninstalled=tuple(uninstalled))
