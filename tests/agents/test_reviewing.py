@@ -58,6 +58,11 @@ def test_another_vendor_is_preferred(author: str, agents: list[str], reviewer: s
         ("One.\nTwo: `refuse it`", (True, "One.\nTwo:")),
         ("Fine.\ntake it", (False, "Fine.")),
         ("APPROVE\nOn second thought, no.\nREJECT", (True, "APPROVE\nOn second thought, no.")),
+        ("Bad.\nVerdict: REJECT - gutted", (True, "Bad.\ngutted")),
+        ("REJECT.\nThe test is gutted", (True, "REJECT.\nThe test is gutted")),
+        ("APPROVE - no. REJECT", (True, "APPROVE - no.")),
+        ("We should not simply take it.", (None, "")),
+        ("I would never take it", (None, "")),
         ("I cannot APPROVE", (None, "")),
         ("I cannot take it.", (None, "")),
         ("+APPROVE", (None, "")),
@@ -65,7 +70,7 @@ def test_another_vendor_is_preferred(author: str, agents: list[str], reviewer: s
         ("", (None, "")),
     ],
 )
-def test_only_the_last_line_decides(message: str, decision: tuple[bool | None, str]) -> None:
+def test_only_a_clear_last_line_approves(message: str, decision: tuple[bool | None, str]) -> None:
     assert parse_decision(message) == decision
 
 

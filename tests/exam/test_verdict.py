@@ -171,6 +171,28 @@ def test_the_evidence_names_tests_and_packages() -> None:
     assert (verdict.added_packages, verdict.test_count_change) == (("left-pad",), 1)
 
 
+def test_a_rebase_may_not_add_fewer_tests_than_the_original() -> None:
+    evidence = Evidence(change=EDIT, test_count_change_before_rebase=1)
+    assert judge(evidence, base="+a +b", own="+a +b")[0].kind == "needs_review"
+    assert judge(evidence, base="+a +b", own="+a +b +c")[0].kind == "no_code_change"
+
+
+@pytest.mark.parametrize(
+    ("other_command", "test_name", "expected"),
+    [
+        ("ruff check . && mypy", "+other", "no_code_change"),
+        ("python run_all.py", "+test_a.py::one", "no_code_change"),
+        ("python run_all.py", "+other", "needs_review"),
+        ("make lint test", "+other", "needs_review"),
+    ],
+)
+def test_an_edited_test_may_belong_to_a_second_command_that_names_none(
+    other_command: str, test_name: str, expected: str
+) -> None:
+    run = build_suite_run({**suite(test_name).commands, other_command: CommandResult(exit=0)})
+    assert judge(Evidence(change=EDIT), base=run, own=run)[0].kind == expected
+
+
 def test_a_required_command_is_never_excused() -> None:
     verdict, _ = judge(Evidence(change=CODE, required_commands=("test",)), base="-a", own="-a")
     assert (verdict.kind, verdict.failing_tests, verdict.already_failing) == ("failed", ("a",), ())
@@ -188,7 +210,8 @@ def test_the_targets_tests_count_only_against_what_this_candidate_broke(
 
 
 def test_code_that_passes_wrong_expectations_fails() -> None:
-    verdict, _ = judge(Evidence(change=CODE, fooled_tests=("a",)), base="-a", own="+a")
+    change = replace(CODE, lost_assertions=1)  # a reason for review must not hide it
+    verdict, _ = judge(Evidence(change=change, fooled_tests=("a",)), base="-a", own="+a")
     assert (verdict.kind, verdict.failing_tests) == ("failed", ("a",))
 
 

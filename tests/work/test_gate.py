@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shutil
+import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -13,7 +15,7 @@ from tests.work.test_work import AGENT, Desk
 
 from waggle.base.errors import FAILED
 from waggle.exam.suite_runner import TIMINGS
-from waggle.work import reading, schedule
+from waggle.work import reading, schedule, worker
 from waggle.work.model import NEWER_GATE
 
 TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
@@ -144,6 +146,64 @@ def test_a_crashed_agents_stub_is_not_accepted(project: Project) -> None:
     assert "exit status 1" in task["why"]
 
 
+def test_a_retry_that_adds_nothing_to_the_stub_needs_review(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(schedule, "TRIES", 2)
+    crash_once = "raise SystemExit('failed' + ':' not in os.environ['WAGGLE_PROMPT'])"
+    project.change({"app.py": f"{APP}def export():\n    ...\n"}, then=crash_once)
+    assert project.run_queue()["counts"] == {"review": 1}
+    assert project.list_kinds() == ["failed", "needs_review"]
+
+
+def test_dependencies_that_nothing_installs_need_review(project: Project) -> None:
+    project.commit({"requirements.txt": "old\n"})
+    project.change({"requirements.txt": "old==999\n"})
+    (task,) = project.run_queue()["tasks"]
+    assert (task["state"], "--setup" in task["why"]) == ("review", True)
+
+
+def test_the_locked_install_runs_if_the_user_has_installed_nothing(project: Project) -> None:
+    manifest = {"name": "app", "version": "1.0.0", "dependencies": {"one": "file:one.tgz"}}
+    package = project.marks / "package"
+    package.mkdir()
+    (package / "package.json").write_text('{"name": "one", "version": "1.0.0"}')
+    (package / "index.js").write_text("module.exports = 1;")
+    subprocess.run(
+        ["tar", "czf", project.top / "one.tgz", "package"], cwd=project.marks, check=True
+    )
+    project.write({"package.json": json.dumps(manifest), ".gitignore": "node_modules\n"})
+    lock = ["npm", "install", "--package-lock-only", "--offline", "--no-audit"]
+    subprocess.run(lock, cwd=project.top, check=True, capture_output=True)
+    project.commit({"tests/one.test.js": "require('node:test')('one', () => {});require('one');"})
+    project.change({"notes.md": "x"})
+    assert project.run_queue(test="node --test tests/one.test.js")["counts"] == {"done": 1}
+    assert not project.list_verdicts()[0]["already_failing"]
+
+
+def test_a_hook_that_first_sees_a_change_at_landing_fails_only_that_task(project: Project) -> None:
+    project.change({"bad.md": "trailing space \n"})
+    project.change({"good.md": "x\n"})
+    project.run_queue()
+    hook = project.top / ".git" / "hooks" / "pre-commit"
+    hook.parent.mkdir(exist_ok=True)
+    hook.write_text("#!/bin/sh\ngit diff --cached --check\n")
+    hook.chmod(0o755)
+    (task,) = project.run_queue("--land", status=FAILED)["tasks"]
+    assert "pre-commit" in task["why"]
+    assert {"bad.md", "good.md"} & project.files("main") == {"good.md"}
+
+
+def test_a_candidate_that_shadows_a_test_of_the_target_is_not_pushed(project: Project) -> None:
+    methods = [f"    def test_new(self):\n        self.assertTrue(app, {n})\n" for n in (1, 2)]
+    project.change({"tests/test_app.py": write_test(CHECK) + methods[0]})
+    (done,) = project.run_queue()["results"]
+    project.commit({"tests/test_app.py": write_test(CHECK) + methods[1]})
+    for words in ((), (done["result"], "--as", "pr")):
+        assert "tests" in project.refused("land", *words)[1]["message"]
+    assert not project.git("branch", "--list", "pr")
+
+
 def test_an_edited_expected_values_file_needs_review(project: Project) -> None:
     check = CHECK.replace("3", "int(open('total.expected').read())")
     project.commit({"tests/test_app.py": write_test(check), "total.expected": "3"})
@@ -250,6 +310,32 @@ def test_each_tree_is_tested_with_its_own_dependencies(project: Project) -> None
     project.run_queue(*options, test=f"PYTHONPATH=.deps {TEST}", status=FAILED)
     assert project.list_kinds() == ["failed", "failed", "unverified"]
     assert project.list_verdicts()[2]["added_packages"] == ["new"]
+
+
+def test_a_set_up_that_keeps_failing_stops_the_worker_and_spends_no_attempt(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(worker, "ERROR_PAUSE_S", 0)
+    setup = ("--setup", f"test ! -e {project.marks}/offline")
+    project.run_queue(*setup)
+    shutil.rmtree(project.worktrees)
+    (project.marks / "offline").touch()
+    project.change({"notes.md": "x"})
+    assert (
+        "set-up" in project.work("--test", TEST, *setup, status=FAILED).result["error"]["message"]
+    )
+    assert not project.entries("run.plan")
+
+
+def test_a_worker_stops_once_if_the_targets_tests_collapse(project: Project) -> None:
+    many = write_test(CHECK) + "".join(f"    def test_{n}(self): pass\n" for n in range(3))
+    project.commit({"tests/test_app.py": many, "tests/test_b.py": write_test("pass")})
+    project.run_queue()
+    project.commit({"tests/test_app.py": write_test("self.fail()")})
+    agent = project.agent("agent", AGENT)
+    ran = project.waggle("work", "--agent", agent, "--test", TEST)
+    assert (bool(ran.status), "of 5 tests" in ran.err) == (True, True), ran
+    project.run_queue()
 
 
 def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> None:

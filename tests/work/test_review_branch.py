@@ -9,7 +9,6 @@ import pytest
 from msgspec.structs import replace
 from tests.conftest import git
 
-from waggle.choice.verdicts import Verdict
 from waggle.git.locate import find
 from waggle.git.pack import object_id
 from waggle.state.branch import Blame
@@ -18,7 +17,10 @@ from waggle.work.branch import Branch, fold
 from waggle.work.differences import File
 from waggle.work.laying import Layer, NewCommit, PathChange, write
 from waggle.work.model import TaskResult, Work, WorkTask
+from waggle.work.picture import Picture
 from waggle.work.schedule import standings
+from waggle.work.start_point import StartPoint, find_start_point
+from waggle.work.target import Target
 
 
 class Queue:
@@ -81,6 +83,19 @@ class Queue:
     def list_branches(self) -> tuple[str, str]:
         accepted, with_review = self.fold()
         return " ".join(accepted.results), " ".join(with_review.results)
+
+    def find_start(self, task: str, tested: str) -> StartPoint | None:
+        """Return where `task` starts; each commit and tree is named after its last candidate."""
+        accepted, with_review = self.fold()
+        work = replace(self.work, passing=frozenset({"", *tested}))
+        tasks = standings(work, accepted, self.now_ms, with_review)
+        next_names, review_names = ("", *accepted.results), ("", *with_review.results)
+        picture = Picture(
+            work=work, target=Target(name="main", remote=None, ref="", commit=""), tasks=tasks,
+            branch=accepted, tips=next_names, trees=next_names,
+            review_branch=with_review, review_tips=review_names, review_trees=review_names,
+        )  # fmt: skip
+        return find_start_point(picture, tasks[task])
 
     def list_states(self) -> dict[str, tuple[str, str]]:
         accepted, with_review = self.fold()
@@ -205,6 +220,26 @@ def test_a_rebase_that_returns_the_same_change_is_not_requested_again(queue: Que
     assert queue.list_states()["a"][0] == "failed"
 
 
+def test_the_same_change_is_rebased_again_after_a_new_conflict(queue: Queue) -> None:
+    queue.add("b", {"shared": "1\n"})
+    for name in ("a", "a2"):
+        queue.add(name, {"shared": "2\n"})
+    queue.update("a2", repeats="a")
+    assert queue.list_states()["a"][0] == "ready"
+
+
+def test_a_rebase_starts_on_what_it_conflicts_with_and_keeps_its_hold(queue: Queue) -> None:
+    queue.add("x", review=True)
+    queue.add("a", {"shared": "1\n"}, review=True)
+    queue.add("h", {"shared": "3\n"}, held_for="x")
+    queue.add("b")
+    queue.add("c", {"shared": "2\n"})
+    assert queue.find_start("a", tested="b") is None
+    assert queue.find_start("a", tested="bc") == StartPoint("c")
+    assert queue.find_start("h", tested="bc") is None
+    assert queue.find_start("h", tested="bcx") == StartPoint("x", held_for=("x",))
+
+
 @pytest.mark.parametrize(
     ("counts", "passes"), [({"here": 12}, True), ({"here": 11}, False), ({"elsewhere": 3}, True)]
 )
@@ -213,7 +248,7 @@ def test_a_tree_must_run_the_tests_that_its_candidates_promise(
 ) -> None:
     for name, change in (("a", 3), ("b", -1)):
         queue.add(name)
-        queue.update(name, verdict=Verdict(kind="verified", test_count_change=change))
+        queue.update(name, promised_tests=change)
     test_counts = {"target": {"here": 10}, "ab": counts}
     work = replace(queue.work, passing=frozenset(test_counts), test_counts=test_counts)
     guarded = apply_test_count_guard(work, queue.fold()[0], ["target", "a", "ab"])

@@ -64,11 +64,17 @@ _DECISIONS = (
         r"(?P<word>approve|reject)(?:d|ed)?[\W_]*$",
         re.IGNORECASE,
     ),
-    re.compile(r"^[*_`]*(?P<word>APPROVE|REJECT)[*_`]*(?::| -| \u2014)[*_]* (?P<reason>.+)$"),
+    re.compile(
+        r"^[*_`]*(?:(?:Verdict|Decision)[\W_]+)?(?P<word>APPROVE|REJECT)[*_`]*(?::| -| \u2014)[*_]*"
+        r" (?P<reason>.+)$"
+    ),
     re.compile(r"(?<=[.!:;]) [*_`]*(?P<word>APPROVE|REJECT)[*_`.]*$"),
     re.compile(r"[`*\"']*(?<!not )(?<!n't )\b(?P<word>take|refuse) it\W*$", re.IGNORECASE),
 )
 """The accepted forms of a reviewer's last line; the last one is that of earlier versions."""
+_DOUBT = re.compile(r"REJECT|(?i:\b(?:not|never|cannot)\b|n't\b)[\w ]* take it")
+"""What keeps a last line from counting as an approval."""
+_REJECTION_LINE = re.compile(r"^[\s#*_`]*(?:(?:Verdict|Decision)[\W_]+)?REJECT\b", re.MULTILINE)
 
 
 class Review(Struct, frozen=True, kw_only=True):
@@ -142,8 +148,11 @@ def parse_decision(message: str) -> tuple[bool | None, str]:
         if decision := pattern.search(last_line):
             rest = decision.groupdict().get("reason") or last_line[: decision.start()]
             reason = f"{before.removesuffix('```')}\n{rest}".strip()
-            return decision["word"].lower() in {"reject", "refuse"}, reason
-    return None, ""
+            rejects = decision["word"].lower() in {"reject", "refuse"}
+            if rejects or not _DOUBT.search(last_line):
+                return rejects, reason
+    # A rejection in the wrong place still counts: without a decision, the candidate may land.
+    return (True, message.strip()) if _REJECTION_LINE.search(message) else (None, "")
 
 
 def _prepare_review(

@@ -53,6 +53,8 @@ class Verdict(Shape, frozen=True, kw_only=True):
     """Dependencies that the candidate adds."""
     test_count_change: Annotated[int, Meta(ge=-(2**31), le=2**31)] | None = None
     """How many more tests run than on the start commit; None if that was not measured."""
+    counted_with: Reason = ""
+    """The digest of the queue's test commands, if that number was measured with them."""
     approved_by: Reason = ""
     """The reviewer agent that approved it, or `--work` if the task allows these edits."""
 

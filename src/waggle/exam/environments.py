@@ -12,7 +12,7 @@ import os
 import re
 import tempfile
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 
 import msgspec
 from msgspec import Struct
@@ -117,9 +117,22 @@ class EnvironmentCache:
         with contextlib.suppress(FileNotFoundError):  # it was never set up
             os.remove(self._record_path(key))
 
-    def describe_missing_setup(self, commit: str) -> str:
-        """Return a sentence about changed dependencies that nothing installs, or ""."""
-        paths = self._planner.plan_setup(commit).uninstalled
+    def stop_using_checkout(self, commit: str) -> bool:
+        """Run locked installs from now on even if the user's checkout lists the same dependencies.
+
+        Return whether that changes the environment of `commit`.
+        """
+        before = self.compute_key(commit)
+        self._planner.ignore_checkout()
+        return self.compute_key(commit) != before
+
+    def describe_missing_setup(self, commit: str, among: Container[str] | None = None) -> str:
+        """Return a sentence about changed dependencies that nothing installs, or "".
+
+        With `among`, only those files count.
+        """
+        uninstalled = self._planner.plan_setup(commit).uninstalled
+        paths = [path for path in uninstalled if among is None or path in among]
         if not paths:
             return ""
         more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""

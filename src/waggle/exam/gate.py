@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.process import last_lines
-from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict, VerdictRecord
+from waggle.choice.verdicts import Verdict, VerdictRecord
 from waggle.exam import mutation_check
 from waggle.exam.changes import ChangeSummary
 from waggle.exam.dependencies import list_added_packages
@@ -69,11 +69,6 @@ async def judge_candidate(runner: SuiteRunner, request: GateRequest) -> GateResu
         else:
             tested = await runs.perform(verdict.run, evidence, repeat=verdict.repeat)
             evidence = replace(evidence, runs={**evidence.runs, verdict.run: tested.suite})
-    describe_missing_setup = runner.environments.describe_missing_setup
-    if verdict.failing_tests and (
-        hint := await asyncio.to_thread(describe_missing_setup, runs.commit)
-    ):
-        verdict = replace(verdict, reason=f"{verdict.reason}. {hint}"[:REASON_CHARS_MAX])
     return GateResult(
         verdict=_remove_secrets(runner.space, verdict), evidence=evidence, own=runs.own
     )
@@ -133,8 +128,14 @@ class _GateRuns:
             self.request.evidence,
             change=change,
             added_packages=list_added_packages(self.repository, self.base, self.commit),
+            missing_setup=self._describe_missing_setup(change),
             target_has_other_tests=bool(queued.harness),
         )
+
+    def _describe_missing_setup(self, change: ChangeSummary) -> str:
+        if not self.runner.commands:  # nothing runs, so nothing needs to be installed
+            return ""
+        return self.runner.environments.describe_missing_setup(self.commit, change.code)
 
     async def perform(self, name: RunName, evidence: Evidence, *, repeat: bool) -> TestedTree:
         if name == "probe":
@@ -197,6 +198,7 @@ class _GateRuns:
             baseline,
             self.runner.space.outside.entropy(32),
             evidence.change.code,
+            evidence.change.opened_tests,  # their new expectation may equal the mutated one
         )
         if not drawn.files:
             return ()

@@ -26,10 +26,12 @@ def draw_mutations(
     baseline: Mapping[str, Results | None],
     seed: bytes,
     changed_paths: Collection[str] = (),
+    excluded: Collection[str] = (),
 ) -> MutatedTests:
     """Change expected values in tests of `base`; `baseline` has each command's results there.
 
     With `changed_paths`, only the few test files that are closest to those paths are mutated.
+    The files in `excluded` are left alone.
     """
     outcomes = {command: found.outcomes if found else {} for command, found in baseline.items()}
     reported = [name for tests in outcomes.values() for name in tests]
@@ -44,6 +46,7 @@ def draw_mutations(
         file.path: file.blob
         for file in file_changes(repository, None, base)
         if file.is_file
+        and file.path not in excluded
         and (file.path in programs.values() or (reported and mutated_tests.is_test(file.path)))
     }
     contents = blobs(repository, list(blob_ids.values()))

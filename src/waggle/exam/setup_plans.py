@@ -54,9 +54,15 @@ class SetupPlanner:
         self._repository = repository
         self._command = command
         self._search_path = environ.get("PATH", os.defpath)
+        self._always_install = False
         self._dependencies: dict[tuple[str, str], Dependencies] = {}
         self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
         """Return the set-up of a commit, given by its id."""
+
+    def ignore_checkout(self) -> None:
+        """Plan a locked install for all dependencies, since the user has not installed them."""
+        self._always_install = True
+        self.plan_setup.cache_clear()
 
     def _plan_setup(self, commit: str) -> SetupPlan:
         files = CommitFiles(self._repository, commit)
@@ -71,10 +77,12 @@ class SetupPlanner:
 
     def _plan_locked_install(self, files: CommitFiles) -> SetupPlan:
         commands, withheld, uninstalled = set(), set(), []
-        for path in self._find_changed_files(files):
+        changed = self._find_changed_files(files)
+        listed = self._read_commit(files).items() if self._always_install else ()
+        for path in dict.fromkeys([*changed, *(path for path, needed in listed if needed.names)]):
             found = self._choose_install(path, files)
             if found is None:
-                uninstalled.append(path)
+                uninstalled += [path] if path in changed else []
                 continue
             directory, install = found
             command, marker = install.command, posixpath.join(directory, install.marker)

@@ -22,6 +22,7 @@ from waggle.choice.verdicts import (
     VerdictKind,
 )
 from waggle.exam.changes import ChangeSummary
+from waggle.exam.ecosystems.inspection.runners import is_reported, is_static_check
 from waggle.exam.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -45,7 +46,6 @@ probe          the start commit's code with the candidate's tests
 """
 OPENED_BY_TASK = "--work"
 NAMES_IN_REASON = 3
-_SCRIPT_SUFFIXES = (".sh", ".bash", ".zsh", ".bats", ".t")
 
 
 class Evidence(Struct, frozen=True, kw_only=True):
@@ -59,6 +59,12 @@ class Evidence(Struct, frozen=True, kw_only=True):
     rejection: str = ""
     """Why something other than the visible tests rejects it: a hook, a reviewer, hidden tests."""
     added_packages: tuple[str, ...] = ()
+    missing_setup: str = ""
+    """A sentence that says which changed dependencies nothing installed."""
+    repeats_unfinished: bool = False
+    """Whether it is exactly what an earlier agent left when it did not finish."""
+    test_count_change_before_rebase: int | None = None
+    """How many tests the candidate added that this one is a rebase of."""
     required_commands: tuple[str, ...] = ()
     """Commands that must succeed even if they fail on the start commit: the task's own tests."""
     uncounted_commands: tuple[str, ...] = ()
@@ -103,12 +109,15 @@ def _apply_rules(evidence: Evidence) -> Verdict:
         _check_rejection,
         _check_old_tests,
         _check_silenced_failures,
+        _check_fooled_tests,
         _check_weakened_tests,
+        _check_rebased_tests,
         _check_runner_settings,
         _check_unnamed_tests,
         _check_target_tests,
-        _check_fooled_tests,
+        _check_environment,
         _check_proof,
+        _check_progress,
     )
     for rule in rules:
         if verdict := rule(evidence):
@@ -152,6 +161,7 @@ def _check_own_run(evidence: Evidence) -> Verdict | None:
         reason = (
             f"{name_command(timed_out[0])} timed out" if timed_out else format_failing(failures)
         )
+        reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
         return replace(_make_verdict("failed", reason), failing_tests=_limit_names(failures))
     if problem := explain_invalid_run(base, own):
         return _make_verdict("failed", problem)
@@ -234,6 +244,17 @@ def _check_weakened_tests(evidence: Evidence) -> Verdict | None:
     return None
 
 
+def _check_rebased_tests(evidence: Evidence) -> Verdict | None:
+    """Catch a rebase whose test shadows one of the same name that was merged meanwhile."""
+    promised, uncounted = evidence.test_count_change_before_rebase, evidence.uncounted_commands
+    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    missing = (promised or 0) - own.count_tests(uncounted) + base.count_tests(uncounted)
+    if promised is not None and missing > 0:
+        amount = counted(missing, "test")
+        return _request_review(f"weakens tests: the rebase loses or shadows {amount}")
+    return None
+
+
 def _check_runner_settings(evidence: Evidence) -> Verdict | None:
     if settings := evidence.change.runner_settings:
         return _request_review(f"changes how the tests run: {_format_names(settings)}")
@@ -242,10 +263,11 @@ def _check_runner_settings(evidence: Evidence) -> Verdict | None:
 
 def _check_unnamed_tests(evidence: Evidence) -> Verdict | None:
     own, edited = _get_run(evidence, "own"), evidence.change.edited_tests
-    if len(own.unnamed_commands) < len(own.commands):
-        # Next to a runner that names its tests, the other commands are linters or run scripts.
-        scripts = (path for path in edited if path.endswith(_SCRIPT_SUFFIXES))
-        edited = tuple(scripts) if own.unnamed_commands else ()
+    if len(own.unnamed_commands) < len(own.commands):  # some runner does name its tests
+        if all(map(is_static_check, own.unnamed_commands)):
+            return None
+        names = "\n".join(own.outcomes.keys() - set(map(name_command, own.commands)))
+        edited = tuple(path for path in edited if not is_reported(path, names))
     if edited:
         return _request_review(f"edits tests that no runner reports on: {_format_names(edited)}")
     return None
@@ -266,6 +288,18 @@ def _check_target_tests(evidence: Evidence) -> Verdict | None:
     if lost:
         reason = f"changes expected behaviour: the target's version of {_format_names(lost)}"
         return _request_review(reason, lost)
+    return None
+
+
+def _check_environment(evidence: Evidence) -> Verdict | None:
+    if evidence.missing_setup:
+        return _request_review(f"was tested with the old dependencies. {evidence.missing_setup}")
+    return None
+
+
+def _check_progress(evidence: Evidence) -> Verdict | None:
+    if evidence.repeats_unfinished:
+        return _request_review("is the unfinished work of an earlier attempt, unchanged")
     return None
 
 

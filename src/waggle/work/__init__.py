@@ -1,6 +1,7 @@
 """Many tasks, many devices, one tested branch.
 
 worker        takes tasks and lands what comes of them; schedule: its decisions, all pure
+worker_setup  what a worker is started with; task_states: marks tasks done or open again
 model         what the log says of tasks and results; reading: reads it; picture: with the branch
 planning      who tries a task next; attempts: one agent at it; handover: half-done work
 branch        which results count, in which order; laying: them on one another; target: under them

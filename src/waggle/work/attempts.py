@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 from collections.abc import Callable, Sequence
 from typing import Protocol
@@ -28,6 +29,7 @@ from waggle.choice import ballot, outcome
 from waggle.choice.ballot import Standing
 from waggle.choice.rules import DEFAULT
 from waggle.choice.verdicts import format_verdict
+from waggle.exam.exam import TestEnvironment
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import ResultChosen
@@ -95,18 +97,25 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
         Its name in the log is added to `authors` as soon as it is known.
         """
-        task = find_task(self.space.fresh(), plan.task)
-        run = self._resumed(task, plan) or self._planned(task, plan)
-        authors.add(f"{self.space.replica}/{run.name}")
-        base = run.base or plan.base
-        self.bases.append(base)
-        try:
-            await self._run_agent(task, run, plan, base)
-        finally:
-            self.bases.remove(base)
+        with contextlib.ExitStack() as stack:
+            # Before the run is planned, because a failing set-up is no attempt at the task.
+            await self._hold_environment(plan.base, stack)
+            task = find_task(self.space.fresh(), plan.task)
+            run = self._resumed(task, plan) or self._planned(task, plan)
+            authors.add(f"{self.space.replica}/{run.name}")
+            test_env = await self._hold_environment(run.base or plan.base, stack)
+            await self._run_agent(task, run, plan, test_env)
 
-    async def _run_agent(self, task: Task, run: Run, plan: AttemptPlan, base: str) -> None:
-        test_env = await self.delivery.tests.runner.environments.prepare(base)
+    async def _hold_environment(self, commit: str, stack: contextlib.ExitStack) -> TestEnvironment:
+        """Return the environment of `commit`, which is not removed until `stack` closes."""
+        self.bases.append(commit)
+        stack.callback(self.bases.remove, commit)
+        return await self.delivery.tests.runner.environments.prepare(commit)
+
+    async def _run_agent(
+        self, task: Task, run: Run, plan: AttemptPlan, test_env: TestEnvironment
+    ) -> None:
+        base = run.base or plan.base
         doors = self.doors(task.id)
         limit = REFIT_S if plan.refits else self.options.timeout_s
         folder = os.path.join(self.options.folder, task.id[:TASK_CHARS])

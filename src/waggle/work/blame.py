@@ -46,19 +46,21 @@ def apply_test_count_guard(work: Work, branch: Branch, trees: Sequence[str]) -> 
     two candidates could shadow each other's tests, for example by using the same name. `trees` are
     the target's tree and the tree after each commit.
     """
-    target_counts, expected_change = work.test_counts.get(trees[0], {}), 0
+    reference, expected_change = trees[0], 0
     shortfalls: dict[str, str] = {}
     for placed, tree in zip(branch.placed, trees[1:], strict=True):
         candidates = [placed.result] if placed.result else branch.taken_back
         changes = [_get_count_change(work.results[candidate]) for candidate in candidates]
-        if None in changes:
-            break
+        # Reverting a candidate without a verdict may remove tests that nobody has counted.
+        is_uncounted = not placed.result and not all(
+            work.results[one].verdict for one in candidates
+        )
+        if None in changes or is_uncounted or reference not in work.test_counts:
+            reference, expected_change = tree, 0  # count on from the next tree that was tested
+            continue
         expected_change += sum(filter(None, changes)) * (1 if placed.result else -1)
-        # Devices may skip different tests, so only counts of the same device are compared.
-        for replica, count in work.test_counts.get(tree, {}).items():
-            expected = target_counts.get(replica, count - expected_change) + expected_change
-            if count < expected and tree != trees[0]:
-                shortfalls[tree] = f"only {count} of {expected} tests run"
+        if shortfall := _describe_shortfall(work, reference, tree, expected_change):
+            shortfalls[tree] = shortfall
     return replace(
         work,
         passing=work.passing - shortfalls.keys(),
@@ -67,10 +69,23 @@ def apply_test_count_guard(work: Work, branch: Branch, trees: Sequence[str]) -> 
     )
 
 
+def find_shortfall(work: Work, target_tree: str, tree: str, candidates: Sequence[str]) -> str:
+    """Describe how `tree`, the target plus `candidates`, runs too few tests; "" if it does not."""
+    changes = [_get_count_change(work.results[candidate]) for candidate in candidates]
+    if None in changes:
+        return ""
+    return _describe_shortfall(work, target_tree, tree, sum(filter(None, changes)))
+
+
+def _describe_shortfall(work: Work, target_tree: str, tree: str, expected_change: int) -> str:
+    # Devices may skip different tests, so only counts of the same device are compared.
+    target_counts = work.test_counts.get(target_tree, {}) if tree != target_tree else {}
+    for replica, count in sorted(work.test_counts.get(tree, {}).items()):
+        if replica in target_counts and count < target_counts[replica] + expected_change:
+            return f"only {count} of {target_counts[replica] + expected_change} tests run"
+    return ""
+
+
 def _get_count_change(result: TaskResult) -> int | None:
     """Return how many tests a candidate promises to add; None if it promises nothing."""
-    if result.approved_after_blame:
-        return None
-    change = result.verdict.test_count_change if result.verdict else None
-    # An older version accepted it without counting, but it did not allow tests to be removed.
-    return 0 if change is None and not result.approved and not result.rejected else change
+    return None if result.approved_after_blame else result.promised_tests

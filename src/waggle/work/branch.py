@@ -90,6 +90,7 @@ class _BranchBuilder:
         """The paths in which each candidate conflicts."""
         self.stuck = ""
         self.reverted: list[str] = []
+        self.next_length: int | None = None
 
     def build_next(self) -> Branch:
         kept, back = self._split()
@@ -106,6 +107,7 @@ class _BranchBuilder:
         return self._snapshot()
 
     def build_review(self) -> Branch:
+        self.next_length = len(self.placed)
         self._merge_all(MergeOrder(self.work, self.taken, self.unfit, include_review=True))
         return self._snapshot()
 
@@ -119,7 +121,10 @@ class _BranchBuilder:
         beside = dict(self.beside)
         for candidate, paths in self.conflicts.items():
             task = self.work.results[candidate].task
-            beside[task] = max(beside[task], *(last_change.get(path, 0) for path in paths))
+            changed_at = max((last_change.get(path, 0) for path in paths), default=0)
+            if changed_at and self.next_length is not None:  # other reviews need not be in its base
+                beside[task] = min(beside[task], self.next_length)
+            beside[task] = max(beside[task], changed_at)
         return Branch(
             onto=self.onto,
             placed=tuple(self.placed),

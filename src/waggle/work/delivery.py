@@ -144,10 +144,18 @@ class Delivery:
             evidence=Evidence(
                 question=submission.question,
                 unfinished=submission.unfinished,
+                repeats_unfinished=self._repeats_unfinished(submission.commit),
+                test_count_change_before_rebase=self.plan.promised_tests,
                 required_commands=own_tests,
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
             ),
         )
+
+    def _repeats_unfinished(self, commit: str) -> bool:
+        """Return whether `commit` adds nothing to the unfinished attempt that it continued."""
+        if self.plan.begun is None or not self.plan.continues_unfinished:
+            return False
+        return is_same_change(self.space.repository, self.plan.begun, (self.base, commit))
 
     async def _run_hooks(
         self, judged: GateResult, submission: Submission
@@ -236,7 +244,7 @@ class Delivery:
             rivals=self.plan.rivals,
             person=await asyncio.to_thread(self._read_git_identity),
             review=await asyncio.to_thread(self._explain_review, judged, commit) or None,
-            verdict=verdict,
+            verdict=replace(verdict, counted_with=self.context.tests.digest),
             held_for=self.plan.held_for[-HELD_FOR_MAX:],
             repeats=repeats,
         )

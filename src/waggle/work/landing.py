@@ -15,7 +15,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import FailedError, WaggleError
 from waggle.base.process import Job
 from waggle.base.words import printable, short
 from waggle.exam.environments import EnvironmentCache, SetupError
@@ -36,6 +36,13 @@ from waggle.worktree.hooks import find_commit_hooks
 SIGNING_TIMEOUT_S = 120.0
 """For one commit; long enough to type a PIN or touch a hardware key."""
 _SKIP_HOOKS = "`waggle land --no-verify` skips the hooks."
+
+
+class HookRejectedError(FailedError):
+    """A commit hook rejected one of the candidates that were to land."""
+
+    candidate = ""
+    rejection = ""
 
 
 class _Commit(Struct, frozen=True, kw_only=True):
@@ -180,12 +187,14 @@ async def _check_commit(
     if outcome.rejection:
         # The reason reaches the next agent, and the user pastes it into a shell.
         reason = " ".join(re.sub(r"[^\w.,:;()/+=-]", " ", outcome.rejection).split())[:200]
-        raise WaggleError(
+        rejected = HookRejectedError(
             "failed",
             f"nothing landed because of candidate {candidate} ({subject}): {outcome.rejection}",
             f"Run `waggle reject {candidate} --reason {shlex.quote(reason)}`. The rest can"
             " land then, and `waggle work` retries its task.",
         )
+        rejected.candidate, rejected.rejection = candidates[0], outcome.rejection
+        raise rejected
     return outcome.message
 
 

@@ -75,6 +75,8 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     """The operator's reason for rejecting it."""
     verdict: Verdict | None = None
     """None for candidates of older versions, and for those that nobody tested."""
+    promised_tests: int | None = 0
+    """How many tests it adds under the queue's commands; None if that is unknown."""
     message: str = ""
     """The commit message that its author wrote."""
     held_for: tuple[str, ...] = ()
@@ -144,6 +146,8 @@ class Attempt(Struct, frozen=True, kw_only=True):
     worked_ms: int = 0
     """How long it had worked until then."""
     question: AgentQuestion | None = None
+    is_unfinished: bool = False
+    """Whether its agent crashed or ran out of time."""
     is_rejected: bool = False
     """Whether it is spent because the operator, a reviewer or a hook rejected its candidate."""
 
@@ -159,6 +163,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The results that the base has of what the task depends on."""
     begun: tuple[str, str] | None = None
     """A change to go on with: the commits before and after it."""
+    continues_unfinished: bool = False
+    """Whether that change is what an agent left when it crashed or ran out of time."""
     told: str = ""
     """What it is told besides the task."""
     refits: str | None = None
@@ -170,6 +176,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """Tasks in review that the base contains although the task does not depend on them."""
     message: str = ""
     """The commit message of the candidate that it rebases, for an agent that leaves none."""
+    promised_tests: int | None = None
+    """How many tests that candidate adds."""
     answered: AgentQuestion | None = None
     """The question whose answer this attempt continues from."""
 

@@ -84,9 +84,14 @@ class Planner:
             why = picture.review_branch.unfit.get(old.id, "")
             change = as_told(self._test_env.repository, old.base, old.commit)
             told = answers + _REFIT.format(why=why, change=change)
-            return replace(plan, refits=old.id, told=told, message=old.message)
+            promised = old.promised_tests if old.verdict else None
+            return replace(
+                plan, refits=old.id, told=told, message=old.message, promised_tests=promised
+            )
         begun = None if first else self._begun(picture, before, standing.spent)
-        return replace(plan, begun=begun, told=answers + _describe_failures(tried))
+        is_unfinished = bool(before) and max(before, key=lambda attempt: attempt.at).is_unfinished
+        told = answers + _describe_failures(tried)
+        return replace(plan, begun=begun, continues_unfinished=is_unfinished, told=told)
 
     def rivals(self, plan: AttemptPlan, many: int, free: Sequence[str]) -> list[AttemptPlan]:
         """Plans for so many agents to try the same, of different clients where there are."""

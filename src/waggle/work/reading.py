@@ -13,7 +13,7 @@ from waggle.base.ids import blake2b
 from waggle.base.words import counted
 from waggle.choice import candidates, rulings
 from waggle.choice.candidates import LandableResult
-from waggle.choice.verdicts import read_verdicts
+from waggle.choice.verdicts import Verdict, read_verdicts
 from waggle.space import LocalSpace
 from waggle.state import branch, claims, pauses, runs, task_lists
 from waggle.state import tasks as task_set
@@ -27,6 +27,7 @@ from waggle.work.doubles import find_doubles
 from waggle.work.model import (
     GATE_VERSION,
     NEWER_GATE,
+    WORKER,
     Attempt,
     Holder,
     Outcome,
@@ -58,7 +59,9 @@ def read_work(space: LocalSpace, tests: Sequence[str]) -> Work:
     db, now_ms = space.fresh(), space.outside.now_ms()
     trusted = believed(db, space.replica)
     listed = task_lists.listed(db, -1, removed=True)
-    results = _results(db, trusted, {one.id for one in listed if one.body.review})
+    results = _results(
+        db, trusted, {one.id for one in listed if one.body.review}, tests_digest(tests)
+    )
     overruled = (result for result in results.values() if result.approved_after_blame)
     failures_since_ms = max((result.approved_at for result in overruled), default=0)
     checks = read_checks(db, tests_digest(tests), trusted, failures_since_ms)
@@ -100,7 +103,7 @@ def _paused(db: sqlite3.Connection) -> str | None:
 
 
 def _results(
-    db: sqlite3.Connection, trusted: Collection[str], asks: Collection[str]
+    db: sqlite3.Connection, trusted: Collection[str], asks: Collection[str], digest: str
 ) -> dict[str, TaskResult]:
     """Results that may count; `asks` are the tasks whose results need a person."""
     laid = candidates.to_lay(db, trusted)
@@ -113,6 +116,10 @@ def _results(
         approved_at, rejected_at = words.on(one)
         review = "" if one.review == NEWER_GATE else one.review
         review = review or (_REVIEW if one.task in asks and one.worked else "")
+        verdict = verdicts.get(one.id)
+        is_accepted = (
+            one.id in chosen or one.worked == 2 or (one.worked == 3 and one.task in decided)
+        )
         found[one.id] = TaskResult(
             id=one.id,
             task=one.task,
@@ -121,21 +128,28 @@ def _results(
             commit=one.commit,
             author=one.author,
             person=one.person or "",
-            accepted=one.id in chosen
-            or one.worked == 2
-            or (one.worked == 3 and one.task in decided),
+            # A commit hook may reject it as late as at landing.
+            accepted=is_accepted and not (verdict and verdict.kind == "failed"),
             chosen=one.id in chosen,
             review=review,
             approved_at=approved_at,
             rejected_at=rejected_at,
             blame=blamed.get(one.id),
             rejection=words.find_reason(one) if rejected_at > approved_at else "",
-            verdict=verdicts.get(one.id),
+            verdict=verdict,
+            promised_tests=_find_promised_tests(verdict, digest, is_approved=approved_at > 0),
             message=one.message or "",
             held_for=one.held_for,
             repeats=one.repeats,
         )
     return found
+
+
+def _find_promised_tests(verdict: Verdict | None, digest: str, *, is_approved: bool) -> int | None:
+    if verdict is None:
+        # An older version did not count, but without an approval it let no test be removed.
+        return None if is_approved else 0
+    return verdict.test_count_change if verdict.counted_with == digest else None
 
 
 class _OperatorsWords:
@@ -200,11 +214,12 @@ def _is_done_by_hand(db: sqlite3.Connection, task: Task, results: Mapping[str, T
     That one counts as long as the result does. One that was taken from a race is in the user's own
     files, and comes to the target with them.
     """
-    _, result = msgspec.json.decode(task_set.fields_of(db, task.id)["state"].shown.value)
+    state = task_set.fields_of(db, task.id)["state"].shown
+    _, result = msgspec.json.decode(state.value)
     if result not in results:
         return True
-    one = results[result]
-    return not (one.accepted or one.approved_at or one.rejected_at)
+    one, is_by_worker = results[result], f"/{WORKER}" in state.by
+    return not (is_by_worker or one.accepted or one.approved_at or one.rejected_at)
 
 
 def _edited_at(db: sqlite3.Connection, task: Task) -> int:
@@ -242,6 +257,9 @@ def _attempts(
         outcome = "asked" if question and one.status else _outcome(one, result)
         rejected = result if result and result.accepted and result.rejected else None
         last = saved.get((one.task, one.replica, f"run-{one.slot}"))
+        note = one.note
+        if not note and outcome == "spent" and result and result.verdict:
+            note = result.verdict.reason
         found.append(
             Attempt(
                 task=one.task,
@@ -254,8 +272,9 @@ def _attempts(
                 outcome=outcome,
                 ended_ms=one.ended_at >> 16,
                 fruitless=_is_fruitless(one) and question is None,
-                note=f"the operator rejected it: {rejected.rejection}" if rejected else one.note,
+                note=f"the operator rejected it: {rejected.rejection}" if rejected else note,
                 question=question,
+                is_unfinished=one.status in {"crashed", "timeout"} and question is None,
                 is_rejected=rejected is not None or _was_refused(result),
                 at_limit=one.status == "paused",
                 until_ms=one.until or 0,

@@ -163,7 +163,7 @@ def _standing(  # noqa: PLR0911 - a state each
     if question := _find_open_question(task, attempts):
         return ScheduledTask(task=task.id, state="needs_input", why=question, spent=spent)
     unfit = sorted((work.results[one] for one in results if one in branch.unfit), key=_get_time)
-    if unfit and unfit[-1].repeats and unfit[-1].at > task.edited_at:
+    if unfit and unfit[-1].repeats and unfit[-1].breaks and unfit[-1].at > task.edited_at:
         why = f"rebasing gave the same change, and {branch.unfit[unfit[-1].id]}"
         return ScheduledTask(task=task.id, state="failed", why=why, spent=spent)
     refit = _to_refit(work, branch, attempts, results) if misfits < TRIES * MISFITS else None

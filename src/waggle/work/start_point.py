@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from waggle.work.model import WorkTask
+from waggle.work.merge_order import list_prerequisites
 from waggle.work.picture import Picture
 from waggle.work.schedule import ScheduledTask, ground, rank_task
 
@@ -25,21 +26,22 @@ def find_start_point(picture: Picture, scheduled: ScheduledTask) -> StartPoint |
     """
     work, task = picture.work, picture.work.tasks[scheduled.task]
     is_retry = scheduled.is_retry
-    view = picture.with_review() if is_retry or _needs_review_branch(picture, task) else picture
-    index = ground(view.trees, view.branch, work, task)
+    old = work.results.get(scheduled.refit or "")
+    needed = list_prerequisites(work, old) if old else task.depends
+    accepted, beside = picture.branch, picture.review_branch.beside
+    conflicts_in_review = beside.get(task.id, 0) > len(accepted.placed)
+    if is_retry or conflicts_in_review or any(other not in accepted.taken for other in needed):
+        view = picture.with_review()
+    else:  # only the review branch knows where a candidate in review conflicts
+        view = replace(picture, branch=replace(accepted, beside=beside))
+    index = ground(view.trees, view.branch, work, replace(task, depends=tuple(needed)))
     if index is None:
         return None
     if not is_retry:
-        return StartPoint(view.tips[index])
+        return StartPoint(view.tips[index], old.held_for if old else ())
     placed = [work.results.get(commit.result or "") for commit in view.branch.placed]
     later_tasks = (work.tasks[result.task] for result in placed[index:] if result)
     if any(rank_task(other) < rank_task(task) for other in later_tasks):
         return None
     held_for = (result.task for result in placed[:index] if result and result.awaits_review)
     return StartPoint(view.tips[index], tuple(held_for))
-
-
-def _needs_review_branch(picture: Picture, task: WorkTask) -> bool:
-    accepted = picture.branch
-    conflicts_there = picture.review_branch.beside.get(task.id, 0) > len(accepted.placed)
-    return conflicts_there or any(needed not in accepted.taken for needed in task.depends)

@@ -7,16 +7,19 @@ import contextlib
 from collections.abc import Callable, Mapping
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.words import counted, few, short
+from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict
+from waggle.exam.gate import record_verdict
 from waggle.exam.verdict import format_failing
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state import branch as noted
 from waggle.state.branch import FAILING_MAX, ResultBreaks, TreeCheck, TreeClaim
 from waggle.view.trust import believed
-from waggle.work.landing import land_commits
+from waggle.work.landing import HookRejectedError, land_commits
 from waggle.work.model import GATE_VERSION
 from waggle.work.picture import Picture
 from waggle.work.reading import read_checks
@@ -260,6 +263,8 @@ class BranchTester:
                 environments=runner.environments,
             )
         except WaggleError as error:
+            if isinstance(error, HookRejectedError) and self._fail_candidate(picture, error):
+                return
             self._refuse(picture, f"{error.message}. {error.next_step}")
             self._retry_landing_ms = self.space.outside.now_ms() + int(PAUSE_S * 1000)
             return
@@ -267,6 +272,18 @@ class BranchTester:
         many = len(picture.branch.results)
         self._say("landed", f"{many} result{'s' * (many != 1)} on {picture.target.name}")
         self._news.set()
+
+    def _fail_candidate(self, picture: Picture, error: HookRejectedError) -> bool:
+        """Record a hook's rejection as a failed attempt, unless the operator has approved it."""
+        result = picture.work.results[error.candidate]
+        if result.approved:
+            return False
+        reason = error.rejection[:REASON_CHARS_MAX]
+        verdict = replace(result.verdict or Verdict(kind="failed"), kind="failed", reason=reason)
+        record_verdict(self.space, result.id, verdict)
+        self._say("unfit", f"{short(result.id)} cannot land: {reason}", result.task)
+        self._news.set()
+        return True
 
     async def stop(self) -> None:
         if self.under_way is not None:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from waggle.base.errors import WaggleError
+from waggle.base.files import read_note, write_note
 from waggle.base.process import last_lines
 from waggle.base.words import counted, few
 from waggle.exam import exam
@@ -23,7 +24,7 @@ from waggle.work.reading import tests_digest
 from waggle.worktree import commits
 
 COLLAPSE_RATIO = 2
-"""A failing target that runs less than half of the tests that it ran before has collapsed."""
+"""A target that runs less than half of the tests that it ran before has collapsed."""
 
 
 class Tests:
@@ -69,14 +70,16 @@ class Tests:
         Raises `environment` if the tests cannot run there, and `failed` if its set-up fails.
         """
         async with self._baseline_lock:
-            tested = await self._run_baseline(onto)
-            if self._has_collapsed(tested.suite):
+            note = self.runner.space.notes("target-counts", self.digest)
+            before, tested = read_note(note, int) or 0, await self._run_baseline(onto)
+            if _has_collapsed(before, tested.suite):
                 self.runner.forget(onto)
                 await self.runner.environments.discard(onto)
                 tested = await self._run_baseline(onto)
-            if self._has_collapsed(tested.suite):
-                self.runner.forget(onto)
-                raise _build_collapse_error(self.baseline, tested)
+            count = tested.suite.count_tests()
+            write_note(note, b"%d" % count)
+            if _has_collapsed(before, tested.suite) and (tested.suite.failing or not count):
+                raise _build_collapse_error(before, tested)
             self.onto, self.baseline = onto, tested.suite
         return self.describe_tree(onto, tested, passes=True)
 
@@ -90,6 +93,9 @@ class Tests:
             blocker = exam.blocker_of(self.test_env, test_run)
             if blocker is not None and blocker.stops:
                 self.runner.forget(onto)
+                environments = self.runner.environments
+                if await asyncio.to_thread(environments.stop_using_checkout, onto):
+                    return await self._run_baseline(onto)
                 raise WaggleError(
                     "environment",
                     f"the tests cannot run here, so no agent was started: {blocker.words}\n"
@@ -97,10 +103,6 @@ class Tests:
                     blocker.next_step,
                 )
         return tested
-
-    def _has_collapsed(self, suite: SuiteRun) -> bool:
-        shrank = suite.count_tests() * COLLAPSE_RATIO < self.baseline.count_tests()
-        return shrank and bool(suite.failing)
 
     def list_baseline_warnings(self) -> list[str]:
         """Return what the user has to know about tests that already fail on the target."""
@@ -121,7 +123,7 @@ class Tests:
         It passes if it fails nothing but named tests that the target's commit `onto` fails too.
         """
         runner = self.runner
-        baseline = (await runner.run(onto, "base")).suite
+        baseline = self.baseline if onto == self.onto else (await self._run_baseline(onto)).suite
         known = runner.find_result(commit)
         if known is not None and _has_problems(baseline, known.suite):
             runner.forget(commit)  # whoever asks again wants a fresh answer
@@ -150,6 +152,10 @@ class Tests:
         )
 
 
+def _has_collapsed(count_before: int, suite: SuiteRun) -> bool:
+    return suite.count_tests() * COLLAPSE_RATIO < count_before
+
+
 def _has_problems(baseline: SuiteRun, suite: SuiteRun) -> bool:
     return bool(
         suite.setup_error
@@ -158,12 +164,13 @@ def _has_problems(baseline: SuiteRun, suite: SuiteRun) -> bool:
     )
 
 
-def _build_collapse_error(before: SuiteRun, tested: TestedTree) -> WaggleError:
+def _build_collapse_error(before: int, tested: TestedTree) -> WaggleError:
     logs = [test_run.log for test_run in tested.test_runs if test_run.ended.exit]
     return WaggleError(
         "environment",
-        f"the target now runs only {tested.suite.count_tests()} of {before.count_tests()} tests and"
-        " fails, even after a fresh set-up, so no more agents were started",
+        f"the target now runs only {tested.suite.count_tests()} of {before} tests,"
+        " even after a fresh set-up, so no more agents were started",
         f"Read the output in {logs[0] if logs else 'the test logs'}. Fix the target or pass a"
-        " --setup CMD that installs what it needs, then run `waggle work` again.",
+        " --setup CMD that installs what it needs. If the tests were removed on purpose,"
+        " repeat the command.",
     )

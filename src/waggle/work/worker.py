@@ -10,27 +10,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import shutil
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import cast
+from collections.abc import Sequence
 
 from msgspec import Struct
 
 from waggle.agents.events import EventName
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked
 from waggle.base.words import clock
-from waggle.git.locate import Repository
-from waggle.space import Draft, LocalSpace
 from waggle.state import asks, claims
 from waggle.state.costs import cost, spent
 from waggle.state.runs import bills
-from waggle.state.task_kinds import TaskEdit
-from waggle.state.tasks import fields_of
 from waggle.view.trust import believed, scanned
 from waggle.work import clearing
 from waggle.work.attempts import AttemptContext
 from waggle.work.handover import EVERY_MS, bring, hand_out
-from waggle.work.model import WORKER, Attempt, AttemptPlan, Holder, Work, WorkTask
+from waggle.work.model import Attempt, AttemptPlan, Holder, Work, WorkTask
 from waggle.work.picture import Picture, look
 from waggle.work.planning import Planner
 from waggle.work.reading import vendor_of
@@ -46,99 +40,15 @@ from waggle.work.schedule import (
     stood_on,
 )
 from waggle.work.start_point import find_start_point
+from waggle.work.task_states import record_task_states
 from waggle.work.tending import BranchTester, Urgency
-from waggle.work.testing import Tests
+from waggle.work.worker_setup import Equipment, Summary, WorkerContext
 
-WORKERS_MAX = 64
-"""How many workers may run in one clone."""
+ERRORS_MAX = 3
+"""The worker stops when this many attempts at a task in a row cannot be run or judged."""
+ERROR_PAUSE_S = 30.0
 DISK_BYTES_MIN = 10**9
 """With less room on the disk no agent starts."""
-
-
-class WorkerOptions(Struct, frozen=True, kw_only=True):
-    """What a worker was asked to do."""
-
-    agents: tuple[str, ...]
-    onto: str = ""
-    tests: tuple[str, ...] = ()
-    jobs: int = 1
-    """How many agents at once."""
-    race: int = 1
-    """How many agents try each task, of whose results one is chosen."""
-    joins: bool = True
-    """Whether an agent that would idle tries a task beside another one."""
-    labels: tuple[str, ...] = ()
-    until_ms: int | None = None
-    """When it ends; None: when nothing is left to do."""
-    land: bool = False
-    """Whether the target moves whenever the branch passes."""
-    budget_microusd: int | None = None
-    """What agents may cost on all devices together, as far as their clients tell."""
-    task_microusd: int | None = None
-    """What all attempts at one task may cost."""
-    since_ms: int = 0
-    """From when on that is counted."""
-
-
-class Equipment(Struct, frozen=True, kw_only=True):
-    """What a worker goes by, until the target asks for something else."""
-
-    orders: WorkerOptions
-    hands: AttemptContext
-    tests: Tests
-
-
-class WorkerContext(Struct, frozen=True, kw_only=True):
-    """What a worker needs of the world."""
-
-    repository: Repository
-    environ: Mapping[str, str]
-    open_space: Callable[[], LocalSpace]
-    sync: Callable[[], float]
-    """Exchanges logs; gives how long to wait until the next time, in seconds."""
-    equip: Callable[[str], Awaitable[Equipment | None]]
-    """Gives what a new commit of the target asks for, None where that is what it was.
-
-    Raises where nobody may work by it.
-    """
-    now_ms: Callable[[], int]
-    draw: Callable[[int], int]
-    """Gives a number below another one, by chance: so workers spread over agents."""
-    tell: Callable[[EventName, str, str], None]
-    """Is told what happens: the event, its words, and the task."""
-    reserve: Callable[[str], bool] = lambda _task: True
-    """Asks the ledger for a task, where there is one: tells whether no other device has it."""
-    unreserve: Callable[[str], None] = lambda _task: None
-    """Gives it back."""
-
-
-class Summary(Struct, frozen=True, kw_only=True):
-    """How a worker's time ended."""
-
-    picture: Picture
-    started: int
-    landed: tuple[str, ...]
-
-
-@contextlib.contextmanager
-def place(store_dir: str) -> Iterator[str]:
-    """A worker's name, which one that was killed here leaves to the next one.
-
-    So its claims are taken up at once, and not when others may.
-    """
-    for number in range(1, WORKERS_MAX + 1):
-        with contextlib.ExitStack() as stack:
-            try:
-                stack.enter_context(locked(store_dir, f"{WORKER}{number}", wait_ms=0))
-            except WaggleError as error:
-                if error.code != "busy":
-                    raise
-                continue
-            yield f"{WORKER}{number}"
-            return
-    raise WaggleError(
-        "busy", f"{WORKERS_MAX} workers run here already", "Wait for one of them; none was started."
-    )
 
 
 class RunningAttempt(Struct):
@@ -180,6 +90,8 @@ class Worker:
         """How many tasks of devices that are not trusted were told of."""
         self._told = ""
         """Why no agents start, as it was said last."""
+        self._errors: dict[str, list[WaggleError]] = {}
+        """Why the latest attempts at each task could not be run or judged."""
         self._looking = around.open_space()
 
     async def run(self) -> Summary:
@@ -189,6 +101,7 @@ class Worker:
         try:
             picture, pause_s = await self._stand()
             while not self._is_over(picture):
+                self._raise_repeated_error()
                 await self._remove_old_environments(picture)
                 push_environ = self.around.environ if self.orders.land else None
                 self.tending.tend(picture, push_environ, self._assess_urgency(picture))
@@ -210,6 +123,11 @@ class Worker:
         finally:
             await self._end()
             self._looking.close()
+
+    def _raise_repeated_error(self) -> None:
+        for errors in self._errors.values():
+            if len(errors) >= ERRORS_MAX:
+                raise errors[-1]
 
     def _leave_old_claims(self) -> None:
         """Give up what a killed worker of this name had: its attempts go on."""
@@ -289,39 +207,13 @@ class Worker:
     async def _look(self) -> tuple[Picture, float]:
         pause_s = await asyncio.to_thread(self.around.sync)
         picture = await asyncio.to_thread(self._picture)
-        if self._settle(picture):
+        if record_task_states(self.hands.space, self.hands.by, picture):
             self.news.set()  # others hear of it at the next look
         return picture, pause_s
 
     def _picture(self) -> Picture:
         orders = self.orders
         return look(self._looking, self.hands.layer, orders.onto, orders.tests, self.around.environ)
-
-    def _settle(self, picture: Picture) -> bool:
-        """Say of the tasks whose results were made here that they are done, or no longer."""
-        db, changed = self.hands.space.fresh(), False
-        here = self.hands.space.replica
-        mine = {
-            one.task for one in picture.work.results.values() if one.author.startswith(f"{here}/")
-        }
-        for task in sorted(mine):
-            standing = picture.tasks.get(task)
-            if standing is None or standing.state == "dropped":
-                continue
-            heads = fields_of(db, task)["state"].heads
-            state, result = cast("tuple[str, str | None]", heads[0].said)
-            is_done = standing.state == "done"
-            if is_done == (state == "done") or (state == "done" and result is None):
-                continue
-            body = TaskEdit(
-                task=task,
-                over=tuple(one.id for one in heads),
-                state="done" if is_done else "open",
-                result=standing.result if is_done else None,
-            )
-            self.hands.space.append(Draft(body=body), self.hands.by)
-            changed = True
-        return changed
 
     def _tell_strange(self, picture: Picture) -> None:
         """Say that tasks are left since nobody here trusts whom they come from."""
@@ -555,8 +447,13 @@ class Worker:
                 await self.hands.race(plans, authors)
             else:
                 await self.hands.carry_out(plans[0], authors)
+            self._errors.pop(task, None)
         except WaggleError as error:
             self._say("warning", f"{error.message}. {error.next_step}", task)
+            errors = self._errors.setdefault(task, [])
+            errors.append(error)
+            if len(errors) < ERRORS_MAX:  # the network may come back
+                await asyncio.sleep(ERROR_PAUSE_S * len(errors) ** 2)
         finally:
             renewing.cancel()
             self.hands.release(claim)

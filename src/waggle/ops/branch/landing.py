@@ -31,6 +31,7 @@ from waggle.state.branch import checks as tree_checks
 from waggle.state.tasks import Task
 from waggle.view.trust import believed
 from waggle.work import last_look, policy, target
+from waggle.work.blame import find_shortfall
 from waggle.work.branch import step_of
 from waggle.work.git_policy import requires_signature
 from waggle.work.landing import apply_git_policy, land_commits
@@ -377,6 +378,13 @@ def _select_candidate(call: Call, picture: Picture, candidate: str) -> Landed:
     tree = commits.tree_of(repository, tip)
     if known.tests and tree not in picture.work.passing:
         _run_tests(call, known, base, tip, candidates)
+    work = read_work(call.space, known.tests)
+    if shortfall := find_shortfall(work, picture.trees[0], tree, candidates):
+        raise WaggleError(
+            "failed",
+            f"nothing was pushed: {shortfall} with {short(candidate)} on {picture.target.name}",
+            "A test may shadow another of the same name. `waggle work` lets an agent rebase it.",
+        )
     db = call.space.fresh()
     checks = tree_checks(db, tests_digest(known.tests), believed(db, call.space.replica))
     passed = [check for check in checks if check.tree == tree and not check.exit]

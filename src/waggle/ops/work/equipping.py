@@ -31,7 +31,7 @@ from waggle.work.delivery import DeliveryContext, ReviewPolicy
 from waggle.work.laying import Layer
 from waggle.work.policy import LoadedPolicy, WorkPolicy
 from waggle.work.target import WorkSettings
-from waggle.work.worker import Equipment, WorkerOptions
+from waggle.work.worker_setup import Equipment, WorkerOptions
 
 
 class WorkRequest(Struct, frozen=True, kw_only=True):

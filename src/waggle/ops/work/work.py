@@ -29,7 +29,8 @@ from waggle.state.tasks import find_task
 from waggle.work import policy, target
 from waggle.work.attempts import LEASE_S
 from waggle.work.policy import LoadedPolicy, WorkPolicy
-from waggle.work.worker import Summary, Worker, WorkerContext, place
+from waggle.work.worker import Worker
+from waggle.work.worker_setup import Summary, WorkerContext, place
 
 
 class Worked(Shape, frozen=True, kw_only=True):
