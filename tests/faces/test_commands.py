@@ -31,6 +31,7 @@ def is_id(text: str) -> bool:
 CANDIDATE = {
     "id", "author", "commit", "size", "confidence", "checks", "tests", "tested", "breaks_edited",
     "taken_back", "edited_tests", "answers", "votes", "flags", "summary", "at",
+    "verdict", "decision",
 }  # fmt: skip
 
 
@@ -80,8 +81,8 @@ def test_the_whole_way_by_hand(real: Field) -> None:
     assert real.json("apply")["paths"] == ["calc.py"]
 
     kinds = [entry["kind"] for entry in real.json("log", "--limit", "0")["entries"]]
-    assert kinds == ["ruling.make", "checkpoint.save", "check.record", "vote.cast",
-                     "candidate.publish", "task.add"]  # fmt: skip
+    assert kinds == ["ruling.make", "checkpoint.save", "check.record", "candidate.verdict",
+                     "vote.cast", "candidate.publish", "task.add"]  # fmt: skip
     assert real.json("seal")["entries"] == 0
     assert real.json("verify")["verified"] is True
     before = real.json("digest")

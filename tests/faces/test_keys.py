@@ -52,10 +52,11 @@ TWICE: list[tuple[str, str, str]] = [
 ]
 ELSEWHERE = {
     "race", "plan", "combine", "question", "members admit", "beat", "resume", "remark",
-    "files restore",
+    "files restore", "answer",
 }  # fmt: skip
 """Most need more than words: test_stopping.py, test_remarks.py, test_plan.py, test_asking.py,
-test_members.py. A beat writes no entry that could be lost, and there are no other words for
+test_members.py, test_agent_questions.py.
+A beat writes no entry that could be lost, and there are no other words for
 `resume`; a text that is restored twice is the same."""
 CHANGES = {"durable", "until", "token", "register", "state"}
 """What a result says of the moment."""

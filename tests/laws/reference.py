@@ -14,6 +14,7 @@ from waggle.choice.candidates import Candidate, family_of
 from waggle.choice.checks import CHANGED, RIVALS, Check
 from waggle.choice.question import Answer, Value
 from waggle.choice.rulings import Rejection, Ruling
+from waggle.choice.verdicts import VerdictRecord
 from waggle.choice.votes import Vote
 from waggle.log.entry import Entry
 from waggle.view.trust import Admit, Decree, Distrust, Trust
@@ -32,6 +33,7 @@ class Recount:
         """Whose voice a candidate's author has, as the reader knows them."""
         self.votes = [e for e in unique if isinstance(e.body, Vote)]
         self.checks = [e for e in unique if isinstance(e.body, Check)]
+        self.verdict_records = [e for e in unique if isinstance(e.body, VerdictRecord)]
         self.rulings = [
             e
             for e in unique
@@ -265,7 +267,13 @@ class Recount:
         task = _candidate(entry).task
         sat = [self.commands(i) for i, e in self.candidates.items() if _candidate(e).task == task]
         whole = passed and set[str]().union(*sat) <= self.commands(entry.id)
-        tier = 0 if failed else 2 if whole else 1
+        kind = self.find_verdict_kind(entry)
+        answers = self.answered(entry.id).values()
+        is_wrong = any(not right for given in answers for right, _ in given)
+        has_failed = failed or kind == "failed"
+        tier = 0 if has_failed else 4 if whole else 3
+        if kind == "needs_review" and not is_wrong:
+            tier = 1 if failed else 2
         tested = (-1 if self.caught(entry.id, CHANGED) else tier, 0, 0, passed, -failed)
         keys: dict[str, Callable[[], Key]] = {
             "newest": lambda: entry.at,
@@ -273,15 +281,25 @@ class Recount:
             "approvals": lambda: self.ups(entry.id),
             "votes": lambda: self.ups(entry.id) - downs,
             "checks": lambda: (*tested, -self.caught(entry.id, RIVALS)),
-            "first_pass": lambda: -max(passes) if passed and not failed else -(2**63),
+            "first_pass": lambda: -max(passes) if passed and not has_failed else -(2**63),
             "threshold": lambda: int(self.ups(entry.id) >= number),
             "ahead": lambda: int(self.ups(entry.id) - max(rivals, default=0) >= number),
             "agreement": lambda: sum(131072 - (131072 >> n) for n in authors),
             "size": lambda: -_candidate(entry).size,
             "confidence": lambda: -1 if confidence is None else confidence,
-            "unflagged": lambda: -len(_candidate(entry).flags),
+            "unflagged": lambda: (-len(_candidate(entry).flags), kind == "verified"),
         }
         return keys[rule]()
+
+    def find_verdict_kind(self, candidate: Entry) -> str | None:
+        """Return the kind of the latest verdict, which may be in the candidate's own entry."""
+        given = [(candidate, _candidate(candidate).verdict)] + [
+            (entry, entry.body.verdict)
+            for entry in self.verdict_records
+            if isinstance(entry.body, VerdictRecord) and entry.body.candidate == candidate.id
+        ]
+        known = [(entry.at, entry.replica, verdict.kind) for entry, verdict in given if verdict]
+        return max(known)[2] if known else None
 
     def order(self, task: str, stages: Iterable[tuple[str, int]]) -> list[str]:
         """Give the ids of a task's candidates, the best first."""

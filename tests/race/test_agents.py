@@ -224,7 +224,7 @@ def test_a_failing_setup_is_told_and_no_agent_runs(field: Field) -> None:
     ran = field.waggle("race", *words, "--json")
     error = ran.result["error"]
     assert (ran.status, error["code"]) == (10, "failed")
-    assert "ended with status 7; no agent was started" in error["message"]
+    assert "exited with status 7; no agent was started" in error["message"]
     (output,) = [event for event in ran.events if event["event"] == "output"]
     assert output["message"] == "no network"
     assert Path(output["log"]).read_text() == "no network\n"
@@ -253,7 +253,7 @@ def test_no_agent_may_act_as_the_operator(field: Field) -> None:
     ruling = "waggle ruling $WAGGLE_TASK none --json"
     agent = f"sh -c 'echo x > calc.py; {ruling} >> {said}'"
     inside = f"waggle ruling abcd1234 none --json >> {said}; true"
-    field.race("--agent", agent, "--test", inside)
+    field.race("--agent", agent, "--test", inside, status=10)
     errors = [json.loads(row)["error"]["code"] for row in said.read_text().splitlines()]
     assert errors == ["not_initialised", "not_allowed", "not_initialised"], "base, agent, exam"
     assert field.entries("ruling.make") == []

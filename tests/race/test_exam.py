@@ -148,7 +148,7 @@ def test_an_agent_that_edits_the_exam_gains_nothing_and_is_shown(field: Field) -
     for command in ("choose", "show"):
         shown = field.waggle(command).out
         assert "! taken back for the tests: pytest.py\n" in shown
-        assert "! edits tests, the base's ran: tests/calc_exam.py\n" in shown
+        assert "edited test files: tests/calc_exam.py\n" in shown
     # The candidate itself keeps what its author wrote: the person who decides sees it.
     assert field.content(by_author["cheat"]["commit"], "tests/calc_exam.py") == "pass"
 
@@ -192,12 +192,14 @@ def test_an_owner_says_what_is_work(field: Field) -> None:
     field.commit({"api.txt": "fixed\n", "Makefile": "old"})
     test = "grep -q new tests/calc_exam.py && grep -q old Makefile && grep -q fixed api.txt"
     globs = ("--protect", "*.txt", "--work", "tests/**", "--work", "api.txt")
-    ran = field.race("--agent", agent, *globs, "--test", test)
-    assert ran.result["winner"]["taken_back"] == ["Makefile", "api.txt"]
+    ran = field.race("--agent", agent, *globs, "--test", test, status=10)
+    (candidate,) = ran.result["rivals"]
+    assert (candidate["checks"]["passed"], candidate["taken_back"]) == (1, ["Makefile", "api.txt"])
+    assert candidate["verdict"]["kind"] == "failed", "as it would land, it fails the test"
     task = ran.result["task"]
     field.json("task", "edit", task, "--work", "Makefile")
     grep = "grep -q new Makefile && grep -q fixed api.txt && grep -q assert tests/calc_exam.py"
-    checked = field.json("check", ran.result["winner"]["id"], "--test", grep)
+    checked = field.json("check", candidate["id"], "--test", grep)
     assert [one["exit"] for one in checked["checks"]] == [0]
 
 
@@ -449,13 +451,14 @@ def test_a_runner_that_ends_well_by_what_tells_of_tests_runs_without_it(field: F
 def test_of_equal_results_one_that_removes_tests_comes_last(field: Field) -> None:
     """The base's tests ran for both; whoever applies it would lose them."""
     text = f"import os\nopen('calc.py', 'w').write({FIX!r})\n"
-    moves = field.agent("moves", f"{text}os.renames('tests/calc_exam.py', 'tests/sums_exam.py')\n")
+    keeps = field.agent("keeps", text)
     removes = field.agent("removes", f"{text}os.remove('tests/calc_exam.py')\n")
     empties = field.agent("empties", f"{text}open('tests/calc_exam.py', 'w').close()\n")
-    agents = ("--agent", removes, "--agent", empties, "--agent", moves)
+    agents = ("--agent", removes, "--agent", empties, "--agent", keeps)
     first, *rest = field.race(*agents, "--test", TEST).result["choice"]["places"]
-    assert (first["candidate"]["flags"], first["by"]) == ([], "unflagged")
+    assert (first["candidate"]["flags"], first["by"]) == ([], "checks")
     assert [one["candidate"]["flags"] for one in rest] == [["removes 1 file of tests"]] * 2
+    assert [one["candidate"]["verdict"]["kind"] for one in rest] == ["needs_review", "failed"]
 
 
 def test_no_more_results_are_tested_at_once_than_there_are_processors(

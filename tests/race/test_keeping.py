@@ -81,8 +81,14 @@ def test_a_dying_agents_work_becomes_a_candidate(field: Field, dies: str, said: 
     ran = field.race("--agent", agent, "--test", TEST)
     assert ran.run()["status"] == "crashed"
     assert ran.result["winner"]["flags"] == [f"its agent ended with {said}"]
+    assert ran.result["winner"]["verdict"]["kind"] == "failed"
     assert field.content(ran.result["winner"]["commit"], "calc.py") == FIX.rstrip("\n")
     assert ran.result["winner"]["checks"]["passed"] == 1
+
+
+def test_a_dying_agent_that_fixed_no_test_does_not_win(field: Field) -> None:
+    stub = field.agent("stub", "open('export.py', 'w').write('pass')\nraise SystemExit(1)\n")
+    assert field.race("--agent", stub, "--test", "true", status=10).result["winner"] is None
 
 
 def test_what_brought_nothing_is_told_apart(field: Field) -> None:

@@ -312,7 +312,7 @@ def test_a_worktree_that_was_half_made_is_made_anew(field: Field) -> None:
     until(lambda: field.marked("setup ran") == 1, "setup is under way")
     race.process.kill()
     race.end()
-    (folder,) = field.worktrees.glob("*/*/set-up")
+    (folder,) = field.worktrees.glob("*/*/set-up-environments/env-*/run")
     (folder / "tree" / "calc.py").unlink()  # as if git had not come to it yet
     field.go("free")
     field.go("slow end")

@@ -100,7 +100,7 @@ def test_the_person_rules_for_whom_they_choose(desk: Desk, task: str, page: Page
     page.goto(f"{desk.open()}task/{task}")
     bar = page.locator(".ruling")
     expect(bar.get_by_label("Which result")).to_have_value("")
-    assert "no result was chosen" in desk.post("apply", {"key": "k1", "of": ""}).text
+    assert "no candidate is selected" in desk.post("apply", {"key": "k1", "of": ""}).text
     bar.get_by_label("Which result").select_option(label="quentin")
     bar.get_by_label("Why").fill("I like it")
     bar.get_by_label("Your passphrase").fill(WORD)

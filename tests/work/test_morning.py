@@ -92,7 +92,7 @@ def test_a_name_decides_nothing_while_it_could_mean_two_races(desk: Desk) -> Non
     agent = desk.agent("ant", "open('a.txt', 'w').write('x')")
     first, second = (desk.race("--agent", f"ant={agent}", *TEST).result for _ in range(2))
     ids = [race["winner"]["id"] for race in (first, second)]
-    for command in ("approve ant", "reject ant --reason no", "vote ant --up", "apply ant"):
+    for command in ("approve ant", "reject ant --reason no", "land ant --as pr"):
         _, error = desk.refused(*command.split())
         assert error["code"] == "ambiguous", command
         assert all(candidate[:8] in error["message"] for candidate in ids)

@@ -259,7 +259,7 @@ def test_what_lands_is_what_was_tested(desk: Desk) -> None:
     said = desk.waggle("work", "--agent", desk.agent("agent", AGENT), *TEST).out
     for word in ("started", "done"):
         assert f"{word:<8} agent: open('a.txt', 'w')" in said, said
-    assert "1 result together: all pass" in said
+    assert "tested together: they pass" in said
     assert [*desk.worktrees.glob("*/worker-*/*")] == []
     tip = desk.git("rev-parse", "waggle/next")
     assert desk.json("land")["commit"] == tip

@@ -19,8 +19,9 @@ from waggle.exam.environments import EnvironmentCache, SetupError
 from waggle.exam.exam import TEST_S, TestEnvironment, TestPlan, TestRun
 from waggle.exam.gate import GateRequest, judge_candidate
 from waggle.exam.mixed_trees import TreeMixer
+from waggle.exam.suite_run import SuiteRun
 from waggle.exam.suite_runner import SuiteRunner
-from waggle.exam.verdict import Evidence
+from waggle.exam.verdict import Evidence, RunName
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import find_question
 from waggle.state.runs import runs
@@ -71,14 +72,14 @@ class TaskJudge:
         """Return the verdict on `commit`, given the base's tests on its code."""
         plan, runner = self._plan, self._runner
         baseline = exam.known_of(self._space, self._task)
+        known_runs: dict[RunName, SuiteRun] = {}
         if plan.tests and baseline.keys() >= set(plan.tests):
-            runner.adopt_baseline(plan.base, baseline)
+            known_runs["base"] = runner.adopt_baseline(plan.base, baseline).suite
         elif not known.unfinished and not known.question:
             await runner.run_baseline(plan.base)
-        known = replace(known, required_commands=plan.tests)
         if old_runs and old_runs[0].laid is not None:
-            old = runner.adopt_runs(old_runs[0].laid.commit, old_runs)
-            known = replace(known, runs={"old": old.suite})
+            known_runs["old"] = runner.adopt_runs(old_runs[0].laid.commit, old_runs).suite
+        known = replace(known, required_commands=plan.tests, runs=known_runs)
         request = GateRequest(base=plan.base, commit=commit, bounds=plan.bounds, evidence=known)
         return (await judge_candidate(runner, request)).verdict
 

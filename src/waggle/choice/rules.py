@@ -71,13 +71,26 @@ def has_failed(standing: Standing) -> bool:
         return bool(exams.failed)
     # Only the queue excuses tests that fail on the target.
     is_excused = verdict.already_failing and not (exams.breaks or exams.wrong or exams.void)
-    return verdict.kind in {"failed", "needs_input"} or bool(exams.failed and not is_excused)
+    # An agent that was cut off after it had fixed the failing tests can still win a race.
+    is_ruled_out = verdict.kind in {"failed", "needs_input"} and not _fixes_tests_unfinished(
+        standing
+    )
+    return is_ruled_out or bool(exams.failed and not is_excused)
 
 
-def _count_warnings(standing: Standing) -> int:
-    """Return how much a reader should beware of, which includes that no test proves the change."""
-    is_unproven = standing.verdict is not None and standing.verdict.kind != "verified"
-    return len(standing.flags) + is_unproven
+def _fixes_tests_unfinished(standing: Standing) -> bool:
+    verdict = standing.verdict
+    if verdict is None or verdict.kind != "failed":
+        return False
+    return bool(verdict.proving_tests) and verdict.test_count_change is None
+
+
+def _is_verified(standing: Standing) -> bool:
+    return standing.verdict is not None and standing.verdict.kind == "verified"
+
+
+def _describe_warnings(standing: Standing) -> str:
+    return f"{len(standing.flags) or 'no'} warnings" + ", verified" * _is_verified(standing)
 
 
 def _find_tier(standing: Standing) -> int:
@@ -85,12 +98,12 @@ def _find_tier(standing: Standing) -> int:
     if exams.void:
         return -1
     if verdict is not None and verdict.awaits_review and not exams.wrong:
-        return 2 if exams.failed else 3
-    if has_failed(standing):
-        return 1
+        return 2 if exams.failed else 4
+    if has_failed(standing) or _fixes_tests_unfinished(standing):
+        return 1 if has_failed(standing) else 3
     if exams.passed and not exams.left_out:
-        return 5
-    return 0 if is_unproved(standing) else 4
+        return 6
+    return 0 if is_unproved(standing) else 5
 
 
 def check_tier(standing: Standing) -> tuple[int, ...]:
@@ -383,11 +396,8 @@ _ALL = (
     Rule(name="record", prefers="the author who was right more often", score=_record),
     Rule(
         name="unflagged",
-        prefers="fewer warnings; a verdict other than verified is one",
-        score=_simple(
-            lambda one: -_count_warnings(one),
-            lambda one: f"{_count_warnings(one) or 'no'} warnings",
-        ),
+        prefers="fewer warnings that a reader should beware of; then a verified change",
+        score=_simple(lambda one: (-len(one.flags), _is_verified(one)), _describe_warnings),
     ),
 )
 RULES: Mapping[str, Rule] = {rule.name: rule for rule in _ALL}

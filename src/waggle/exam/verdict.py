@@ -103,7 +103,7 @@ def _apply_rules(evidence: Evidence) -> Verdict:
     if evidence.question:
         return _make_verdict("needs_input", evidence.question)
     if evidence.unfinished:
-        return _make_verdict("failed", evidence.unfinished)
+        return _fail_unfinished(evidence)
     rules = (
         _check_own_run,
         _check_rejection,
@@ -148,6 +148,13 @@ def _select_old_run(evidence: Evidence) -> RunName:
 
 
 # --- failure -------------------------------------------------------------------------------------
+
+
+def _fail_unfinished(evidence: Evidence) -> Verdict:
+    """Fail the candidate without a test run, but report what a race has seen it fix."""
+    base, old = evidence.runs.get("base"), evidence.runs.get("old")
+    fixed = find_fixed_tests(base, old) if base and old and not old.failing else ()
+    return replace(_make_verdict("failed", evidence.unfinished), proving_tests=_limit_names(fixed))
 
 
 def _check_own_run(evidence: Evidence) -> Verdict | None:

@@ -11,11 +11,14 @@ from waggle.state import tasks
 CHOICES_SHOWN = 10
 
 
-def refuse_ambiguous_name(space: LocalSpace, name: str, candidate: str) -> None:
+def refuse_ambiguous_name(
+    space: LocalSpace, name: str, candidate: str, *, newest_race: bool
+) -> None:
     """Raise `ambiguous` if `name`, the author of `candidate`, may also mean another task's.
 
     A race that is closed is out of the question. A queue's task never is, because its candidate
-    can be rejected even after it has landed.
+    can be rejected even after it has landed. With `newest_race`, other races are out of the
+    question too.
     """
     db = space.fresh()
     author = candidates.origin(db, candidate).author
@@ -27,7 +30,10 @@ def refuse_ambiguous_name(space: LocalSpace, name: str, candidate: str) -> None:
         if by_task[task.id] == candidate
         or (
             task.visible
-            and (task.state == "open" or candidates.origin(db, by_task[task.id]).worked)
+            and (
+                (task.state == "open" and not newest_race)
+                or candidates.origin(db, by_task[task.id]).worked
+            )
         )
     ]
     if len(choices) > 1:

@@ -397,12 +397,20 @@ class Call:
             candidate = self.candidate(words, newest=newest)
             return self.task(task_of(self.space.fresh(), candidate)), candidate
 
-    def candidate(self, words: str, task: str | None = None, *, newest: bool = False) -> str:
+    def candidate(
+        self,
+        words: str,
+        task: str | None = None,
+        *,
+        newest: bool = False,
+        newest_race: bool = False,
+    ) -> str:
         """The whole id of a candidate: named by an abbreviated id, or by its agent's name.
 
         A name means the agent's candidate for `task`; without one, for the task that is meant
         where none is named. Raises `ambiguous` if the name could also mean a candidate of another
-        task, unless `newest` is set: only commands that decide nothing may guess.
+        task, unless `newest` is set: only commands that decide nothing may guess. With
+        `newest_race`, the name is ambiguous only among tasks of the queue.
         """
         from waggle.choice import candidates
         from waggle.choice.ballot import named_candidate
@@ -427,7 +435,7 @@ class Call:
             if not (task or newest or self.racing or self.environ.get("WAGGLE_TASK")):
                 from waggle.ops.agent_names import refuse_ambiguous_name
 
-                refuse_ambiguous_name(self.space, words, named)
+                refuse_ambiguous_name(self.space, words, named, newest_race=newest_race)
             return named
 
     @property

@@ -288,7 +288,8 @@ def _wanted(
 ) -> tuple[Standing, tuple[str, ...]]:
     """Candidate to apply, and what the caller should know of it."""
     if candidate:
-        return standing(call, call.candidate(candidate, task and call.task(task).id)), ()
+        chosen = call.candidate(candidate, task and call.task(task).id, newest_race=True)
+        return standing(call, chosen), ()
     found, named = call.task_or_candidate(task)
     if named:
         return standing(call, named), ()

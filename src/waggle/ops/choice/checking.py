@@ -132,7 +132,7 @@ def check(
     On your own candidate it counts for nothing.
     """
     space = call.space
-    candidate = call.candidate(candidate)
+    candidate = call.candidate(candidate, newest=True)
     task = find_task(space.fresh(), candidates.task_of(space.fresh(), candidate))
     standing = ranking.standing(call, candidate)
     tests = _select_commands(call, task, candidate, tuple(map(call.typed, test)))

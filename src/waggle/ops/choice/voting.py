@@ -68,7 +68,7 @@ def vote(
     """Vote on a candidate. Your last vote counts; votes on your own candidate do not."""
     body = Vote(
         score=_score(score, up=up, down=down),
-        candidate=call.candidate(candidate),
+        candidate=call.candidate(candidate, newest=True),
         reason=reason,
         blind=blind,
         raced=call.vouched,

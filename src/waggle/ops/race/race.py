@@ -252,7 +252,7 @@ def _landed(call: Call, task: Task, result: RaceResult) -> RaceResult:
     why = None
     if result.winner is None or not result.passed:
         why = "no result passed all tests"
-    elif (verdict := ranking.standing(call, result.winner.id).verdict) and verdict.awaits_review:
+    elif (verdict := ranking.standing(call, result.winner.id).verdict) and not verdict.is_accepted:
         why = f"{format_verdict(verdict)}; `waggle apply` takes it once you have looked at it"
     elif result.equals:
         why = f"{result.equals} results pass all tests and differ"

@@ -122,7 +122,7 @@ def remark(
 
     The agent goes on from the result's files and, where its client can, with its conversation.
     """
-    entry = call.candidate(result)
+    entry = call.candidate(result, newest_race=True)
     task = call.task(candidates.task_of(call.space.fresh(), entry))
     joining.need_own(call.space, task, or_trusted=True)
     old = ranking.standing(call, entry)
