@@ -7,6 +7,7 @@ What happened meanwhile stands beside it, as it does with any two who write at o
 
 from __future__ import annotations
 
+import heapq
 import os
 import re
 import sqlite3
@@ -311,15 +312,16 @@ def _ordered(
     with suppress(CycleError):  # the others come all the same
         order.prepare()
     places, ordered, lost = {new.number: new for new in adds}, [], []
-    while order.is_active() and (ready := order.get_ready()):
-        for number in ready:
-            new = places.pop(number)
-            if known.issuperset(new.line.depends):
-                ordered.append(new)
-                known.add(new.line.seq)
-            order.done(number)
-            if not known.issuperset(new.line.depends):
-                places[number] = new
+    ready = sorted(order.get_ready())
+    while ready:  # always the earliest line, because tasks start in the order they were added
+        number = heapq.heappop(ready)
+        new = places[number]
+        if known.issuperset(new.line.depends):
+            ordered.append(places.pop(number))
+            known.add(new.line.seq)
+        order.done(number)
+        for unblocked in order.get_ready():
+            heapq.heappush(ready, unblocked)
     for new in adds:
         if new.number in places:
             missing = min(set(new.line.depends) - known)
