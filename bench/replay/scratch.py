@@ -121,9 +121,9 @@ class ScratchProject:
             except subprocess.TimeoutExpired:
                 process.kill()
 
-    def read_json(self, *arguments: str) -> dict[str, Any]:
+    def read_json(self, *arguments: str, attempts: int = 0) -> dict[str, Any]:
         """Run a waggle command that must succeed, and return its JSON result."""
-        status, output = self.run_waggle(*arguments, "--json")
+        status, output = self.run_waggle(*arguments, "--json", attempts=attempts)
         objects = [line for line in output.split("\n") if line.startswith("{")]
         if status or not objects:
             raise BenchmarkError(f"`waggle {arguments[0]}` failed: {output[-2000:]}")
@@ -150,9 +150,9 @@ class ScratchProject:
         if "Traceback (most recent call last)" in output:
             self.errors.append("`waggle work` printed a traceback")
 
-    def read_tasks(self) -> dict[int, dict[str, Any]]:
+    def read_tasks(self, attempts: int = 0) -> dict[int, dict[str, Any]]:
         """Return what `waggle next` says about each task, by the index of its commit."""
-        branch = self.read_json("next")
+        branch = self.read_json("next", attempts=attempts)
         return {
             int(re.findall(r"REPLAY-(\d+)", task["title"])[0]): task
             for task in (*branch["results"], *branch["tasks"])

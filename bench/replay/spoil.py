@@ -191,7 +191,7 @@ def _judge_variant(settings: Settings, variant: Variant, directory: Path) -> Spo
     project.run_worker(attempts=1)
     if project.errors:
         raise BenchmarkError(f"{variant.commit.id[:8]}, {variant.kind}: {project.errors[0]}")
-    task = project.read_tasks()[0]
+    task = project.read_tasks(attempts=1)[0]
     verdict = task.get("verdict") or {}
     return SpoiledResult(
         commit=variant.commit.id,
