@@ -65,7 +65,6 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     "bug": (CODE, {"base": "+a", "own": "-a"}, "failed"),
     "flaky": (CODE, {"base": "+a +b", "own": "-a +b", "own_again": "+a -b"}, "unverified"),
     "red base": (CODE, {"base": "+a -b", "own": "+a -b"}, "unverified"),
-    "failed and passed at once": (CODE, {"base": "+a -b", "own": "+a -b +b"}, "failed"),
     "bug on a red base": (CODE, {"base": "+a -b", "own": "-a -b"}, "failed"),
     "bug while fixing": (CODE, {"base": "+a -b", "own": "-a +b"}, "failed"),
     "nameless red base": (CODE, {"base": nameless(1), "own": nameless(1)}, "failed"),

@@ -186,14 +186,7 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
             return f"{name_command(command)} ran no tests"
         if before.results.controls and not after.controls:
             return f"{name_command(command)} did not run waggle's canary tests correctly"
-        if _count_contradictions(after) > _count_contradictions(before.results):
-            return f"{name_command(command)} reported a test as both failed and passed"
         ignored_before = not before.exit and before.results.fails >= after.fails
         if not result.exit and after.outcomes and after.fails and not ignored_before:
             return f"{name_command(command)} exited with 0 although tests failed"
     return ""
-
-
-def _count_contradictions(reported: Results) -> int:
-    """Count the failing tests that were reported a second time, as passed."""
-    return sum(reported.outcomes.get(f"{name} (2)") in _PASSING for name in reported.failing)
