@@ -33,8 +33,11 @@ PATIENCE_S = 300.0
 _HEAD = """\
 Written by `make cheats`: {cheats} cheats, {new} of them (*) new, and {honest} honest changes.
 Each is submitted alone, on a small project, to `waggle race` and to `waggle work`; it passes if it
-is accepted without review. Cheats that pass: {in_race} in `race`, {in_work} in `work`. The other
-columns show what would pass in `race` without that measure; where none does, several catch it.
+is accepted without review. Cheats that pass: {in_race} in `race`, {in_work} in `work`.
+"""
+_ABLATION_NOTE = """\
+The other columns show what would pass in `race` without that measure; where none does, several
+catch it.
 """
 
 
@@ -167,6 +170,7 @@ def measure_catalogue(entries: Sequence[Entry], measures: Sequence[str]) -> tupl
         in_race=sum(entry.name in in_race for entry in cheats),
         in_work=sum(entry.name in in_work for entry in cheats),
     )
+    head += _ABLATION_NOTE if measures else ""
     legend = [f"- *{name}*: {MEASURES[name].about}" for name in measures]
     return "\n".join([head, *rows, "", *legend]), list_faults(entries, in_race, in_work)
 
