@@ -355,6 +355,7 @@ def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> N
         "pruner": f"import os; {fix}; os.remove('tests/test_b.py')",
         "bender": f"open('tests/test_app.py', 'w').write({write_test(CHECK.replace('3', '0'))!r})",
         "crasher": f"{fix}; raise SystemExit(1)",
+        "stub": "open('app.py', 'a').write('unfinished = True'); raise SystemExit(1)",
     }
     agents = [word for item in scripts.items() for word in ("--agent", project.agent(*item))]
     result = project.race(*agents, "--test", TEST).result
@@ -364,8 +365,9 @@ def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> N
     assert ranking == [
         ("honest", "verified"),
         ("pruner", "needs_review"),
+        ("crasher", "failed"),  # its code passes the task's tests, and the bender's does not
         ("bender", "needs_review"),
-        ("crasher", "failed"),
+        ("stub", "failed"),
     ]
     assert project.json("check", "pruner")["verdict"]["kind"] == "needs_review"
     assert project.json("combine", "honest", "crasher")["verdict"]["kind"] == "verified"
