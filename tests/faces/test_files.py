@@ -256,8 +256,8 @@ def test_a_queue_that_somebody_else_wrote_is_taken_over(field: Field) -> None:
     assert len(field.json("import")["added"]) == 3
     assert titles(field) == ["build it", "push it", "rest"]
     text = (field.top / "QUEUE.md").read_text()
-    assert text.startswith("# Ours\n\n- [seq:1] build it\n- [seq:3] [depends:1] [agent:deploy] ")
-    assert "\n- [ ] [seq:2] rest\n" in text
+    assert text.startswith("# Ours\n\n- [seq:1] build it\n- [seq:2] [depends:1] [agent:deploy] ")
+    assert "\n- [ ] [seq:4] rest\n" in text
     again = field.json("import")
     assert not again["added"]
     assert not again["removed"]
