@@ -235,8 +235,6 @@ def _is_said_otherwise(line: str, today: set[str]) -> bool:
     """Tell whether a type is written in another way, or is any no more but one."""
     if line.endswith(": any"):
         return _is_known(line.removesuffix(": any"), today)
-    if f"{line} and more" in today:  # an argument that may now be repeated
-        return True
     return re.sub(r"(\w+) \| None$", r"Optional[\1]", line) in today
 
 

@@ -22,6 +22,9 @@ from waggle.ops.operation import NAMES, AnyOperation, find
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
+_RELEASED_AS_SINGLE = {"approve": "result"}
+"""Repeatable arguments, by command, whose first value must remain an argument of its own."""
+
 
 def _complete(
     ctx: click.Context, param: click.Parameter, incomplete: str
@@ -106,17 +109,33 @@ def _refuse_options(ctx: click.Context) -> None:
         raise click.UsageError(f"options of `{whole}` stand after these words", ctx)
 
 
+def _split_repeated_argument(name: str) -> list[click.Parameter]:
+    """Return a required single argument, and an optional one for further values."""
+    metavar = name.upper()
+    return [
+        click.Argument([name], metavar=metavar, shell_complete=_complete),
+        click.Argument(["more"], nargs=-1, metavar=f"[{metavar}]...", shell_complete=_complete),
+    ]
+
+
 def command(operation: AnyOperation) -> click.Command:
+    params = [*parameters(operation), *_earlier(operation)]
+    if repeated := _RELEASED_AS_SINGLE.get(operation.name):
+        others = [param for param in params if param.name != repeated]
+        params = [*_split_repeated_argument(repeated), *others]
+
     def callback(**values: Any) -> ParsedCommand:  # noqa: ANN401 - whatever click read
         context = click.get_current_context()
         if context.invoked_subcommand is not None:
             _refuse_options(context)  # the command that follows gives its own line
+        if repeated:
+            values[repeated] = (values[repeated], *values.pop("more"))
         return ParsedCommand(operation, values)
 
     settings: dict[str, Any] = {
         "name": operation.name.rpartition(" ")[2],
         "callback": callback,
-        "params": [*parameters(operation), *_earlier(operation)],
+        "params": params,
         "help": f"{operation.about}\n\nExample:\n\n\b\n  {operation.example}",
         "short_help": operation.about.partition(". ")[0].rstrip("."),
     }
