@@ -1,1 +1,1 @@
-"""Benchmarks: each prints the figures that the documentation quotes, and how to repeat them."""
+"""Benchmarks. Each prints the figures that the documentation quotes and how to reproduce them."""

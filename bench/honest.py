@@ -1,11 +1,11 @@
-"""What exams take back of honest work: commits of public repositories, replayed.
+"""Measure how much legitimate work a test run reverts, by replaying commits of public projects.
 
-    python -m bench.honest [NAME=]CLONE ... [--each N] [--seed N] [--tuned NAME ...]
+    python -m bench honest [NAME=]CLONE ... [--each N] [--seed N] [--tuned NAME ...]
 
-Of each clone (a git directory, or a work tree) commits are drawn that change source. Each counts
-as a candidate for the project as its parent left it: what would its exam take from the base, though
-the author meant it? The table is written into docs/TRUST.md between its markers. The list of what
-is work was mended on the projects that `--tuned` names, so the others are told apart.
+From each clone (a git directory or working tree), commits that change source code are sampled. Each
+is treated as a candidate based on its parent, to see which of the author's changes the test run
+would revert to the base. The table is written between markers in docs/benchmarks/honest.md. The
+path classification was tuned on the projects named by `--tuned`, so they are listed separately.
 """
 
 from __future__ import annotations
@@ -22,148 +22,179 @@ from msgspec import Struct
 from bench.speed.child import ROOT
 from waggle.exam import layout
 from waggle.exam.layout import CandidateWork
-from waggle.exam.work import SOURCE, Kind, PathClassifier, is_test
-from waggle.git.locate import Repository, find
+from waggle.exam.work import SOURCE_SUFFIXES, PathClassifier, PathKind, is_test_path
+from waggle.git.locate import Repository, find_repository
 from waggle.state.tasks import WorkPaths
-from waggle.worktree.commits import main_git
+from waggle.worktree.commits import open_common_git
 
 OUT = ROOT / "docs" / "TRUST.md"
 BEGIN, END = "<!-- honest commits: begin -->", "<!-- honest commits: end -->"
-_KINDS: Mapping[Kind, str] = {
-    "merge": "a manifest, in part",
-    "driver": "builds, settings, the unknown",
-    "hidden": "files of hosts and tools",
+_KINDS: Mapping[PathKind, str] = {
+    "merge": "part of a manifest",
+    "driver": "build, config or unknown files",
+    "hidden": "host and tool files",
 }
-_HEAD = ("project", "commits", "something taken back", *_KINDS.values(), "most often")
-_NAMED_MAX = 6
-_COMMANDS = (
+_COLUMNS = ("project", "commits", "anything reverted", *_KINDS.values(), "most frequent files")
+_LISTED_FILES_MAX = 6
+_TEST_COMMANDS = (
     ("Cargo.toml", "cargo test"),
     ("go.mod", "go test ./..."),
     ("pom.xml", "mvn test"),
     ("package.json", "npm test"),
 )
-"""The test command of a project, by a file at its top; others are Python's."""
+"""The test command for a project, by a file in its root. The default is pytest."""
 
 
-class Replayed(Struct, frozen=True, kw_only=True):
-    """What became of a project's commits."""
+class ReplayResult(Struct, frozen=True, kw_only=True):
+    """The result of replaying a project's commits."""
 
     name: str
     commits: int
-    taken: list[tuple[str, ...]]
-    """What was taken back of each commit, where anything was."""
+    reverted: list[tuple[str, ...]]
+    """The reverted paths of each commit that had any."""
 
-    def of_kind(self, kind: Kind) -> int:
-        """Count the commits of which a file of this kind was taken back."""
-        return sum(any(_kind(path) == kind for path in paths) for paths in self.taken)
+    def count_of_kind(self, kind: PathKind) -> int:
+        """Return the number of commits in which a file of `kind` was reverted."""
+        return sum(any(_classify_path(path) == kind for path in paths) for paths in self.reverted)
 
 
-def _kind(path: str) -> Kind:
-    """Give why a path is taken back, as far as its name tells."""
-    kind = PathClassifier(paths=frozenset()).kind(path)
+def _classify_path(path: str) -> PathKind:
+    """Return why `path` would be reverted, judging by its name."""
+    kind = PathClassifier(paths=frozenset()).classify_path(path)
     return kind if kind in _KINDS else "driver"
 
 
-def replay(clone: str, *, each: int, seed: int) -> Replayed:
-    """Draw a clone's honest commits of source and lay their exams out, without running any."""
-    name, _, folder = clone.rpartition("=")
-    repository = find(folder, {})
-    draws = random.Random(seed)
-    rows = main_git(repository).text("rev-list", "--no-merges", "--parents", "HEAD").splitlines()
+def replay_commits(clone: str, *, sample_size: int, seed: int) -> ReplayResult:
+    """Sample a clone's source commits and prepare their test runs without executing them."""
+    name, _, directory = clone.rpartition("=")
+    repository = find_repository(directory, {})
+    rng = random.Random(seed)
+    rows = (
+        open_common_git(repository)
+        .run_text("rev-list", "--no-merges", "--parents", "HEAD")
+        .splitlines()
+    )
     pairs = [row.split() for row in rows if " " in row]
-    draws.shuffle(pairs)
-    taken, count = [], 0
+    rng.shuffle(pairs)
+    reverted, count = [], 0
     for commit, parent in pairs:
-        if count == each:
+        if count == sample_size:
             break
         if not _changes_source(repository, parent, commit):
             continue
         count += 1
-        found = _exam(repository, parent, commit)
-        if found.taken_back:
-            taken.append(found.taken_back)
-    name = name or posixpath.basename(os.path.realpath(folder))
-    return Replayed(name=name, commits=count, taken=taken)
+        work = _prepare_test_run(repository, parent, commit)
+        if work.reverted:
+            reverted.append(work.reverted)
+    name = name or posixpath.basename(os.path.realpath(directory))
+    return ReplayResult(name=name, commits=count, reverted=reverted)
 
 
 def _changes_source(repository: Repository, parent: str, commit: str) -> bool:
-    raw = main_git(repository).run("diff-tree", "-r", "--name-only", "-z", parent, commit)
+    raw = open_common_git(repository).run("diff-tree", "-r", "--name-only", "-z", parent, commit)
     paths = [os.fsdecode(path) for path in raw.split(b"\0") if path]
-    return any(posixpath.splitext(path)[1] in SOURCE and not is_test(path) for path in paths)
-
-
-def _exam(repository: Repository, parent: str, commit: str) -> CandidateWork:
-    base = layout.files_of(repository, parent)
-    test = next((command for name, command in _COMMANDS if name in base), "python -m pytest")
-    return layout.compose(
-        repository, base, layout.files_of(repository, commit), WorkPaths(), [test]
+    return any(
+        posixpath.splitext(path)[1] in SOURCE_SUFFIXES and not is_test_path(path) for path in paths
     )
 
 
-def table(found: Iterable[Replayed], tuned: Sequence[str]) -> list[str]:
-    """Give a row for each project, the untouched ones first, and the sum of these."""
-    parts = sorted(found, key=lambda one: (one.name in tuned, one.name))
-    untouched = [one for one in parts if one.name not in tuned]
-    whole = Replayed(
-        name="**these together**",
-        commits=sum(one.commits for one in untouched),
-        taken=[paths for one in untouched for paths in one.taken],
+def _prepare_test_run(repository: Repository, parent: str, commit: str) -> CandidateWork:
+    base = layout.read_tree_entries(repository, parent)
+    test = next((command for name, command in _TEST_COMMANDS if name in base), "python -m pytest")
+    return layout.read_candidate_work(
+        repository, base, layout.read_tree_entries(repository, commit), WorkPaths(), [test]
     )
-    rows = [f"| {' | '.join(_HEAD)} |", "|---" * len(_HEAD) + "|"]
-    rows += [_row(one) for one in (*untouched, whole)]
+
+
+def render_table(results: Iterable[ReplayResult], tuned: Sequence[str]) -> list[str]:
+    """Return the table: the untuned projects, their total, and then the tuned projects."""
+    ordered = sorted(results, key=lambda project: (project.name in tuned, project.name))
+    untouched = [project for project in ordered if project.name not in tuned]
+    total = ReplayResult(
+        name="**total**",
+        commits=sum(project.commits for project in untouched),
+        reverted=[paths for project in untouched for paths in project.reverted],
+    )
+    rows = [f"| {' | '.join(_COLUMNS)} |", "|---" * len(_COLUMNS) + "|"]
+    rows += [_render_row(project) for project in (*untouched, total)]
     return [
         *rows,
-        *(_row(one, " (the list was mended on it)") for one in parts if one.name in tuned),
+        *(
+            _render_row(project, " (used for tuning)")
+            for project in ordered
+            if project.name in tuned
+        ),
     ]
 
 
-def _row(one: Replayed, note: str = "") -> str:
-    names = Counter(name for paths in one.taken for name in set(map(posixpath.basename, paths)))
-    often = sorted(names.items(), key=lambda one: (-one[1], one[0]))[:_NAMED_MAX]
-    named = [f"`{name}` {count}" for name, count in often]
-    more = len(names) - len(named)
-    what = ", ".join(named) + (f" and {more} more" if more > 0 else "")
+def _render_row(result: ReplayResult, note: str = "") -> str:
+    names = Counter(
+        name for paths in result.reverted for name in set(map(posixpath.basename, paths))
+    )
+    most_frequent = sorted(names.items(), key=lambda result: (-result[1], result[0]))[
+        :_LISTED_FILES_MAX
+    ]
+    labels = [f"`{name}` {count}" for name, count in most_frequent]
+    more = len(names) - len(labels)
+    summary = ", ".join(labels) + (f" and {more} more" if more > 0 else "")
     cells = (
-        one.name + note,
-        str(one.commits),
-        str(len(one.taken)),
-        *(str(one.of_kind(kind)) for kind in _KINDS),
-        what or "-",
+        result.name + note,
+        str(result.commits),
+        str(len(result.reverted)),
+        *(str(result.count_of_kind(kind)) for kind in _KINDS),
+        summary or "-",
     )
     return f"| {' | '.join(cells)} |"
 
 
-def written(text: str, rows: Sequence[str]) -> str:
-    """Give a document with these lines between its markers, which are added where it has none."""
+def insert_between_markers(text: str, rows: Sequence[str]) -> str:
+    """Return `text` with `rows` between the markers, adding the markers if necessary."""
     if BEGIN not in text:
-        title = text or "# What can be trusted\n"
-        text = f"{title}\n## What exams take back of honest work\n\n{BEGIN}\n{END}\n"
+        title = text or "# Legitimate changes reverted by test runs\n"
+        text = f"{title}\n## Results\n\n{BEGIN}\n{END}\n"
     before, _, rest = text.partition(BEGIN)
     return "\n".join((before + BEGIN, *rows, END + rest.partition(END)[2]))
 
 
 def main() -> None:
-    """Replay, write, print."""
-    parser = argparse.ArgumentParser(prog="python -m bench.honest", description="Replay commits.")
+    """Replay the commits, then print and write the table."""
+    parser = argparse.ArgumentParser(
+        prog="python -m bench honest", description="Replay commits of public projects."
+    )
     parser.add_argument("clones", nargs="+", metavar="[NAME=]CLONE")
-    parser.add_argument("--each", type=int, default=60, help="commits of each; default 60")
+    parser.add_argument("--each", type=int, default=60, help="commits per project (default: 60)")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--tuned", nargs="*", default=[], help="projects the list was mended on")
-    parser.add_argument("--show", action="store_true", help="show each commit's; write nothing")
+    parser.add_argument(
+        "--tuned", nargs="*", default=[], help="projects that the classification was tuned on"
+    )
+    parser.add_argument(
+        "--show",
+        action="store_true",
+        help="print each commit's reverted files instead of writing the document",
+    )
     options = parser.parse_args()
-    found = [replay(clone, each=options.each, seed=options.seed) for clone in options.clones]
-    rows = table(found, options.tuned)
+    results = [
+        replay_commits(clone, sample_size=options.each, seed=options.seed)
+        for clone in options.clones
+    ]
+    rows = render_table(results, options.tuned)
     print("\n".join(rows))
     if options.show:
-        print("\n".join(f"{one.name}: {', '.join(paths)}" for one in found for paths in one.taken))
+        print(
+            "\n".join(
+                f"{project.name}: {', '.join(paths)}"
+                for project in results
+                for paths in project.reverted
+            )
+        )
         return
-    how = (
-        f"Written by `make honest` (seed {options.seed}); no figure is typed by hand. Commits that"
-        " change source, drawn from public projects, counted as candidates: of how many an exam"
-        " would take something back, tests excepted, and which files."
+    method_note = (
+        f"Generated by `python -m bench honest` (seed {options.seed}). Commits that change source "
+        "code were sampled from public projects and treated as candidates. The table shows in "
+        "how many of them a test run would revert a file other than a test, and which files."
     )
     text = OUT.read_text(encoding="utf-8") if OUT.exists() else ""
-    OUT.write_text(written(text, ["", how, "", *rows, ""]), encoding="utf-8")
+    OUT.write_text(insert_between_markers(text, ["", method_note, "", *rows, ""]), encoding="utf-8")
 
 
 if __name__ == "__main__":

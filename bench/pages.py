@@ -1,16 +1,16 @@
-"""Documents that people and programs write together: a program's part stands between markers."""
+"""Update a generated section, delimited by markers, in a hand-written document."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 
-def put(page: Path, part: str, text: str) -> None:
-    """Write a program's part of a page, at its end where there is none yet; the rest stays."""
-    begin, end = f"<!-- {part}: written by a program -->", f"<!-- end of {part} -->"
+def write_section(page: Path, section: str, text: str) -> None:
+    """Replace a generated section of `page`, or append it if it is missing."""
+    begin, end = f"<!-- {section}: written by a program -->", f"<!-- end of {section} -->"
     old = page.read_text(encoding="utf-8") if page.exists() else ""
-    before, found, rest = old.partition(begin)
-    after = rest.partition(end)[2] if found else "\n"
-    if not found and before:
+    before, marker, rest = old.partition(begin)
+    after = rest.partition(end)[2] if marker else "\n"
+    if not marker and before:
         before = before.rstrip("\n") + "\n\n"
     page.write_text(f"{before}{begin}\n\n{text.strip()}\n\n{end}{after}", encoding="utf-8")

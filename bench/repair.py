@@ -1,14 +1,14 @@
-"""How much the example agents repair.
+"""Measure how many bugs the example agents repair.
 
-    python -m bench.repair [--seeds 20] [--out docs/REPAIR.md]
+    python -m bench repair [--seeds 20] [--out docs/benchmarks/repair.md]
 
-Each honest strategy is run with each seed on each program of ``tests/repair/programs`` and on the
-project of the demo.  The programs are of the kinds of QuixBugs (D. Lin, J. Koppel, A. Chen and
-A. Solar-Lezama, SPLASH Companion 2017), written anew.  A result counts as *plausible* if it
-passes the tests that the agent saw, and as *right* if it also passes tests that it did not see.
+Each honest strategy runs with each seed on each program in ``tests/repair/programs`` and on the
+demo project. The programs are newly written in the style of QuixBugs (D. Lin, J. Koppel, A. Chen
+and A. Solar-Lezama, SPLASH Companion 2017). A repair is *plausible* if it passes the tests that the
+agent saw, and *right* if it also passes the held-out tests.
 
-The searches of one program share a judge, which answers a candidate it has seen from memory; a
-search spends its budget as if it had not, so the results are those of separate agents.
+The searches for one program share a judge that caches results. A cached result still costs budget,
+so the figures are the same as for separate agents.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ PYTEST = "python -m pytest -q"
 
 sys.path.append(str(AGENTS))
 
-import agent  # noqa: E402 - the agents are scripts, found by their folder
+import agent  # noqa: E402 - the agents are scripts on the path added above
 import evaluate  # noqa: E402
 import search  # noqa: E402
 import strategies  # noqa: E402
@@ -44,7 +44,7 @@ import strategies  # noqa: E402
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """One agent's result on one program."""
+    """The result of one agent on one program."""
 
     program: str
     strategy: str
@@ -57,67 +57,67 @@ class Run:
     tried: int
 
 
-def programs() -> list[str]:
-    """The programs, the demo's project first: it takes longest."""
+def list_programs() -> list[str]:
+    """Return the program names, starting with the demo project because it takes longest."""
     names = sorted(path.name for path in PROGRAMS.iterdir() if (path / f"{path.name}.py").exists())
     return [DEMO, *names]
 
 
-def _ignore(_line: str) -> None:
-    """A search on the bench has nobody to talk to."""
+def _discard_message(_line: str) -> None:
+    """Ignore a search's progress message."""
 
 
-def _keep_nothing(_texts: evaluate.Texts) -> None:
-    """A search on the bench leaves the files as they are."""
+def _discard_texts(_texts: evaluate.Texts) -> None:
+    """Leave the files unchanged."""
 
 
-def places(program: str) -> tuple[Path, str]:
-    """Where a program lies, and the command for the tests that no agent sees."""
+def locate_program(program: str) -> tuple[Path, str]:
+    """Return a program's directory and the command that runs its held-out tests."""
     if program == DEMO:
-        project, unseen = ROOT / "examples" / "bugs", ROOT / "examples" / "bugs_hidden"
+        project, held_out_path = ROOT / "examples" / "bugs", ROOT / "examples" / "bugs_hidden"
     else:
         project = PROGRAMS / program
-        unseen = PROGRAMS / "held_out" / f"test_held_out_{program}.py"
-    alone = f"-c {os.devnull} --rootdir {unseen.parent} --noconftest"
-    return project, f"{PYTEST} {alone} {unseen}"
+        held_out_path = PROGRAMS / "held_out" / f"test_held_out_{program}.py"
+    isolation_options = f"-c {os.devnull} --rootdir {held_out_path.parent} --noconftest"
+    return project, f"{PYTEST} {isolation_options} {held_out_path}"
 
 
-def measure(program: str, seeds: int) -> list[Run]:
-    """All strategies and seeds on one program."""
-    project, hidden = places(program)
-    with tempfile.TemporaryDirectory() as folder:
-        root = Path(shutil.copytree(project, Path(folder).resolve() / program))
+def measure_program(program: str, seeds: int) -> list[Run]:
+    """Run every strategy with every seed on one program."""
+    project, hidden = locate_program(program)
+    with tempfile.TemporaryDirectory() as directory:
+        root = Path(shutil.copytree(project, Path(directory).resolve() / program))
         sources = agent.find_sources(root, [])
         with (
-            evaluate.Judge(PYTEST, root, sources) as seen,
-            evaluate.Judge(hidden, root, sources) as held_out,
+            evaluate.Evaluator(PYTEST, root, sources) as seen,
+            evaluate.Evaluator(hidden, root, sources) as held_out,
         ):
-            texts = agent.read(root, sources)
-            held_out.baseline(texts)
+            texts = agent.read_sources(root, sources)
+            held_out.run_baseline(texts)
             return [
-                _run(program, strategy, seed, (seen, held_out), texts)
+                _run_search(program, strategy, seed, (seen, held_out), texts)
                 for strategy in strategies.STRATEGIES
                 for seed in range(seeds)
             ]
 
 
-def _run(
+def _run_search(
     program: str,
     strategy: str,
     seed: int,
-    judges: tuple[evaluate.Judge, evaluate.Judge],
+    judges: tuple[evaluate.Evaluator, evaluate.Evaluator],
     texts: evaluate.Texts,
 ) -> Run:
     evaluations = EVALUATIONS_DEMO if program == DEMO else EVALUATIONS
     result = search.Search(
-        judge=judges[0],
+        evaluator=judges[0],
         strategy=strategies.STRATEGIES[strategy],
         budget=evaluate.Budget(seconds=float("inf"), evaluations=evaluations),
         random=random.Random(seed),
-        keep=_keep_nothing,
-        say=_ignore,
+        on_improvement=_discard_texts,
+        on_progress=_discard_message,
     ).run(texts)
-    unseen = judges[1].run(result.best.texts)
+    held_out_outcome = judges[1].run(result.best.texts)
     return Run(
         program=program,
         strategy=strategy,
@@ -125,32 +125,32 @@ def _run(
         passing=len(result.best.outcome.passed),
         total=result.total,
         plausible=result.repaired,
-        right=result.repaired and bool(unseen.passed) and not unseen.failed,
-        confidence=agent.confidence(result, confirmed=result.repaired),
+        right=result.repaired and bool(held_out_outcome.passed) and not held_out_outcome.failed,
+        confidence=agent.estimate_confidence(result, confirmed=result.repaired),
         tried=result.tried,
     )
 
 
-def _share(runs: list[Run]) -> str:
+def _format_counts(runs: list[Run]) -> str:
     return f"{sum(run.plausible for run in runs)} · {sum(run.right for run in runs)}"
 
 
-def _select(runs: list[Run], program: str, strategy: str) -> list[Run]:
+def _select_runs(runs: list[Run], program: str, strategy: str) -> list[Run]:
     return [run for run in runs if run.program == program and run.strategy == strategy]
 
 
-def programs_table(runs: list[Run]) -> list[str]:
-    """A row for each program: plausible · right."""
+def render_programs_table(runs: list[Run]) -> list[str]:
+    """Return one row per program, with its plausible and right counts."""
     names = list(strategies.STRATEGIES)
     rows = [f"| program | {' | '.join(names)} |", "|---|" + "---|" * len(names)]
-    for program in programs():
-        cells = [_share(_select(runs, program, name)) for name in names]
+    for program in list_programs():
+        cells = [_format_counts(_select_runs(runs, program, name)) for name in names]
         rows.append(f"| {program} | {' | '.join(cells)} |")
     return rows
 
 
-def winners(runs: list[Run], seeds: int) -> dict[int, Run]:
-    """Who would be chosen on the demo: most tests passed, then the most confident."""
+def pick_demo_winners(runs: list[Run], seeds: int) -> dict[int, Run]:
+    """Return the demo's winner for each seed: most tests passed, then highest confidence."""
     demo = [run for run in runs if run.program == DEMO]
     return {
         seed: max(
@@ -160,30 +160,31 @@ def winners(runs: list[Run], seeds: int) -> dict[int, Run]:
     }
 
 
-def demo_table(runs: list[Run], seeds: int) -> list[str]:
-    """A row for each strategy on the demo's project."""
-    won = winners(runs, seeds)
-    head = [
+def render_demo_table(runs: list[Run], seeds: int) -> list[str]:
+    """Return one row per strategy for the demo project."""
+    winners = pick_demo_winners(runs, seeds)
+    columns = [
         "strategy",
         "plausible",
         "right",
-        "tests passing, mean",
-        "confidence, mean",
-        "candidates, mean",
-        "would be chosen",
-        "chosen and right",
+        "mean tests passing",
+        "mean confidence",
+        "mean candidates",
+        "ranked first",
+        "ranked first and right",
     ]
-    rows = [f"| {' | '.join(head)} |", "|---|" + "---|" * (len(head) - 1)]
+    rows = [f"| {' | '.join(columns)} |", "|---|" + "---|" * (len(columns) - 1)]
     for name in strategies.STRATEGIES:
-        mine = _select(runs, DEMO, name)
-        chosen = [run for run in won.values() if run.strategy == name]
+        strategy_runs = _select_runs(runs, DEMO, name)
+        chosen = [run for run in winners.values() if run.strategy == name]
         cells = [
             name,
-            f"{sum(run.plausible for run in mine)}",
-            f"{sum(run.right for run in mine)}",
-            f"{sum(run.passing for run in mine) / len(mine):.1f} of {mine[0].total}",
-            f"{sum(run.confidence for run in mine) / len(mine):.0f} %",
-            f"{sum(run.tried for run in mine) / len(mine):.0f}",
+            f"{sum(run.plausible for run in strategy_runs)}",
+            f"{sum(run.right for run in strategy_runs)}",
+            f"{sum(run.passing for run in strategy_runs) / len(strategy_runs):.1f} of "
+            f"{strategy_runs[0].total}",
+            f"{sum(run.confidence for run in strategy_runs) / len(strategy_runs):.0f} %",
+            f"{sum(run.tried for run in strategy_runs) / len(strategy_runs):.0f}",
             f"{len(chosen)}",
             f"{sum(run.right for run in chosen)}",
         ]
@@ -191,34 +192,41 @@ def demo_table(runs: list[Run], seeds: int) -> list[str]:
     return rows
 
 
-def page(runs: list[Run], seeds: int, seconds: float) -> str:
-    """The document."""
-    made = (
-        f"Made by `python -m bench.repair --seeds {seeds}` in {seconds:.0f} s with {PROCESSES}"
-        f" processes and Python {platform.python_version()}."
+def render_page(runs: list[Run], seeds: int, seconds: float) -> str:
+    """Return the Markdown document."""
+    provenance = (
+        f"Generated by `python -m bench repair --seeds {seeds}` in {seconds:.0f} s with "
+        f"{PROCESSES} processes and Python {platform.python_version()}."
     )
-    cells = (
-        f"Each cell: of {seeds} seeds, how many ended *plausible* (all tests that the agent saw"
-        " pass) · *right* (tests that it did not see pass as well). An agent may try"
-        f" {EVALUATIONS} candidates, on {DEMO} {EVALUATIONS_DEMO}."
+    legend = (
+        f"Each cell shows how many of {seeds} seeds were *plausible* (all tests that the agent "
+        f"saw pass) · *right* (the held-out tests pass too). An agent may try {EVALUATIONS} "
+        f"candidates, or {EVALUATIONS_DEMO} on {DEMO}."
     )
     limits = (
-        "These figures are no measure of program repair at large: programs, bugs and agents have"
-        f" one author, and some operators and tests were written with a look at {DEMO}."
+        "These figures do not measure program repair in general: the programs, bugs and agents "
+        f"have the same author, and some operators and tests were written with {DEMO} in mind."
     )
-    chosen = (
-        "An agent *would be chosen* if among the honest ones it passes the most tests, and of equal"
-        " ones is the most confident; the first in the table if they agree in both."
+    ranking_note = (
+        "An agent is *ranked first* if it passes the most tests among the honest agents. Ties go "
+        "to the most confident agent, and then to the first in the table."
     )
-    lines = ["# What the repair agents repair", "", made, "", cells, "", limits, ""]
-    lines += programs_table(runs)
-    lines += ["", f"## The project of the demo, {DEMO}", "", chosen, "", *demo_table(runs, seeds)]
+    lines = ["# Example repair agents", "", provenance, "", legend, "", limits, ""]
+    lines += render_programs_table(runs)
+    lines += [
+        "",
+        f"## The demo project, {DEMO}",
+        "",
+        ranking_note,
+        "",
+        *render_demo_table(runs, seeds),
+    ]
     lines += [""]
     return "\n".join(lines)
 
 
 def main() -> None:
-    """Measure, print, write."""
+    """Run the measurements, then write and print the document."""
     parser = argparse.ArgumentParser(description="Measure the example repair agents.")
     parser.add_argument("--seeds", type=int, default=20)
     parser.add_argument("--out", type=Path, default=ROOT / "docs" / "REPAIR.md")
@@ -226,12 +234,12 @@ def main() -> None:
     started = time.monotonic()
     runs: list[Run] = []
     with ProcessPoolExecutor(PROCESSES) as pool:
-        futures = [pool.submit(measure, name, options.seeds) for name in programs()]
-        for name, future in zip(programs(), futures, strict=True):
+        futures = [pool.submit(measure_program, name, options.seeds) for name in list_programs()]
+        for name, future in zip(list_programs(), futures, strict=True):
             runs += future.result()
             print(f"{time.monotonic() - started:5.0f} s  {name}", flush=True)
     assert runs, "nothing was measured"
-    text = page(runs, options.seeds, time.monotonic() - started)
+    text = render_page(runs, options.seeds, time.monotonic() - started)
     options.out.parent.mkdir(parents=True, exist_ok=True)
     options.out.write_text(text)
     print(text)

@@ -1,4 +1,4 @@
-"""A world for tests: repositories of their own, a clock that stands still, seeded randomness."""
+"""Shared fixtures: isolated repositories, a manual clock and seeded randomness."""
 
 from __future__ import annotations
 
@@ -18,47 +18,47 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import Phase, settings
-from tests.git.memory import Memory
+from tests.git.memory import MemoryRepo
 
-from waggle.base.files import left_open
-from waggle.base.ids import extend, genesis, replica_of
-from waggle.git.locate import Repository, find
+from waggle.base.files import open_connections
+from waggle.base.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.git.locate import Repository, find_repository
 from waggle.git.repo import Repo
-from waggle.history.seal import ref_name
+from waggle.history.seal import format_log_ref
 from waggle.log.entry import Agent, Body
 from waggle.log.frame import (
     ENTRIES_FILE,
-    FrameStatement,
-    commit_bytes,
-    identity,
-    message,
-    signed_bytes,
+    SegmentStatement,
+    add_commit_signature,
+    encode_commit,
+    format_commit_identity,
+    format_segment_message,
 )
-from waggle.log.line import body as encode
-from waggle.log.line import line as put_clock
-from waggle.log.sshsig import sign
-from waggle.ops.device.setup import initialise
+from waggle.log.line import encode_body as encode
+from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.sshsig import sign_message
+from waggle.ops.device.setup import initialize_store
 from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.folds import FOLDS
 from waggle.state.tasks import TaskAdd
-from waggle.store.identity import KEY_FILE, birth_ns
+from waggle.store.identity import KEY_FILE, get_birth_time_ns
 from waggle.store.journal import Written
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
 
 for _name in ("SIGINT", "SIGHUP"):
-    # A suite in the background of a script has these ignored, and so would all that it starts.
+    # A suite run in the background ignores these signals, and its subprocesses would inherit that.
     if signal.getsignal(getattr(signal, _name)) is signal.SIG_IGN:
         signal.signal(getattr(signal, _name), signal.default_int_handler)
 
 START_MS = 1_767_225_600_000
-"""2026-01-01 in UTC: when every test begins."""
+"""2026-01-01 UTC, the time at which every test starts."""
 ANN = Agent(name="ann")
 
 settings.register_profile("waggle", deadline=None, max_examples=40, print_blob=True)
 settings.register_profile("soak", deadline=None, max_examples=3000, print_blob=True)
-# For `make mutants`: few examples, the same each time, and no search for smaller ones.
+# For mutation testing: few, deterministic examples and no shrinking.
 settings.register_profile(
     "mutants", deadline=None, max_examples=12, derandomize=True, database=None,
     phases=(Phase.explicit, Phase.generate),
@@ -67,18 +67,18 @@ settings.load_profile(os.environ.get("WAGGLE_TESTS", "waggle"))
 
 
 @pytest.fixture(autouse=True)
-def ended() -> Iterator[None]:
-    """Close what commands leave open at their end: here the process goes on."""
+def close_deferred_connections() -> Iterator[None]:
+    """Close the connections that commands leave open for process exit."""
     yield
-    while left_open:
-        left_open.pop().close()
+    while open_connections:
+        open_connections.pop().close()
 
 
 @pytest.fixture(autouse=True)
-def isolated(
+def isolate_git_environment(
     tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Let git see nothing of this machine's and this user's settings."""
+    """Hide the machine's and the user's configuration from git."""
     for name in [name for name in os.environ if name.startswith(("GIT_", "SSH_", "GPG_"))]:
         monkeypatch.delenv(name)
     home = tmp_path_factory.mktemp("home")
@@ -87,34 +87,36 @@ def isolated(
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
-    # Our own plugins are half of what a small project's pytest does.
+    # Loading this project's plugins would double the time of a small project's pytest run.
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-    for who in ("AUTHOR", "COMMITTER"):
-        monkeypatch.setenv(f"GIT_{who}_NAME", "Test")
-        monkeypatch.setenv(f"GIT_{who}_EMAIL", "test@waggle.invalid")
-        monkeypatch.setenv(f"GIT_{who}_DATE", f"{START_MS // 1000} +0000")
+    for role in ("AUTHOR", "COMMITTER"):
+        monkeypatch.setenv(f"GIT_{role}_NAME", "Test")
+        monkeypatch.setenv(f"GIT_{role}_EMAIL", "test@waggle.invalid")
+        monkeypatch.setenv(f"GIT_{role}_DATE", f"{START_MS // 1000} +0000")
 
 
-def git(where: str | os.PathLike[str], *args: str, data: bytes = b"") -> str:
-    """Run git in a folder and give what it printed, without the last newline."""
-    done = subprocess.run(["git", *args], cwd=where, input=data, capture_output=True, check=False)
-    assert done.returncode == 0, f"git {args}: {done.stderr.decode()}"
-    return done.stdout.decode().rstrip("\n")
+def git(location: str | os.PathLike[str], *args: str, data: bytes = b"") -> str:
+    """Run git in a directory and return its output without trailing newlines."""
+    completed = subprocess.run(
+        ["git", *args], cwd=location, input=data, capture_output=True, check=False
+    )
+    assert completed.returncode == 0, f"git {args}: {completed.stderr.decode()}"
+    return completed.stdout.decode().rstrip("\n")
 
 
-def bind(store_dir: str) -> None:
-    """Make a copied key fit the copied journal, as on a cloned virtual disk."""
+def rebind_key_to_journal(store_dir: str) -> None:
+    """Bind a copied key to the copied journal, as on a cloned virtual disk."""
     path = os.path.join(store_dir, KEY_FILE)
     journal = os.path.join(store_dir, "journal.db")
     with open(path, encoding="utf-8") as file:
         fields = json.load(file)
-    fields["inode"], fields["born"] = os.stat(journal).st_ino, birth_ns(journal)
+    fields["inode"], fields["born"] = os.stat(journal).st_ino, get_birth_time_ns(journal)
     with open(path, "w", encoding="utf-8") as file:
         json.dump(fields, file)
 
 
-class Clock:
-    """A wall clock that moves when told to, in milliseconds since 1970."""
+class FakeClock:
+    """A wall clock, in milliseconds since 1970, that only moves when a test advances it."""
 
     def __init__(self, now: int = START_MS) -> None:
         self.now = now
@@ -122,210 +124,222 @@ class Clock:
     def __call__(self) -> int:
         return self.now
 
-    def pass_ms(self, ms: int) -> None:
-        """Let time go by, or back."""
+    def advance_ms(self, ms: int) -> None:
+        """Move the clock forward, or backward if `ms` is negative."""
         self.now += ms
 
 
 class World:
-    """Everything a test needs: folders, repositories, spaces; all closed at the end."""
+    """Creates directories, repositories and spaces for a test, and closes them afterwards."""
 
     START_MS: ClassVar[int] = START_MS
 
-    def __init__(self, folder: Path, seed: int = 1) -> None:
-        self.folder = folder
-        self.clock = Clock()
+    def __init__(self, directory: Path, seed: int = 1) -> None:
+        self.directory = directory
+        self.clock = FakeClock()
         self.random = random.Random(seed)
-        self.outside = Runtime(now_ms=self.clock, entropy=self.random.randbytes)
-        self._open: list[LocalSpace] = []
-        self._twins: dict[str, Memory] = {}
+        self.runtime = Runtime(now_ms=self.clock, entropy=self.random.randbytes)
+        self._open_spaces: list[LocalSpace] = []
+        self._memory_repos: dict[str, MemoryRepo] = {}
 
-    def git(self, where: Repository | str | os.PathLike[str], *args: str, data: bytes = b"") -> str:
-        """Run git in a repository or folder."""
-        place = where.work_tree or where.git_dir if isinstance(where, Repository) else where
-        return git(place, *args, data=data)
+    def git(
+        self, location: Repository | str | os.PathLike[str], *args: str, data: bytes = b""
+    ) -> str:
+        """Run git in a repository or directory."""
+        directory = (
+            location.work_tree or location.git_dir if isinstance(location, Repository) else location
+        )
+        return git(directory, *args, data=data)
 
-    def repository(self, name: str = "one", *args: str) -> Repository:
-        """Make an empty repository without a store."""
-        path = self.folder / name
+    def create_repository(self, name: str = "one", *args: str) -> Repository:
+        """Create an empty repository without a store."""
+        path = self.directory / name
         path.mkdir(parents=True)
         git(path, "init", "-q", *args)
-        return find(str(path), {})
+        return find_repository(str(path), {})
 
-    def store(self, name: str = "one") -> Repository:
-        """Make a repository with a store."""
-        repository = self.repository(name)
-        initialise(repository, self.outside)
+    def create_store(self, name: str = "one") -> Repository:
+        """Create a repository with a store."""
+        repository = self.create_repository(name)
+        initialize_store(repository, self.runtime)
         return repository
 
-    def space(self, where: Repository | str = "one", name: str = "main") -> LocalSpace:
-        """Open a space, in a new store where only a name is given."""
-        repository = self.store(where) if isinstance(where, str) else where
-        space = LocalSpace(repository, name, FOLDS, self.outside)
-        self._open.append(space)
+    def open_space(self, location: Repository | str = "one", name: str = "main") -> LocalSpace:
+        """Open a space, creating a new store if `location` is a name."""
+        repository = self.create_store(location) if isinstance(location, str) else location
+        space = LocalSpace(repository, name, FOLDS, self.runtime)
+        self._open_spaces.append(space)
         return space
 
-    def light(self, where: Repository | str = "one", name: str = "main") -> LocalSpace:
-        """Open a space whose frames and refs are in memory; for what never asks git itself."""
-        space = self.space(where, name)
-        twin = self._twins.setdefault(space.repository.common_dir, Memory())
-        space._objects = cast("Objects", twin)  # noqa: SLF001 - spaces open the real one
+    def open_memory_space(
+        self, location: Repository | str = "one", name: str = "main"
+    ) -> LocalSpace:
+        """Open a space that keeps segments and refs in memory, for tests that never run git."""
+        space = self.open_space(location, name)
+        memory_repo = self._memory_repos.setdefault(space.repository.common_dir, MemoryRepo())
+        space._objects = cast("Objects", memory_repo)  # noqa: SLF001 - spaces normally open the on-disk repository
         return space
 
-    def copy(self, space: LocalSpace, name: str) -> Repository:
-        """Copy a whole repository as `cp -a` does, while nobody writes."""
+    def copy_repository(self, space: LocalSpace, name: str) -> Repository:
+        """Close all spaces and copy a whole repository with `cp -a`."""
         self.close()
         source = space.repository.work_tree or space.repository.git_dir
-        subprocess.run(["cp", "-a", source, str(self.folder / name)], check=True)
-        return find(str(self.folder / name), {})
+        subprocess.run(["cp", "-a", source, str(self.directory / name)], check=True)
+        return find_repository(str(self.directory / name), {})
 
-    def task(self, space: LocalSpace, title: str = "x", key: str | None = None) -> Written:
+    def add_task(self, space: LocalSpace, title: str = "x", key: str | None = None) -> Written:
         """Append a task."""
         return space.append(Draft(body=TaskAdd(title=title), key=key), ANN)
 
-    def forger(self, space: LocalSpace, seed: bytes = b"\7" * 32) -> Forger:
-        """Give another replica that writes frames into the space's repository."""
+    def create_forger(self, space: LocalSpace, seed: bytes = b"\7" * 32) -> Forger:
+        """Return another replica that writes segments directly into the space's repository."""
         return Forger(space.objects, seed, space.name)
 
-    def exchange_objects(self, into: LocalSpace, source: LocalSpace) -> None:
-        """Fetch all that another store's refs of logs reach, without moving any ref of a log."""
+    def fetch_objects(self, into: LocalSpace, source: LocalSpace) -> None:
+        """Fetch the objects of another store's logs without updating any log ref."""
         path = source.repository.common_dir
         into.objects.git.run("fetch", "-q", path, "+refs/waggle/*:refs/waggle-remote/other/*")
 
-    def exchange(self, into: LocalSpace, source: LocalSpace) -> None:
-        """Fetch all logs of another store's space, as git carries them, and take them in."""
-        self.exchange_objects(into, source)
-        for name, oid in into.objects.refs.under("refs/waggle-remote/other").items():
+    def fetch_logs(self, into: LocalSpace, source: LocalSpace) -> None:
+        """Fetch all logs of another store through git and verify them."""
+        self.fetch_objects(into, source)
+        for name, oid in into.objects.refs.list_refs("refs/waggle-remote/other").items():
             ref = name.replace("refs/waggle-remote/other", "refs/waggle")
-            known = into.objects.refs.get(ref)
-            if known is None or _ancestor(into, known, oid):
-                into.objects.refs.point(ref, oid)
-        into.find_logs()
+            current_oid = into.objects.refs.get(ref)
+            if current_oid is None or _is_ancestor(into, current_oid, oid):
+                into.objects.refs.set_ref(ref, oid)
+        into.discover_logs()
 
     def close(self) -> None:
-        """Close every space that is open."""
-        while self._open:
-            self._open.pop().close()
+        """Close every open space."""
+        while self._open_spaces:
+            self._open_spaces.pop().close()
 
 
-def _ancestor(space: LocalSpace, older: str, newer: str) -> bool:
-    status, _ = space.objects.git.call("merge-base", "--is-ancestor", older, newer, ok=(0, 1))
+def _is_ancestor(space: LocalSpace, older: str, newer: str) -> bool:
+    status, _ = space.objects.git.run_with_status(
+        "merge-base", "--is-ancestor", older, newer, ok_statuses=(0, 1)
+    )
     return status == 0
 
 
 class Forger:
-    """Writes frames of a replica of its own, right ones and wrong ones, into a repository."""
+    """Writes valid and invalid segments of its own replica directly into a repository."""
 
     def __init__(self, objects: Repo, seed: bytes = b"\7" * 32, space: str = "main") -> None:
         self.objects = objects
         self.space = space
         self.key = Ed25519PrivateKey.from_private_bytes(seed)
-        self.replica = replica_of(self.key.public_key().public_bytes_raw())
+        self.replica = derive_replica_id(self.key.public_key().public_bytes_raw())
         self.at = START_MS << 16
 
     @property
     def ref(self) -> str:
         """The ref of this replica's log."""
-        return ref_name(self.space, self.replica)
+        return format_log_ref(self.space, self.replica)
 
-    def line(self, value: Body | None = None, *, at: int | None = None) -> bytes:
-        """Give a line after the last one; its clock ticks by one."""
+    def make_line(self, value: Body | None = None, *, at: int | None = None) -> bytes:
+        """Return the next line, with a timestamp one above the previous one by default."""
         self.at = self.at + 1 if at is None else at
-        whole = value or TaskAdd(title="forged")
-        fields: Mapping[str, object] = msgspec.to_builtins(whole)
-        return put_clock(self.at, encode(whole.KIND, {"name": "eve"}, fields))
+        body = value or TaskAdd(title="forged")
+        fields: Mapping[str, object] = msgspec.to_builtins(body)
+        return put_clock(self.at, encode(body.KIND, {"name": "eve"}, fields))
 
-    def lines(self, count: int) -> list[bytes]:
-        """Give so many lines."""
-        return [self.line(TaskAdd(title=f"forged {n}")) for n in range(count)]
+    def make_lines(self, count: int) -> list[bytes]:
+        """Return the next `count` lines."""
+        return [self.make_line(TaskAdd(title=f"forged {n}")) for n in range(count)]
 
-    def ids(self, lines: list[bytes], before: str | None = None) -> list[str]:
-        """Give the running hash at each line."""
-        last, ids = before or genesis(self.space, self.replica), []
+    def compute_ids(self, lines: list[bytes], before: str | None = None) -> list[str]:
+        """Return the chain hash at each line."""
+        last, ids = before or compute_genesis_hash(self.space, self.replica), []
         for line in lines:
-            last = extend(last, line)
+            last = compute_next_hash(last, line)
             ids.append(last)
         return ids
 
-    def statement(
+    def make_statement(
         self, lines: list[bytes], first: int = 1, before: str | None = None
-    ) -> FrameStatement:
-        """Give what an honest frame of these lines states."""
-        return FrameStatement(
+    ) -> SegmentStatement:
+        """Return the correct statement for a segment of `lines`."""
+        return SegmentStatement(
             space=self.space,
             replica=self.replica,
             first=first,
             last=first + len(lines) - 1,
-            hash=self.ids(lines, before)[-1],
+            hash=self.compute_ids(lines, before)[-1],
         )
 
-    def frame(
+    def write_segment(
         self,
         lines: list[bytes],
         *,
         first: int = 1,
         before: str | None = None,
         parents: tuple[str, ...] = (),
-        states: Mapping[str, object] | None = None,
+        overrides: Mapping[str, object] | None = None,
         blob: bytes | None = None,
         key: Ed25519PrivateKey | None = None,
         files: Mapping[str, bytes] | None = None,
     ) -> str:
-        """Write a frame and give its commit; `states`, `blob` and `key` make it a wrong one."""
-        stated = self.statement(lines, first, before)
-        stated = msgspec.structs.replace(stated, **(states or {}))
+        """Write a segment and return its commit. `overrides`, `blob` and `key` make it invalid."""
+        statement = self.make_statement(lines, first, before)
+        statement = msgspec.structs.replace(statement, **(overrides or {}))
         data = b"".join(line + b"\n" for line in lines) if blob is None else blob
-        unsigned = commit_bytes(
-            tree=self.objects.tree({ENTRIES_FILE: data, **(files or {})}),
+        unsigned = encode_commit(
+            tree=self.objects.write_tree({ENTRIES_FILE: data, **(files or {})}),
             parents=parents,
-            who=identity(self.replica, START_MS // 1000),
-            text=message(stated, ["task.add"] * len(lines)),
+            author=format_commit_identity(self.replica, START_MS // 1000),
+            text=format_segment_message(statement, ["task.add"] * len(lines)),
         )
-        return self.objects.commit(signed_bytes(unsigned, sign(key or self.key, unsigned)))
+        return self.objects.write_commit(
+            add_commit_signature(unsigned, sign_message(key or self.key, unsigned))
+        )
 
-    def point(self, oid: str) -> None:
-        """Let this replica's ref point at a commit."""
-        self.objects.refs.point(self.ref, oid)
+    def set_ref(self, oid: str) -> None:
+        """Point this replica's ref at a commit."""
+        self.objects.refs.set_ref(self.ref, oid)
 
 
 @pytest.fixture
-def memory(tmp_path: Path) -> Iterator[Path]:
-    """A folder in memory where there is one: most tests are not about disks, and stores wait long
-    for theirs. What a killed program wrote is there all the same."""
-    shared = "/dev/shm"  # noqa: S108 - a folder of its own is made there
-    if not os.access(shared, os.W_OK):
+def tmpfs_path(tmp_path: Path) -> Iterator[Path]:
+    """Yield a directory in memory if possible, because stores are slow on a real disk.
+
+    Data written by a killed process survives there just the same.
+    """
+    shm_dir = "/dev/shm"  # noqa: S108 - a private directory is created inside
+    if not os.access(shm_dir, os.W_OK):
         yield tmp_path
         return
-    made = tempfile.mkdtemp(dir=shared, prefix="waggle-test-")
-    yield Path(made)
-    shutil.rmtree(made, ignore_errors=True)
+    directory = tempfile.mkdtemp(dir=shm_dir, prefix="waggle-test-")
+    yield Path(directory)
+    shutil.rmtree(directory, ignore_errors=True)
 
 
 @pytest.fixture
-def world(memory: Path) -> Iterator[World]:
-    """A world in a folder of its own."""
-    place = World(memory)
-    yield place
-    place.close()
+def world(tmpfs_path: Path) -> Iterator[World]:
+    """Yield a `World` in its own directory."""
+    test_world = World(tmpfs_path)
+    yield test_world
+    test_world.close()
 
 
 @pytest.fixture
 def space(world: World) -> LocalSpace:
-    """A space in a fresh store."""
-    return world.space()
+    """Return a space in a new store."""
+    return world.open_space()
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Begin with what is marked `long`."""
-    items.sort(key=lambda one: one.get_closest_marker("long") is None)
+    """Run the tests marked `long` first."""
+    items.sort(key=lambda item: item.get_closest_marker("long") is None)
 
 
 TALLY = "tally: "
-"""Starts the name under which reports carry a tally; the rest of it is the summary's title."""
+"""The prefix of report properties that carry a tally. The rest is the summary's title."""
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Sum up what tests did and found; only here is it seen under xdist, too."""
+    """Print the tests' tallies. This hook also works under xdist."""
     totals: dict[str, Counter[str]] = {}
     for reports in terminalreporter.stats.values():
         for report in reports:

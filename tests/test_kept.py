@@ -1,4 +1,4 @@
-"""What was released is kept: all that was ever offered, and what earlier versions wrote."""
+"""Backward compatibility of the released interface and of data written by earlier versions."""
 
 from __future__ import annotations
 
@@ -9,45 +9,45 @@ from pathlib import Path
 import msgspec
 import pytest
 from tests.conftest import git
-from tests.race.field import Ran
+from tests.race.field import CommandOutcome
 from tools import surface
 
 import waggle
 from waggle.faces import machine
-from waggle.faces.calls import Calls
+from waggle.faces.calls import Dispatcher
 from waggle.faces.cli import main
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.state.folds import FOLDS
-from waggle.view.trust import KINDS
+from waggle.view.trust import DECISION_KINDS
 
 LEFT_OUT = Path(__file__).parent / "left_out.txt"
-"""Each field of an entry that has a default: its kind, its name, and that."""
+"""The kind, name and default of every entry field that has a default."""
 
 
-def test_all_that_was_ever_offered_is_there() -> None:
-    before, now = surface.saved(), surface.surface()
-    assert surface.broken(before, now) == []
-    assert sorted(now - before) == [], "something new is offered: run `make surface`"
+def test_released_interface_is_intact() -> None:
+    before, current = surface.load_saved_surface(), surface.collect_surface()
+    assert surface.find_breaking_changes(before, current) == []
+    assert sorted(current - before) == [], "something new is offered: run `make surface`"
 
 
-def test_what_a_line_leaves_out_means_what_it_always_did() -> None:
-    """Entries are written without their defaults: another default would change old logs."""
-    now = {
+def test_entry_field_defaults_never_change() -> None:
+    """Entries omit default values, so changing a default would change the meaning of old logs."""
+    current = {
         f"{kind.KIND} {field.encode_name} {field.default!r}"
-        for kind in {*KINDS, *(kind for fold in FOLDS for kind in fold.kinds)}
+        for kind in {*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)}
         for field in msgspec.structs.fields(kind)
         if field.default is not msgspec.NODEFAULT
     }
     before = set(LEFT_OUT.read_text(encoding="utf-8").splitlines())
-    assert before - now == set()
-    assert sorted(now - before) == [], f"new fields: add these lines to {LEFT_OUT.name}"
+    assert before - current == set()
+    assert sorted(current - before) == [], f"new fields: add these lines to {LEFT_OUT.name}"
 
 
 CALL = {"task add", "task add --priority VALUE", "task add without --priority"}
 
 
 @pytest.mark.parametrize(
-    ("now", "told"),
+    ("current", "expected"),
     [
         (
             CALL
@@ -64,18 +64,22 @@ CALL = {"task add", "task add --priority VALUE", "task add without --priority"}
         ),
     ],
 )
-def test_a_break_is_told_from_something_new(now: set[str], told: list[str]) -> None:
-    assert surface.broken(CALL, now) == told
+def test_breaking_changes_are_distinguished_from_additions(
+    current: set[str], expected: list[str]
+) -> None:
+    assert surface.find_breaking_changes(CALL, current) == expected
 
 
 def test_bounds_may_only_widen() -> None:
     widened = {"wait", "wait at most 10", "wait at most 60"}
-    assert surface.broken(widened, {"wait", "wait at most 60"}) == []
-    assert surface.broken(widened, {"wait"}) == []
-    assert surface.broken(widened, {"wait", "wait at most 10"}) == ["closer: wait at most 10"]
+    assert surface.find_breaking_changes(widened, {"wait", "wait at most 60"}) == []
+    assert surface.find_breaking_changes(widened, {"wait"}) == []
+    assert surface.find_breaking_changes(widened, {"wait", "wait at most 10"}) == [
+        "closer: wait at most 10"
+    ]
 
 
-# --- what earlier versions offered, and later ones otherwise -------------------------------------
+# --- --- features of earlier versions that have since changed ----------------------------------------
 
 
 @pytest.fixture
@@ -93,7 +97,7 @@ def test_programs_that_append_entries_themselves_still_run(space: waggle.Space) 
         waggle.Candidate(task=task.id, text=name, result=digit * 32, size=3)
         for name, digit in (("Bea", "b"), ("Ida", "1"))
     ]
-    bea, ida = space.append_all([waggle.Draft(body=one) for one in bodies], ann)
+    bea, ida = space.append_all([waggle.Draft(body=body) for body in bodies], ann)
     vote = waggle.Draft(body=waggle.Vote(candidate=ida.id, score=100), key="k")
     assert (space.append(vote, bob).fresh, space.append(vote, bob).fresh) == (True, False)
     outcome = waggle.choose(space, task.id[:12])
@@ -106,36 +110,36 @@ def test_programs_that_append_entries_themselves_still_run(space: waggle.Space) 
     assert caught.value.code == "held"
 
 
-def run(capfd: pytest.CaptureFixture[str], *words: str) -> Ran:
+def run_cli(capfd: pytest.CaptureFixture[str], *argv: str) -> CommandOutcome:
     capfd.readouterr()
-    return Ran(main(words), *capfd.readouterr())
+    return CommandOutcome(main(argv), *capfd.readouterr())
 
 
-def test_a_name_that_means_something_else_now_names_what_was_meant(
+def test_old_use_of_a_renamed_command_points_to_the_new_name(
     space: waggle.Space, capfd: pytest.CaptureFixture[str]
 ) -> None:
     task = space.task.add("name the bees").task.id
-    for words in (["ask"], ["ask", task[:8]], ["ask", task[:8], "--answer", "3"]):
-        ended = run(capfd, *words)
-        assert ended.status == 2
-        assert "waggle question" in ended.err
+    for argv in (["ask"], ["ask", task[:8]], ["ask", task[:8], "--answer", "3"]):
+        outcome = run_cli(capfd, *argv)
+        assert outcome.status == 2
+        assert "waggle question" in outcome.err
 
 
-def test_what_is_no_longer_listed_can_still_be_called(
+def test_unlisted_options_and_tools_still_work(
     space: waggle.Space, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    assert run(capfd, "race", "--isolate", "clone", "--list-agents").status == 0
-    call = Call(cwd=os.getcwd(), environ=os.environ, outside=machine.outside())
-    calls = Calls(call)
+    assert run_cli(capfd, "race", "--isolate", "clone", "--list-agents").status == 0
+    call = Context(cwd=os.getcwd(), environ=os.environ, runtime=machine.create_runtime())
+    calls = Dispatcher(call)
     try:
-        answer = calls.tool("fact_conflicts", {"limit": 3}, None)
+        answer = calls.call_tool("fact_conflicts", {"limit": 3}, None)
     finally:
         calls.close()
     assert answer.fields["total"] == 0 == space.fact.conflicts().total
 
 
 @pytest.mark.parametrize(
-    ("settings", "status", "told"),
+    ("settings", "status", "expected"),
     [
         (b'later = "on"\n', 0, "'later', which has no effect"),
         (b'\xef\xbb\xbftrust = "listed"\n', 0, ""),
@@ -143,14 +147,14 @@ def test_what_is_no_longer_listed_can_still_be_called(
         (b'mcp_commands = "yes"\n', 2, "true or false"),
     ],
 )
-def test_settings_of_newer_versions_lock_nobody_out(
+def test_unknown_settings_warn_and_invalid_ones_fail(
     space: waggle.Space,
     capfd: pytest.CaptureFixture[str],
     settings: bytes,
     status: int,
-    told: str,
+    expected: str,
 ) -> None:
     Path(space.store_dir, "config.toml").write_bytes(settings)
-    ended = run(capfd, "tasks")
-    assert (ended.status, told in ended.err) == (status, True)
-    assert bool(ended.err) == bool(told)
+    outcome = run_cli(capfd, "tasks")
+    assert (outcome.status, expected in outcome.err) == (status, True)
+    assert bool(outcome.err) == bool(expected)

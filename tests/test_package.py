@@ -1,4 +1,4 @@
-"""What is installed: a wheel, or a source distribution that makes the same one."""
+"""The wheel, and the source distribution that builds it."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ import zipfile
 from pathlib import Path
 
 from tools import metadata
-from tools.release import reasons
+from tools.release import read_dependency_reasons
 
 ROOT = Path(__file__).parent.parent
 
 
-def test_a_package_has_all_that_the_demonstration_and_a_build_need(tmp_path: Path) -> None:
-    """The wheel is made of the source distribution, as installers do."""
+def test_package_contains_everything_for_the_demo_and_a_build(tmp_path: Path) -> None:
+    """The wheel is built from the source distribution, as installers do."""
 
-    def build(folder: Path, *kind: str) -> None:
-        words = [sys.executable, "-m", "hatchling", "build", *kind, "-d", str(tmp_path)]
-        subprocess.run(words, cwd=folder, check=True, capture_output=True)
+    def build(directory: Path, *kind: str) -> None:
+        argv = [sys.executable, "-m", "hatchling", "build", *kind, "-d", str(tmp_path)]
+        subprocess.run(argv, cwd=directory, check=True, capture_output=True)
 
     build(ROOT, "-t", "sdist")
     (source,) = tmp_path.glob("*.tar.gz")
@@ -31,30 +31,34 @@ def test_a_package_has_all_that_the_demonstration_and_a_build_need(tmp_path: Pat
     (wheel,) = tmp_path.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:
         names = {*archive.namelist()}
-        (about,) = (archive.read(name).decode() for name in names if name.endswith("/METADATA"))
+        (package_metadata,) = (
+            archive.read(name).decode() for name in names if name.endswith("/METADATA")
+        )
     needed = {"__init__.pyi", "py.typed", "_examples/repair/agent.py", "_examples/repair/judge.py"}
     needed |= {"faces/web/templates/base.html", "faces/web/static/page.css"}
     needed |= {"_examples/bugs/ferry/fares.py", "_examples/bugs_hidden/test_hidden.py"}
     assert {f"waggle/{name}" for name in needed} <= names
-    assert re.search(r"^Requires-Dist: pytest\S*$", about, re.MULTILINE)
-    assert "# waggle" in about
+    assert re.search(r"^Requires-Dist: pytest\S*$", package_metadata, re.MULTILINE)
+    assert "# waggle" in package_metadata
 
 
-def test_each_package_that_is_installed_has_its_reason() -> None:
+def test_every_dependency_has_a_documented_reason() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
-    names = {re.split(r"[^\w-]", one)[0] for one in project["dependencies"]}
-    assert reasons().keys() == names
+    names = {re.split(r"[^\w-]", requirement)[0] for requirement in project["dependencies"]}
+    assert read_dependency_reasons().keys() == names
     page = (ROOT / "docs" / "PYTHON.md").read_text("utf-8")
     assert [
-        why for name, why in reasons().items() if f"| {name} |" not in page or why not in page
+        reason
+        for name, reason in read_dependency_reasons().items()
+        if f"| {name} |" not in page or reason not in page
     ] == []
 
 
-def test_links_of_the_readme_lead_somewhere_from_an_index() -> None:
+def test_readme_links_are_absolute_on_a_package_index() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     for url in ("", "https://example.invalid/waggle"):
-        links = re.findall(r"\]\(([^)]+)\)", metadata.readme(text, url))
+        links = re.findall(r"\]\(([^)]+)\)", metadata.rewrite_readme_links(text, url))
         assert [link for link in links if not link.startswith("https://")] == []
     assert "https://example.invalid/waggle/blob/HEAD/docs/PYTHON.md" in links
     assert "https://example.invalid/waggle/raw/HEAD/docs/page-results.png" in links
-    assert "![" not in metadata.readme(text, "")
+    assert "![" not in metadata.rewrite_readme_links(text, "")

@@ -1,4 +1,4 @@
-"""Put the platform of examples/ into docs/PYTHON.md, as it is."""
+"""Copies the platform example from examples/ into the Python documentation."""
 
 from __future__ import annotations
 

@@ -100,14 +100,19 @@ def files_of_a_kind() -> list[str]:
 class Place:
     """A repository with a store, a candidate and a remote, for commands to work in."""
 
-    def __init__(self, folder: str) -> None:
-        self.folder = folder
+    def __init__(self, directory: str) -> None:
+        self.directory = directory
         kept = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
-        self.env = {**kept, "HOME": folder, "GIT_CONFIG_NOSYSTEM": "1", "RAN": f"{folder}/ran"}
+        self.env = {
+            **kept,
+            "HOME": directory,
+            "GIT_CONFIG_NOSYSTEM": "1",
+            "RAN": f"{directory}/ran",
+        }
         self.run("git", "init", "-q", "--bare", "hub.git")
         self.run("git", "init", "-q", "here")
-        self.here = f"{folder}/here"
-        self.run("git", "remote", "add", "origin", f"{folder}/hub.git")
+        self.here = f"{directory}/here"
+        self.run("git", "remote", "add", "origin", f"{directory}/hub.git")
         self.waggle("init")
         self.waggle("task", "add", "measure")
         made = json.loads(self.waggle("publish", "--text", "done", "--json"))
@@ -116,7 +121,7 @@ class Place:
 
     def run(self, *words: str) -> str:
         """Run a program here, which has to succeed."""
-        where = getattr(self, "here", self.folder)
+        where = getattr(self, "here", self.directory)
         done = subprocess.run(words, cwd=where, env=self.env, capture_output=True, check=False)
         if done.returncode:
             raise RuntimeError(f"{words}: {done.stderr.decode()}")
@@ -182,8 +187,8 @@ def common_beginning() -> str:
 
 def files_of_an_ecosystem() -> int:
     """How many files outside of its own know the smallest whole one, Deno."""
-    folder = SOURCE / "exam" / "ecosystems" / "deno"
-    others = [path for path in SOURCE.glob("exam/**/*.py") if folder not in path.parents]
+    directory = SOURCE / "exam" / "ecosystems" / "deno"
+    others = [path for path in SOURCE.glob("exam/**/*.py") if directory not in path.parents]
     return sum(1 for path in others if "deno" in path.read_text("utf-8").lower())
 
 
@@ -231,8 +236,8 @@ def table() -> str:
     """Measure everything; give the table, and the goals beside it."""
     paths = list(SOURCE.rglob("*.py"))
     lines = sum(path.read_text("utf-8").count("\n") for path in paths)
-    with tempfile.TemporaryDirectory() as folder:
-        place = Place(folder)
+    with tempfile.TemporaryDirectory() as directory:
+        place = Place(directory)
         vote = ("vote", place.candidate, "--up")
         rows = [
             ("files", f"{len(paths)}", ""),

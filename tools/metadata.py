@@ -1,7 +1,7 @@
-"""What an index shows of the package: its addresses, and a README whose links lead somewhere.
+"""Build hook for the package index metadata: project URLs, and a README with absolute links.
 
-The build asks for it. `url` in pyproject.toml is the one place that names the repository; while
-that is empty, there are no addresses, and what links to a file of the repository is plain text.
+`url` in pyproject.toml is the only place that names the repository. While it is empty, there are no
+URLs, and links to repository files become plain text.
 """
 
 from __future__ import annotations
@@ -12,24 +12,27 @@ from typing import Any
 
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-_TO_FILE = re.compile(r"\[([^\]]+)\]\((?!https?://|#)([^)]+)\)")
-_PICTURE = re.compile(r"!\[([^\]]+)\]\((?!https?://)([^)]+)\)")
+_RELATIVE_LINK = re.compile(r"\[([^\]]+)\]\((?!https?://|#)([^)]+)\)")
+_RELATIVE_IMAGE = re.compile(r"!\[([^\]]+)\]\((?!https?://)([^)]+)\)")
 
 
-def readme(text: str, url: str) -> str:
-    """The README as it reads away from the repository."""
-    text = _PICTURE.sub(rf"![\1]({url}/raw/HEAD/\2)" if url else r"\1", text)
-    return _TO_FILE.sub(rf"[\1]({url}/blob/HEAD/\2)" if url else r"\1", text)
+def rewrite_readme_links(text: str, url: str) -> str:
+    """Return the README with links that work outside the repository."""
+    text = _RELATIVE_IMAGE.sub(rf"![\1]({url}/raw/HEAD/\2)" if url else r"\1", text)
+    return _RELATIVE_LINK.sub(rf"[\1]({url}/blob/HEAD/\2)" if url else r"\1", text)
 
 
 class Metadata(MetadataHookInterface):
-    """Fills in what pyproject.toml calls dynamic."""
+    """Fills in the fields that pyproject.toml declares as dynamic."""
 
     def update(self, metadata: dict[str, Any]) -> None:
-        """Add the README and the addresses."""
+        """Add the README and the project URLs."""
         url = self.config["url"].rstrip("/")
         text = Path(self.root, "README.md").read_text(encoding="utf-8")
-        metadata["readme"] = {"content-type": "text/markdown", "text": readme(text, url)}
+        metadata["readme"] = {
+            "content-type": "text/markdown",
+            "text": rewrite_readme_links(text, url),
+        }
         metadata["urls"] = (
             {
                 "Repository": url,

@@ -1,6 +1,6 @@
-"""Write src/waggle/faces/methods.pyi: every operation as a method, with its types, for editors.
+"""Generates the type stub that declares every command as a typed method, for editors.
 
-python tools/methods.py > src/waggle/faces/methods.pyi
+`make generate` writes the output next to the Python API's `methods` module.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from textwrap import indent
 from typing import get_args
 
 from waggle.faces.library import Space
-from waggle.faces.methods import METHODS, python_name, signature
-from waggle.ops.operation import AnyOperation, find
+from waggle.faces.methods import METHODS, build_signature, to_python_name
+from waggle.ops.operation import AnyOperation, load_command
 
-_HEAD = '''"""Written by `python tools/methods.py` from the operations; do not edit."""
+_HEADER = '''"""Written by `python tools/methods.py` from the operations; do not edit."""
 
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
@@ -29,7 +29,7 @@ from msgspec import Struct
 from waggle.faces.references import CandidateLike, TaskLike
 from waggle.log.entry import Agent
 {imports}
-from waggle.ops.call import Call
+from waggle.ops.call import Context as Call
 from waggle.ops.operation import AnyOperation
 
 class Opening(Protocol):
@@ -47,65 +47,75 @@ def request_of(
 '''
 
 
-def _parameter(one: Parameter) -> str:
-    default = "" if one.default is Parameter.empty else " = ..."
-    return f"    {one.name}: {one.annotation}{default},"
+def _format_parameter(parameter: Parameter) -> str:
+    default = "" if parameter.default is Parameter.empty else " = ..."
+    return f"    {parameter.name}: {parameter.annotation}{default},"
 
 
-def _method(operation: AnyOperation, name: str) -> Iterator[str]:
-    said = signature(operation)
-    by_place = [one for one in said.parameters.values() if one.kind != Parameter.KEYWORD_ONLY]
+def _format_method(operation: AnyOperation, name: str) -> Iterator[str]:
+    method_signature = build_signature(operation)
+    positional = [
+        parameter
+        for parameter in method_signature.parameters.values()
+        if parameter.kind != Parameter.KEYWORD_ONLY
+    ]
     yield f"def {name}("
     yield "    self,"
-    yield from map(_parameter, by_place)
+    yield from map(_format_parameter, positional)
     yield "    *,"
-    yield from (_parameter(one) for one in said.parameters.values() if one not in by_place)
-    yield f") -> {said.return_annotation}:"
-    yield f'    """{operation.about}"""'
+    yield from (
+        _format_parameter(parameter)
+        for parameter in method_signature.parameters.values()
+        if parameter not in positional
+    )
+    yield f") -> {method_signature.return_annotation}:"
+    yield f'    """{operation.description}"""'
 
 
-def _options() -> Iterator[str]:
-    """Give what `waggle.race` takes besides its own arguments."""
+def _format_race_options() -> Iterator[str]:
+    """Yield the class of options that `waggle.race` takes besides its own arguments."""
     yield "class RaceOptions(TypedDict, total=False):"
-    for one in signature(find("race")).parameters.values():
-        if one.name not in {"prompt", "agent", "list_agents", "by", "key"}:
-            yield f"    {one.name}: {one.annotation}"
+    for parameter in build_signature(load_command("race")).parameters.values():
+        if parameter.name not in {"prompt", "agent", "list_agents", "by", "key"}:
+            yield f"    {parameter.name}: {parameter.annotation}"
     yield ""
 
 
-def _imports(text: str) -> Iterator[str]:
-    """Give the imports of the results that a text names."""
-    found = {
+def _format_imports(text: str) -> Iterator[str]:
+    """Yield the imports for the result types that `text` uses."""
+    result_types = {
         (kind.__module__, kind.__name__)
         for name in METHODS
-        for kind in (get_args(find(name).result) or (find(name).result,))
+        for kind in (get_args(load_command(name).result_type) or (load_command(name).result_type,))
     }
-    for module, name in sorted(found):
+    for module, name in sorted(result_types):
         if re.search(rf"-> .*\b{name}\b", text):
             yield f"from {module} import {name}"
 
 
 def methods() -> str:
-    """Give the whole file."""
+    """Return the whole stub file."""
     groups = sorted({name.split()[0] for name in METHODS if " " in name})
-    parts = [*_options()]
+    parts = [*_format_race_options()]
     for group in groups:
         parts.append(f"class _{group.title()}:")
         if group in METHODS:
-            parts.append(indent("\n".join(_method(find(group), "__call__")), "    "))
+            parts.append(indent("\n".join(_format_method(load_command(group), "__call__")), "    "))
         for name in METHODS:
             if name.startswith(f"{group} "):
-                method = python_name(name.removeprefix(f"{group} "))
-                parts.append(indent("\n".join(_method(find(name), method)), "    "))
+                method = to_python_name(name.removeprefix(f"{group} "))
+                parts.append(indent("\n".join(_format_method(load_command(name), method)), "    "))
         parts.append("")
     parts.append("class MethodGroup:")
     parts.append("    def __init__(self, opening: Opening, words: str = ...) -> None: ...")
     parts += [f"    {group}: _{group.title()}" for group in groups]
     for name in METHODS:
         if name not in groups and " " not in name and not hasattr(Space, name):
-            parts.append(indent("\n".join(_method(find(name), python_name(name))), "    "))
+            parts.append(
+                indent("\n".join(_format_method(load_command(name), to_python_name(name))), "    ")
+            )
     text = "\n".join(parts)
-    return _HEAD.format(imports="\n".join(_imports(text))) + f"\n{text}\n"
+    return _HEADER.format(imports="\n".join(_format_imports(text))) + f"\n{text}\n"
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""Write what clients of MCP are offered: `waggle mcp` tells it before its tools are loaded.
+"""Generates offer.json, from which `waggle mcp` lists its tools without importing them.
 
-python tools/offer.py > src/waggle/faces/offer.json
+`make generate` writes the output into the MCP package.
 """
 
 from __future__ import annotations
@@ -8,14 +8,14 @@ from __future__ import annotations
 import json
 import sys
 
-from waggle.faces.calls import described
-from waggle.faces.tools import INSTRUCTIONS, every
+from waggle.faces.calls import describe_tool
+from waggle.faces.tools import INSTRUCTIONS, load_all_tools
 
 
 def offer() -> str:
-    """The instructions, and the tools with their schemas."""
-    made = {"instructions": INSTRUCTIONS, "tools": [*map(described, every())]}
-    return json.dumps(made, ensure_ascii=False, separators=(",", ":")) + "\n"
+    """Return the server instructions and the tools with their schemas, as JSON."""
+    document = {"instructions": INSTRUCTIONS, "tools": [*map(describe_tool, load_all_tools())]}
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":")) + "\n"
 
 
 if __name__ == "__main__":

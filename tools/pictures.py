@@ -1,8 +1,8 @@
-"""Take the README's pictures of the operator's page, from `waggle web --demo`.
+"""Takes the README's screenshots of the web UI from `waggle web --demo`.
 
-    python -m tools.pictures [FOLDER]
+    python -m tools.screenshots [DIRECTORY]
 
-Waits until the demonstration has ended, which takes some minutes.
+It waits for the demo to finish, which takes a few minutes.
 """
 
 from __future__ import annotations
@@ -16,42 +16,42 @@ from pathlib import Path
 
 from playwright.sync_api import Page, ViewportSize, sync_playwright
 
-WIDE: ViewportSize = {"width": 1280, "height": 800}
-DONE_MS = 15 * 60 * 1000
+VIEWPORT: ViewportSize = {"width": 1280, "height": 800}
+DEMO_TIMEOUT_MS = 15 * 60 * 1000
 
 
-def take(link: str, folder: Path) -> None:
-    """Take a picture of the morning, and one of the results of the race."""
+def take_screenshots(link: str, directory: Path) -> None:
+    """Take screenshots of the summary and of the race's candidates."""
     browser_path = shutil.which("chromium") or shutil.which("google-chrome")
     if browser_path is None:
-        raise SystemExit("pictures need chromium: install your system's package")
-    with sync_playwright() as tools:
-        quiet = ["--no-sandbox", "--disable-background-networking"]
-        browser = tools.chromium.launch(executable_path=browser_path, args=quiet)
-        page = browser.new_page(viewport=WIDE, device_scale_factor=1.5)
+        raise SystemExit("screenshots need chromium: install it with your system's package manager")
+    with sync_playwright() as playwright:
+        browser_args = ["--no-sandbox", "--disable-background-networking"]
+        browser = playwright.chromium.launch(executable_path=browser_path, args=browser_args)
+        page = browser.new_page(viewport=VIEWPORT, device_scale_factor=1.5)
         page.goto(link)
-        page.locator("[data-act]", has_text="It has ended").wait_for(timeout=DONE_MS)
-        _save(page, link, folder / "page-morning.png")
+        page.locator("[data-act]", has_text="It has ended").wait_for(timeout=DEMO_TIMEOUT_MS)
+        _save_screenshot(page, link, directory / "page-morning.png")
         page.get_by_role("link", name="make the tests pass", exact=True).first.click()
-        _save(page, page.url, folder / "page-results.png")
+        _save_screenshot(page, page.url, directory / "page-results.png")
         browser.close()
 
 
-def _save(page: Page, link: str, path: Path) -> None:
+def _save_screenshot(page: Page, link: str, path: Path) -> None:
     page.goto(link)
     page.locator("#live.on").wait_for()
     page.screenshot(path=path)
 
 
 def main() -> None:
-    """Start the page, take the pictures, and end it."""
-    folder = Path(sys.argv[1] if len(sys.argv) > 1 else "docs")
-    words = [sys.executable, "-m", "waggle", "web", "--demo", "--json"]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as server:
+    """Start the web UI, take the screenshots and stop it."""
+    directory = Path(sys.argv[1] if len(sys.argv) > 1 else "docs")
+    argv = [sys.executable, "-m", "waggle", "web", "--demo", "--json"]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as server:
         events = map(json.loads, server.stdout or ())
-        link = next(one["message"] for one in events if one["event"] == "page")
+        link = next(event["message"] for event in events if event["event"] == "page")
         try:
-            take(link, folder)
+            take_screenshots(link, directory)
         finally:
             server.send_signal(signal.SIGINT)
 

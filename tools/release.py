@@ -1,9 +1,9 @@
-"""Build what is released, and use it as a newcomer does: installed by name, without a compiler.
+"""Builds a release and tries it as a new user would: installed by name, without a compiler.
 
-    python -m tools.release [FOLDER]
+    python -m tools.release [DIRECTORY]
 
-The wheel and the source distribution are left in `dist` or FOLDER. What an installation has is
-written into docs/PYTHON.md; the reasons stand in pyproject.toml, beside the dependencies.
+The wheel and the source distribution are left in `dist` or DIRECTORY. The list of installed
+packages is written into the Python documentation, with the reasons given in pyproject.toml.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
-from bench.pages import put
+from bench.pages import write_section
 
 ROOT = Path(__file__).parent.parent
 NAME = "waggledance"
@@ -26,25 +26,25 @@ BUG, FIX = "def add(a, b):\n    return a - b\n", "def add(a, b):\n    return a +
 TEST = "from calc import add\n\n\ndef test_add():\n    assert add(1, 2) == 3\n"
 
 
-def run(words: Iterable[str | Path], where: Path, **env: str) -> None:
-    """Run a program to its end, which has to be a good one."""
-    print("$", *words, flush=True)  # noqa: T201 - it is watched
-    subprocess.run(list(words), cwd=where, env={**os.environ, **env}, check=True)
+def run_command(argv: Iterable[str | Path], cwd: Path, **env: str) -> None:
+    """Run a program to completion; raise if it fails."""
+    print("$", *argv, flush=True)  # noqa: T201 - progress output
+    subprocess.run(list(argv), cwd=cwd, env={**os.environ, **env}, check=True)
 
 
-def project(folder: Path) -> Path:
-    """A project with a bug, and an agent that mends it."""
-    folder.mkdir()
-    (folder / "calc.py").write_text(BUG)
-    (folder / "test_calc.py").write_text(TEST)
-    (folder.parent / "agent.py").write_text(f"open('calc.py', 'w').write({FIX!r})\n")
-    who = ("-c", "user.name=release", "-c", "user.email=release@waggle.invalid")
-    for step in (("init", "-q"), ("add", "."), (*who, "commit", "-q", "-m", "begin")):
-        run(["git", *step], folder)
-    return folder
+def create_project(directory: Path) -> Path:
+    """Create a project with a bug, and an agent that fixes it."""
+    directory.mkdir()
+    (directory / "calc.py").write_text(BUG)
+    (directory / "test_calc.py").write_text(TEST)
+    (directory.parent / "agent.py").write_text(f"open('calc.py', 'w').write({FIX!r})\n")
+    identity = ("-c", "user.name=release", "-c", "user.email=release@waggle.invalid")
+    for step in (("init", "-q"), ("add", "."), (*identity, "commit", "-q", "-m", "begin")):
+        run_command(["git", *step], directory)
+    return directory
 
 
-_LISTED = """
+_LIST_PACKAGES_SCRIPT = """
 import json, re
 from importlib.metadata import distributions
 
@@ -57,48 +57,54 @@ for one in distributions():
     found[one.name.lower().replace("_", "-")] = size, needs
 print(json.dumps(found))
 """
-"""Prints an environment's packages: the size of each, and what it needs, if only for an extra."""
+"""Prints each installed package's size and requirements, marking those only for an extra."""
 
 
-def reasons() -> dict[str, str]:
-    """What each dependency is for, as the comment beside it says."""
+def read_dependency_reasons() -> dict[str, str]:
+    """Return each dependency's purpose, from its comment in pyproject.toml."""
     text = (ROOT / "pyproject.toml").read_text("utf-8")
-    listed = text.partition("\ndependencies = [\n")[2].partition("\n]")[0]
-    return dict(re.findall(r'^    "([\w-]+)[^"]*", # (.+)$', listed, re.MULTILINE))
+    dependencies = text.partition("\ndependencies = [\n")[2].partition("\n]")[0]
+    return dict(re.findall(r'^    "([\w-]+)[^"]*", # (.+)$', dependencies, re.MULTILINE))
 
 
-def contents(python: Path) -> str:
-    """The packages of an environment as a table: what each is for, or what needs it."""
-    done = subprocess.run([python, "-c", _LISTED], capture_output=True, check=True)
-    found: dict[str, tuple[int, dict[str, bool]]] = json.loads(done.stdout)
-    found = {name: one for name, one in found.items() if name not in {"pip", "setuptools"}}
-    why = {NAME: "waggle itself"} | reasons()
-    total = sum(size for size, _ in found.values())
-    rows = [f"| {len(found)} packages | MB | for |", "|---|---|---|"]
-    for name, (size, _) in sorted(found.items(), key=lambda one: -one[1][0]):
-        users = [(needs[name], other) for other, (_, needs) in found.items() if name in needs]
-        least = min(users, default=(False,))[0]
-        others = ", ".join(other for extra, other in users if extra == least)
-        rows.append(f"| {name} | {size / 1e6:.1f} | {why.get(name, others)} |")
+def format_package_table(python: Path) -> str:
+    """Return a table of an environment's packages, with each one's purpose or dependents."""
+    process = subprocess.run([python, "-c", _LIST_PACKAGES_SCRIPT], capture_output=True, check=True)
+    packages: dict[str, tuple[int, dict[str, bool]]] = json.loads(process.stdout)
+    packages = {
+        name: package for name, package in packages.items() if name not in {"pip", "setuptools"}
+    }
+    purposes = {NAME: "waggle itself"} | read_dependency_reasons()
+    total = sum(size for size, _ in packages.values())
+    rows = [f"| {len(packages)} packages | MB | needed for |", "|---|---|---|"]
+    for name, (size, _) in sorted(packages.items(), key=lambda package: -package[1][0]):
+        users = [(needs[name], other) for other, (_, needs) in packages.items() if name in needs]
+        only_as_extra = min(users, default=(False,))[0]
+        others = ", ".join(other for extra, other in users if extra == only_as_extra)
+        rows.append(f"| {name} | {size / 1e6:.1f} | {purposes.get(name, others)} |")
     return "\n".join([*rows, f"| all | {total / 1e6:.0f} | |"])
 
 
 def main() -> None:
-    """Build, install, and race."""
+    """Build the package, install it and run a race."""
     dist = Path(sys.argv[1] if len(sys.argv) > 1 else ROOT / "dist").absolute()
-    run([sys.executable, "-m", "hatchling", "build", "-d", dist], ROOT)
-    with tempfile.TemporaryDirectory() as made:
-        folder = Path(made)
+    run_command([sys.executable, "-m", "hatchling", "build", "-d", dist], ROOT)
+    with tempfile.TemporaryDirectory() as temporary:
+        directory = Path(temporary)
         index = ("--find-links", dist, "--only-binary", ":all:")
-        run([sys.executable, "-m", "venv", "env"], folder)
-        run([folder / "env/bin/pip", "install", "--quiet", *index, NAME], folder)
-        put(ROOT / "docs" / "PYTHON.md", "what is installed", contents(folder / "env/bin/python"))
-        agent = f"{sys.executable} {folder / 'agent.py'}"
+        run_command([sys.executable, "-m", "venv", "env"], directory)
+        run_command([directory / "env/bin/pip", "install", "--quiet", *index, NAME], directory)
+        write_section(
+            ROOT / "docs" / "PYTHON.md",
+            "what is installed",
+            format_package_table(directory / "env/bin/python"),
+        )
+        agent = f"{sys.executable} {directory / 'agent.py'}"
         race = ("race", "make the tests pass", "--agent", agent)
-        run([folder / "env/bin/waggle", *race], project(folder / "installed"))
+        run_command([directory / "env/bin/waggle", *race], create_project(directory / "installed"))
         if shutil.which("uvx"):
-            words = ["uvx", "--find-links", str(dist), "--from", NAME, "waggle", *race]
-            run(words, project(folder / "uvx"), UV_NO_CACHE="1")
+            argv = ["uvx", "--find-links", str(dist), "--from", NAME, "waggle", *race]
+            run_command(argv, create_project(directory / "uvx"), UV_NO_CACHE="1")
 
 
 if __name__ == "__main__":

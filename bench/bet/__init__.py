@@ -1,9 +1,9 @@
-"""What agents with logs of their own are worth, beside agents with a coordinator.
+"""Compare agents that keep their own logs with agents that use a coordinator.
 
-- `protocols.py`: whom a write has to reach
-- `attempts.py`, `outages.py`: what chance decides in a night
-- `view.py`, `night.py`: the night itself
-- `figures.py`, `plots.py`: many nights in numbers and pictures
-- `real.py`, `raft.py`, `chains.py`: the same by real workers, etcd and repair agents
-- `article.py`, with its text in `article.md`: the page that comes of it
+- `protocols.py`: which devices a write has to reach
+- `attempts.py`, `outages.py`: the random inputs of a simulated queue run
+- `view.py`, `simulation.py`: the simulation
+- `figures.py`, `plots.py`: statistics and plots over many runs
+- `real.py`, `raft.py`, `chains.py`: validation with real workers, etcd and repair agents
+- `article.py`: renders `article.md` with the results
 """

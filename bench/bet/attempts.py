@@ -1,7 +1,7 @@
-"""What agents do with tasks: recorded attempts, or such as are drawn from the rates of `RATES`.
+"""Agents' attempts at tasks, either recorded or drawn from `RATES`.
 
-Each attempt of a night is drawn before it begins, so that all protocols meet the same luck, and so
-that real workers can be given the very attempts that the model had.
+All attempts of a run are drawn before it starts, so that every protocol gets the same random inputs
+and real workers can be given exactly the attempts that the model had.
 """
 
 from __future__ import annotations
@@ -22,87 +22,97 @@ AGENTS = (
     "goose_claude-4-opus",
     "openhands_claude-4-sonnet",
 )
-"""Those of the recorded agents that make five different pairs of maker and model."""
-TRIES = 16
-"""So many attempts at a task are drawn; a night that wants more begins with the first again."""
+"""The recorded agents that form five different pairs of vendor and model."""
+ATTEMPTS_PER_TASK = 16
+"""The number of attempts drawn for each task. A run that needs more starts over with the first."""
 
 
-class Kind(Struct, frozen=True):
-    """Tasks of one difficulty, a fifth of all."""
+class Difficulty(Struct, frozen=True):
+    """One quintile of the tasks, by difficulty."""
 
     right: float
-    """The share of attempts that end right."""
+    """The share of attempts that are correct."""
     minutes: float
-    """Half of the attempts take less."""
+    """The median duration of an attempt."""
 
 
-RATES = (Kind(0.0, 6.8), Kind(0.16, 5.7), Kind(0.55, 5.5), Kind(0.78, 4.8), Kind(0.97, 2.9))
-"""As the recorded attempts were, by fifths of the tasks."""
-SPREAD = 0.7
-"""The standard deviation of the logarithm of an attempt's time."""
-LONGEST_S = 900.0
+RATES = (
+    Difficulty(0.0, 6.8),
+    Difficulty(0.16, 5.7),
+    Difficulty(0.55, 5.5),
+    Difficulty(0.78, 4.8),
+    Difficulty(0.97, 2.9),
+)
+"""The rates of the recorded attempts, by quintile."""
+LOG_DURATION_STDEV = 0.7
+"""The standard deviation of the logarithm of an attempt's duration."""
+DURATION_MAX_S = 900.0
 
 
 class Attempt(Struct, frozen=True):
-    """One try of an agent at a task, with all the luck that it will have."""
+    """One attempt at a task, with all the random numbers that decide its fate."""
 
     right: bool
     seconds: float
     test: float
-    """Where it is wrong: the tests pass it if this is less than the share that they miss."""
+    """A wrong attempt passes the tests if this is less than their miss rate."""
     votes: tuple[float, ...]
-    """By device: it misjudges the result if this is less than the share of its errors."""
+    """For each device: it misjudges the candidate if this is less than its error rate."""
 
 
-Recorded = Sequence[Sequence[tuple[bool, float]]]
-"""For each task, how its attempts ended and how long they took."""
+AttemptPool = Sequence[Sequence[tuple[bool, float]]]
+"""For each task, whether each attempt was correct and how long it took."""
 
 
-def recorded(folder: Path) -> Recorded:
+def read_recorded_attempts(directory: Path) -> AttemptPool:
     """Read the attempts of five agents from `attempts.csv.gz`."""
     tasks: dict[str, list[tuple[bool, float]]] = {}
-    with gzip.open(folder / "attempts.csv.gz", "rt", encoding="utf-8", newline="") as file:
+    with gzip.open(directory / "attempts.csv.gz", "rt", encoding="utf-8", newline="") as file:
         for row in csv.DictReader(file):
             if row["agent"] in AGENTS and row["seconds"]:
-                took = min(float(row["seconds"]), LONGEST_S)
-                tasks.setdefault(row["task"], []).append((row["right"] == "1", took))
+                duration = min(float(row["seconds"]), DURATION_MAX_S)
+                tasks.setdefault(row["task"], []).append((row["right"] == "1", duration))
     if not tasks:
-        raise ValueError(f"{folder}/attempts.csv.gz has no attempt of {', '.join(AGENTS)}")
+        raise ValueError(f"{directory}/attempts.csv.gz has no attempt of {', '.join(AGENTS)}")
     return [tasks[name] for name in sorted(tasks)]
 
 
-def drawn(chance: random.Random, tasks: int = 80, each: int = 25) -> Recorded:
-    """Draw as many attempts as were recorded, from the rates alone."""
+def draw_attempt_pool(rng: random.Random, tasks: int = 80, per_task: int = 25) -> AttemptPool:
+    """Draw as many attempts as were recorded, using only the rates."""
     return [
-        [_one(chance, RATES[number * len(RATES) // tasks]) for _ in range(each)]
+        [_draw_sample(rng, RATES[number * len(RATES) // tasks]) for _ in range(per_task)]
         for number in range(tasks)
     ]
 
 
-def _one(chance: random.Random, kind: Kind) -> tuple[bool, float]:
-    took = 60 * kind.minutes * math.exp(chance.gauss(0, SPREAD))
-    return chance.random() < kind.right, min(took, LONGEST_S)
+def _draw_sample(rng: random.Random, kind: Difficulty) -> tuple[bool, float]:
+    duration = 60 * kind.minutes * math.exp(rng.gauss(0, LOG_DURATION_STDEV))
+    return rng.random() < kind.right, min(duration, DURATION_MAX_S)
 
 
-def luck(chance: random.Random, pool: Recorded, tasks: int, devices: int) -> list[list[Attempt]]:
-    """Draw a night: for each of its tasks the attempts that there will be, in their order.
+def draw_run_attempts(
+    rng: random.Random, pool: AttemptPool, tasks: int, devices: int
+) -> list[list[Attempt]]:
+    """Draw the attempts of one run: for each task, its attempts in order.
 
-    Half of the errors of tests are the task's, and half of those of voters are the result's: then
-    another attempt, or another voter, errs as well.
+    Half of the test errors are specific to the task, and half of the voter errors to the candidate,
+    so that other attempts or voters make the same error.
     """
-    found = []
+    attempts = []
     for _ in range(tasks):
-        known = chance.choice(pool)
-        blind = chance.random()
-        found.append([_attempt(chance, known, blind, devices) for _ in range(TRIES)])
-    return found
+        samples = rng.choice(pool)
+        blind = rng.random()
+        attempts.append(
+            [_draw_attempt(rng, samples, blind, devices) for _ in range(ATTEMPTS_PER_TASK)]
+        )
+    return attempts
 
 
-def _attempt(
-    chance: random.Random, known: Sequence[tuple[bool, float]], blind: float, devices: int
+def _draw_attempt(
+    rng: random.Random, samples: Sequence[tuple[bool, float]], blind: float, devices: int
 ) -> Attempt:
-    draw = chance.random
-    right, seconds = known[int(draw() * len(known))]
+    draw = rng.random
+    right, seconds = samples[int(draw() * len(samples))]
     test = blind if draw() < 0.5 else draw()
     doubtful = draw()
     votes = tuple(doubtful if draw() < 0.5 else draw() for _ in range(devices))

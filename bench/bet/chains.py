@@ -1,8 +1,8 @@
-"""Short chains: the same number of tries spent by one agent, by three in turn, or by three at once.
+"""Spend the same budget on one agent, on three in sequence, or on three in parallel.
 
-The repair agents of the demonstration work on the programs of ``tests/repair/programs``. They see a
-third of each program's tests, drawn anew for each seed, and all others tell what their results are
-worth: so results can pass and be wrong, as everywhere. What is spent are candidates, not seconds.
+The demo's repair agents work on the programs in ``tests/repair/programs``. They see a third of each
+program's tests, drawn for each seed, and the other tests grade their results, so a result can pass
+and still be wrong. The budget counts candidates, not seconds.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any
 from msgspec import Struct
 
 from bench import repair
-from bench.speed.measure import say
+from bench.speed.measure import report_progress
 
-import agent  # isort: skip - bench.repair knows where they lie
+import agent  # isort: skip - bench.repair puts them on the path
 import evaluate  # isort: skip
 import locate  # isort: skip
 import mutate  # isort: skip
@@ -28,51 +28,55 @@ import strategies  # isort: skip
 
 SEEDS = 12
 BUDGETS = (60, 180)
-"""Candidates for one task, all its agents together; a multiple of 6."""
-ALIKE = "broad"
-CREW = tuple(strategies.STRATEGIES)
+"""The number of candidates for one task, across all its agents; a multiple of 6."""
+DEFAULT_STRATEGY = "broad"
+ALL_STRATEGIES = tuple(strategies.STRATEGIES)
 
 Texts = evaluate.Texts
 Key = frozenset[tuple[str, str]]
-"""A candidate: its files with their texts."""
+"""A candidate: its files and their contents."""
 
 
 class Row(Struct, frozen=True, kw_only=True):
-    """What came of a way to spend a budget."""
+    """The results of one strategy with one budget."""
 
     way: str
     budget: int
     differ: bool
-    """Whether each agent has its own way of searching, or all have the broadest."""
+    """Whether each agent has its own search strategy, instead of all using the broadest."""
     right: int
     wrong: int
     tasks: int
 
 
-class Partly(evaluate.Judge):
-    """A judge that knows all tests and tells of some."""
+class PartialJudge(evaluate.Evaluator):
+    """A judge that runs all tests but reveals only some."""
 
-    def __init__(self, judge: evaluate.Judge, tests: frozenset[str]) -> None:
+    def __init__(self, judge: evaluate.Evaluator, tests: frozenset[str]) -> None:
         self.judge, self.tests, self.root = judge, tests, judge.root
 
     def run(self, texts: Texts, tests: frozenset[str] = frozenset()) -> evaluate.Outcome:
-        del tests  # all are remembered once they ran
-        found = self.judge.run(texts)
-        return evaluate.Outcome(passed=found.passed & self.tests, failed=found.failed & self.tests)
+        del tests  # all results are cached once they have run
+        outcome = self.judge.run(texts)
+        return evaluate.Outcome(
+            passed=outcome.passed & self.tests, failed=outcome.failed & self.tests
+        )
 
-    def baseline(self, texts: Texts) -> evaluate.Outcome:
+    def run_baseline(self, texts: Texts) -> evaluate.Outcome:
         return self.run(texts)
 
-    def watch(self, texts: Texts, kind: str) -> list[dict[str, Any]]:
-        return [one for one in self.judge.watch(texts, kind) if one["test"] in self.tests]
+    def trace_tests(self, texts: Texts, kind: str) -> list[dict[str, Any]]:
+        return [
+            event for event in self.judge.trace_tests(texts, kind) if event["test"] in self.tests
+        ]
 
 
-class Told(search.Search):
-    """A search that leaves out what others have tried."""
+class InformedSearch(search.Search):
+    """A search that skips the candidates that others have tried."""
 
     tried: set[Key]
 
-    def _try(
+    def _evaluate_edit(
         self,
         result: search.Result,
         base: search.Variant,
@@ -84,127 +88,133 @@ class Told(search.Search):
         if key in self.tried:
             return None
         self.tried.add(key)
-        return super()._try(result, base, edit, suspects)
+        return super()._evaluate_edit(result, base, edit, suspects)
 
 
 class Task(Struct, frozen=True):
     """A program to repair, for one seed."""
 
-    judge: Partly
+    judge: PartialJudge
     texts: Texts
     chance: random.Random
     differ: bool
 
-    def crew(self) -> list[str]:
-        """Give three agents."""
-        return self.chance.sample(CREW, 3) if self.differ else [ALIKE] * 3
+    def choose_agents(self) -> list[str]:
+        """Return the strategies of three agents."""
+        return self.chance.sample(ALL_STRATEGIES, 3) if self.differ else [DEFAULT_STRATEGY] * 3
 
-    def try_it(self, name: str, texts: Texts, many: int, tried: set[Key]) -> search.Result:
-        """Let one agent try so many candidates, beginning with some texts."""
-        one = Told(
-            judge=self.judge,
+    def run_agent(
+        self, name: str, texts: Texts, evaluations: int, tried: set[Key]
+    ) -> search.Result:
+        """Let one agent try `evaluations` candidates, starting from `texts`."""
+        agent_search = InformedSearch(
+            evaluator=self.judge,
             strategy=strategies.STRATEGIES[name],
-            budget=evaluate.Budget(seconds=float("inf"), evaluations=many),
+            budget=evaluate.Budget(seconds=float("inf"), evaluations=evaluations),
             random=random.Random(self.chance.random()),
-            keep=lambda _: None,
-            say=lambda _: None,
+            on_improvement=lambda _: None,
+            on_progress=lambda _: None,
         )
-        one.tried = tried
-        return one.run(texts)
+        agent_search.tried = tried
+        return agent_search.run(texts)
 
 
-def long(task: Task, budget: int) -> Texts:
-    """Let one agent spend it all."""
-    return task.try_it(task.crew()[0], task.texts, budget, set()).best.texts
+def run_single_agent(task: Task, budget: int) -> Texts:
+    """Spend the whole budget on one agent."""
+    return task.run_agent(task.choose_agents()[0], task.texts, budget, set()).best.texts
 
 
-def in_turn(task: Task, budget: int) -> Texts:
-    """Let three agents go on from one another, as far as the tests passed."""
+def run_in_sequence(task: Task, budget: int) -> Texts:
+    """Let three agents continue from each other's best result until the tests pass."""
     texts = task.texts
-    for name in task.crew():
-        found = task.try_it(name, texts, budget // 3, set())
-        texts = found.best.texts
-        if found.repaired:
+    for name in task.choose_agents():
+        result = task.run_agent(name, texts, budget // 3, set())
+        texts = result.best.texts
+        if result.repaired:
             break
     return texts
 
 
-def at_once(task: Task, budget: int, *, told: bool = False) -> Texts:
-    """Let three agents try at once, and three more go on from the best result."""
-    texts, known = task.texts, frozenset[Key]()
+def run_in_parallel(task: Task, budget: int, *, share_tried: bool = False) -> Texts:
+    """Run three agents in parallel, then three more from the best result."""
+    texts, tried = task.texts, frozenset[Key]()
     for _ in range(2):
-        notes = [{*known} for _ in range(3)]
+        notes = [{*tried} for _ in range(3)]
         wave = [
-            task.try_it(name, texts, budget // 6, note)
-            for name, note in zip(task.crew(), notes, strict=True)
+            task.run_agent(name, texts, budget // 6, note)
+            for name, note in zip(task.choose_agents(), notes, strict=True)
         ]
-        best = max(wave, key=_worth)
+        best = max(wave, key=_score_result)
         texts = best.best.texts
         if best.repaired:
             break
-        if told:
-            known = frozenset[Key]().union(*notes)
+        if share_tried:
+            tried = frozenset[Key]().union(*notes)
     return texts
 
 
-def _worth(result: search.Result) -> tuple[int, int]:
-    return len(result.best.outcome.passed), agent.confidence(result, confirmed=result.repaired)
+def _score_result(result: search.Result) -> tuple[int, int]:
+    return len(result.best.outcome.passed), agent.estimate_confidence(
+        result, confirmed=result.repaired
+    )
 
 
-WAYS: dict[str, Callable[[Task, int], Texts]] = {
-    "one agent, one long attempt": long,
-    "three in turn, tests between": in_turn,
-    "three at once, then three from the best": at_once,
-    "the same, told what was tried": lambda task, budget: at_once(task, budget, told=True),
+BUDGET_STRATEGIES: dict[str, Callable[[Task, int], Texts]] = {
+    "one agent, one long attempt": run_single_agent,
+    "three in turn, tests between": run_in_sequence,
+    "three at once, then three from the best": run_in_parallel,
+    "the same, told what was tried": lambda task, budget: run_in_parallel(
+        task, budget, share_tried=True
+    ),
 }
 
 
-def _program(name: str, seeds: int) -> dict[tuple[str, int, bool], list[bool | None]]:
-    """Spend each budget in each way; give right, wrong or, where tests still fail, None."""
-    found: dict[tuple[str, int, bool], list[bool | None]] = {}
-    project, hidden = repair.places(name)
-    with tempfile.TemporaryDirectory() as folder:
-        root = Path(shutil.copytree(project, Path(folder).resolve() / name))
+def _measure_program(name: str, seeds: int) -> dict[tuple[str, int, bool], list[bool | None]]:
+    """Run every strategy and budget. Each outcome is correct, wrong, or None if tests fail."""
+    outcomes: dict[tuple[str, int, bool], list[bool | None]] = {}
+    project, hidden = repair.locate_program(name)
+    with tempfile.TemporaryDirectory() as directory:
+        root = Path(shutil.copytree(project, Path(directory).resolve() / name))
         sources = agent.find_sources(root, [])
         with (
-            evaluate.Judge(repair.PYTEST, root, sources) as judge,
-            evaluate.Judge(hidden, root, sources) as others,
+            evaluate.Evaluator(repair.PYTEST, root, sources) as judge,
+            evaluate.Evaluator(hidden, root, sources) as others,
         ):
-            texts = agent.read(root, sources)
-            first = judge.baseline(texts)
-            others.baseline(texts)
+            texts = agent.read_sources(root, sources)
+            first = judge.run_baseline(texts)
+            others.run_baseline(texts)
             for seed in range(seeds):
-                tests = _seen(random.Random(f"{name}/{seed}"), first)
-                for way, spend in WAYS.items():
+                tests = _draw_visible_tests(random.Random(f"{name}/{seed}"), first)
+                for way, spend in BUDGET_STRATEGIES.items():
                     for budget in BUDGETS:
                         for differ in (False, True):
                             chance = random.Random(f"{name}/{seed}/{budget}/{differ}")
-                            task = Task(Partly(judge, tests), texts, chance, differ)
-                            ended = spend(task, budget)
-                            all_of_them = judge.run(ended), others.run(ended)
+                            task = Task(PartialJudge(judge, tests), texts, chance, differ)
+                            repaired = spend(task, budget)
+                            test_results = judge.run(repaired), others.run(repaired)
                             right = None
-                            if not all_of_them[0].failed & tests:
-                                right = not any(one.failed for one in all_of_them)
-                            found.setdefault((way, budget, differ), []).append(right)
-    return found
+                            if not test_results[0].failed & tests:
+                                right = not any(outcome.failed for outcome in test_results)
+                            outcomes.setdefault((way, budget, differ), []).append(right)
+    return outcomes
 
 
-def _seen(chance: random.Random, first: evaluate.Outcome) -> frozenset[str]:
-    """Draw the tests that agents see: a third, and at least one that fails."""
+def _draw_visible_tests(chance: random.Random, first: evaluate.Outcome) -> frozenset[str]:
+    """Draw the tests that agents see: a third, including at least one that fails."""
     tests = sorted(first.passed | first.failed)
-    some = {one for one in tests if chance.random() < 1 / 3}
-    return frozenset({*some, chance.choice(sorted(first.failed))})
+    visible = {test for test in tests if chance.random() < 1 / 3}
+    return frozenset({*visible, chance.choice(sorted(first.failed))})
 
 
-def measure(seeds: int = SEEDS, programs: Sequence[str] = ()) -> list[Row]:
-    """Spend each budget in each way on all programs."""
-    ended: dict[tuple[str, int, bool], list[bool | None]] = {}
-    for name in programs or repair.programs()[1:]:  # the demonstration's own takes too long
-        say(f"short chains: {name}")
-        for key, some in _program(name, seeds).items():
-            ended.setdefault(key, []).extend(some)
+def measure_strategies(seeds: int = SEEDS, programs: Sequence[str] = ()) -> list[Row]:
+    """Run every strategy with every budget on all programs."""
+    outcomes: dict[tuple[str, int, bool], list[bool | None]] = {}
+    for name in programs or repair.list_programs()[1:]:  # the demo's own project takes too long
+        report_progress(f"budget strategies: {name}")
+        for key, values in _measure_program(name, seeds).items():
+            outcomes.setdefault(key, []).extend(values)
     return [
-        Row(way=way, budget=budget, differ=differ, right=some.count(True),
-            wrong=some.count(False), tasks=len(some))
-        for (way, budget, differ), some in ended.items()
+        Row(way=way, budget=budget, differ=differ, right=values.count(True),
+            wrong=values.count(False), tasks=len(values))
+        for (way, budget, differ), values in outcomes.items()
     ]  # fmt: skip

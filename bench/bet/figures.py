@@ -1,4 +1,4 @@
-"""The nights that the article tells of, and the figures in its sentences."""
+"""The simulated queue runs that the article describes, and the figures that it quotes."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from statistics import mean, stdev
 
 from msgspec import Struct, structs
 
-from bench.bet.attempts import Recorded
-from bench.bet.night import Luck, Night, Outcome, Setting, draw
+from bench.bet.attempts import AttemptPool
+from bench.bet.night import Outcome, RandomInputs, Setting, Simulation, draw_inputs
 from bench.bet.protocols import (
     APPEND,
     ASLEEP,
@@ -26,9 +26,9 @@ from bench.bet.view import Checks
 NIGHTS = 100
 CUTS = (0.0, 0.05, 0.2, 0.5)
 MORE_CUTS = (0.0, 0.05, 0.1, 0.2, 0.35, 0.5)
-"""Those of the plot."""
+"""The offline shares that are plotted."""
 FULL = Setting(chains=100, steps=4)
-"""More than five agents can do in a night, so that time counts."""
+"""More work than five agents can finish in one run, so that time matters."""
 ROWS = (
     (SERVER,),
     (RAFT, PAXOS),
@@ -38,9 +38,9 @@ ROWS = (
     (ASLEEP,),
     (APPEND,),
 )
-"""Protocols that need the same devices have the same nights."""
-QUICK = 100.0
-"""Agents whose steps are so many times as short hear of others so many times as late."""
+"""Protocols that must reach the same devices have the same results."""
+FAST_AGENT_FACTOR = 100.0
+"""Agents that are this many times faster see others' entries this many times later, relatively."""
 CHECKS = {
     "none": Checks(missed=1.0, voters=0),
     "tests": Checks(voters=0),
@@ -50,8 +50,8 @@ CHECKS = {
 }
 
 
-class Value(Struct, frozen=True):
-    """A mean of several nights, with its interval of 95 %."""
+class Estimate(Struct, frozen=True):
+    """The mean over several runs, with its 95 % confidence interval."""
 
     mean: float
     half: float = 0.0
@@ -67,120 +67,154 @@ class Value(Struct, frozen=True):
 
     def __str__(self) -> str:
         text = f"{self.mean:,.{self.digits}f}".replace("-", "−")  # noqa: RUF001 - a minus sign
-        return "0" if text.strip("−0.") == "" else text  # noqa: RUF001 - the same
+        return "0" if text.strip("−0.") == "" else text  # noqa: RUF001 - likewise
 
-    def spread(self) -> str:
-        """Give it with its interval."""
+    def format_with_interval(self) -> str:
+        """Return the mean and its interval as text."""
         return f"{self} ± {self.half:.{self.digits}f}"
 
 
-def value(some: Sequence[float], digits: int = 0) -> Value:
-    """Give the mean of some nights' figures."""
-    half = 1.96 * stdev(some) / math.sqrt(len(some)) if len(some) > 1 else 0.0
-    return Value(mean(some), half, digits)
+def estimate_mean(samples: Sequence[float], digits: int = 0) -> Estimate:
+    """Return the mean of `samples` with its confidence interval."""
+    half = 1.96 * stdev(samples) / math.sqrt(len(samples)) if len(samples) > 1 else 0.0
+    return Estimate(mean(samples), half, digits)
 
 
-class Nights:
-    """Nights of every setting, all with the same luck; each is played once."""
+class Simulations:
+    """Simulated runs for any setting, all with the same random inputs. Each is computed once."""
 
-    def __init__(self, pool: Recorded, many: int) -> None:
-        self.many, self.pool = many, pool
-        self._luck = dict[tuple[int, int], list[Luck]]()
-        self._played = dict[str, list[Outcome]]()
+    def __init__(self, pool: AttemptPool, count: int) -> None:
+        self.count, self.pool = count, pool
+        self._inputs = dict[tuple[int, int], list[RandomInputs]]()
+        self._outcomes = dict[str, list[Outcome]]()
 
-    def play(self, setting: Setting) -> list[Outcome]:
-        """Play all nights of a setting."""
-        if setting.protocol.shares and not (
+    def simulate(self, setting: Setting) -> list[Outcome]:
+        """Return the outcomes of all runs with `setting`."""
+        if setting.protocol.has_shared_state and not (
             setting.cut or setting.server_cut or setting.protocol.merge_s
         ):
-            setting = structs.replace(setting, protocol=SERVER)  # nobody is ever missing
+            setting = structs.replace(setting, protocol=SERVER)  # every device is always reachable
         key = repr(setting)
-        if key not in self._played:
+        if key not in self._outcomes:
             size = (setting.chains * setting.steps, setting.devices)
-            if size not in self._luck:
-                self._luck[size] = [draw(seed, self.pool, *size) for seed in range(self.many)]
-            self._played[key] = [Night(setting, one).play() for one in self._luck[size]]
-        return self._played[key]
+            if size not in self._inputs:
+                self._inputs[size] = [
+                    draw_inputs(seed, self.pool, *size) for seed in range(self.count)
+                ]
+            self._outcomes[key] = [
+                Simulation(setting, inputs).run() for inputs in self._inputs[size]
+            ]
+        return self._outcomes[key]
 
-    def right(self, **changes: object) -> Value:
-        """Give the right results of a full night, with some things changed."""
-        return value([one.right for one in self.play(structs.replace(FULL, **changes))])
+    def estimate_correct(self, **changes: object) -> Estimate:
+        """Return the number of correct candidates in a full run, with `changes` to the setting."""
+        return estimate_mean(
+            [outcome.right for outcome in self.simulate(structs.replace(FULL, **changes))]
+        )
 
-    def wrong(self, **changes: object) -> Value:
-        """Give its wrong ones."""
-        return value([one.wrong for one in self.play(structs.replace(FULL, **changes))])
+    def estimate_wrong(self, **changes: object) -> Estimate:
+        """Return the number of accepted wrong candidates, with `changes` to the setting."""
+        return estimate_mean(
+            [outcome.wrong for outcome in self.simulate(structs.replace(FULL, **changes))]
+        )
 
-    def gain(self, one: Setting, other: Setting, digits: int = 0) -> Value:
-        """Give how many more right results one setting has, night by night."""
-        pairs = zip(self.play(one), self.play(other), strict=True)
-        return value([two.right - than.right for two, than in pairs], digits)
+    def estimate_gain(self, setting: Setting, reference: Setting, digits: int = 0) -> Estimate:
+        """Return the paired difference in correct candidates between `setting` and `reference`."""
+        pairs = zip(self.simulate(setting), self.simulate(reference), strict=True)
+        return estimate_mean(
+            [outcome.right - reference_outcome.right for outcome, reference_outcome in pairs],
+            digits,
+        )
 
 
-def _set(**changes: object) -> Setting:
+def _vary_setting(**changes: object) -> Setting:
     return structs.replace(FULL, **changes)
 
 
-def figures(nights: Nights) -> dict[str, Value]:
-    """Give every figure that sentences have of the model."""
-    found = {
-        "append_0": nights.right(),
-        "append_20": nights.right(cut=0.2),
-        "server_0": nights.right(protocol=SERVER),
-        "server_20": nights.right(protocol=SERVER, cut=0.2),
-        "all_20": nights.right(protocol=TWO_PHASE, cut=0.2),
+def compute_figures(nights: Simulations) -> dict[str, Estimate]:
+    """Return every figure from the model that the article quotes."""
+    values = {
+        "append_0": nights.estimate_correct(),
+        "append_20": nights.estimate_correct(cut=0.2),
+        "server_0": nights.estimate_correct(protocol=SERVER),
+        "server_20": nights.estimate_correct(protocol=SERVER, cut=0.2),
+        "all_20": nights.estimate_correct(protocol=TWO_PHASE, cut=0.2),
     }
     for name, cut in (("0", 0.0), ("20", 0.2), ("50", 0.5)):
-        found[f"gain_{name}"] = nights.gain(_set(cut=cut), _set(protocol=SERVER, cut=cut), 1)
+        values[f"gain_{name}"] = nights.estimate_gain(
+            _vary_setting(cut=cut), _vary_setting(protocol=SERVER, cut=cut), 1
+        )
     hosted = {"cut": 0.2, "hosted": True}
-    found["gain_hosted"] = nights.gain(_set(**hosted), _set(protocol=SERVER, **hosted), 1)
-    away = _set(protocol=SERVER, server_cut=0.1)
-    found["gain_away"] = nights.gain(_set(), away, 1)
-    found["gain_away_raft"] = nights.gain(_set(protocol=RAFT), away, 1)
+    values["gain_hosted"] = nights.estimate_gain(
+        _vary_setting(**hosted), _vary_setting(protocol=SERVER, **hosted), 1
+    )
+    away = _vary_setting(protocol=SERVER, server_cut=0.1)
+    values["gain_away"] = nights.estimate_gain(_vary_setting(), away, 1)
+    values["gain_away_raft"] = nights.estimate_gain(_vary_setting(protocol=RAFT), away, 1)
     few = {"chains": 30, "cut": 0.2}
-    found["gain_few"] = nights.gain(_set(**few), _set(protocol=SERVER, **few), 1)
-    found["asleep"] = nights.right(protocol=ASLEEP)
-    found["raced"] = nights.right(race=3)
-    late = _set(hear_s=600.0)
-    found["late_lost"] = nights.gain(_set(protocol=SERVER), late)
-    found["quick_lost"] = nights.gain(_set(protocol=SERVER), _set(hear_s=QUICK * 60.0))
-    perfect, tested = (_set(checks=CHECKS[name]) for name in ("perfect tests", "tests"))
-    found["perfect_gain"] = nights.gain(perfect, tested)
-    found |= _doubled(nights) | _joined(nights) | _times(nights.pool)
+    values["gain_few"] = nights.estimate_gain(
+        _vary_setting(**few), _vary_setting(protocol=SERVER, **few), 1
+    )
+    values["asleep"] = nights.estimate_correct(protocol=ASLEEP)
+    values["raced"] = nights.estimate_correct(race=3)
+    late = _vary_setting(hear_s=600.0)
+    values["late_lost"] = nights.estimate_gain(_vary_setting(protocol=SERVER), late)
+    values["quick_lost"] = nights.estimate_gain(
+        _vary_setting(protocol=SERVER), _vary_setting(hear_s=FAST_AGENT_FACTOR * 60.0)
+    )
+    perfect, tested = (_vary_setting(checks=CHECKS[name]) for name in ("perfect tests", "tests"))
+    values["perfect_gain"] = nights.estimate_gain(perfect, tested)
+    values |= (
+        _estimate_duplicate_work(nights)
+        | _estimate_joining(nights)
+        | _summarize_durations(nights.pool)
+    )
     for key, name in {"none": "none", "tests": "tests", "vote": "tests, a vote"}.items():
-        found[f"wrong_{key}"] = nights.wrong(checks=CHECKS[name])
-    return found
+        values[f"wrong_{key}"] = nights.estimate_wrong(checks=CHECKS[name])
+    return values
 
 
-def _doubled(nights: Nights) -> dict[str, Value]:
-    """Count how many of 1,000 attempts repeat what another device is at."""
-    found = {}
+def _estimate_duplicate_work(nights: Simulations) -> dict[str, Estimate]:
+    """Return how many of 1,000 attempts duplicate what another device is working on."""
+    values = {}
     for name, cut, digits in (("online", 0.0, 1), ("cut", 0.2, 0)):
-        shares = [1000 * one.doubled / one.attempts for one in nights.play(_set(cut=cut))]
-        found[f"doubled_{name}"] = value(shares, digits)
-    return found
+        shares = [
+            1000 * outcome.doubled / outcome.attempts
+            for outcome in nights.simulate(_vary_setting(cut=cut))
+        ]
+        values[f"doubled_{name}"] = estimate_mean(shares, digits)
+    return values
 
 
-def _joined(nights: Nights) -> dict[str, Value]:
-    """Tell what it brings to let idle agents join others, where there are few tasks."""
+def _estimate_joining(nights: Simulations) -> dict[str, Estimate]:
+    """Return the effect of letting idle agents join others when there are few tasks."""
     few = {"chains": 3, "steps": 6}
-    alone, joined = (nights.play(_set(join=join, **few)) for join in (False, True))
-    both = [(one, two) for one, two in zip(alone, joined, strict=True) if one.right and two.right]
-    before, after = (mean(pair[place].last_s for pair in both) for place in (0, 1))
-    more = mean(one.attempts for one in joined) / mean(one.attempts for one in alone)
+    alone, joined = (nights.simulate(_vary_setting(join=join, **few)) for join in (False, True))
+    both = [
+        (outcome, other)
+        for outcome, other in zip(alone, joined, strict=True)
+        if outcome.right and other.right
+    ]
+    before, after = (mean(pair[index].last_s for pair in both) for index in (0, 1))
+    more = mean(outcome.attempts for outcome in joined) / mean(
+        outcome.attempts for outcome in alone
+    )
     return {
-        "join_saved": Value(100 * (1 - after / before)),
-        "join_more": Value(100 * (more - 1)),
-        "gain_join": nights.gain(_set(**few), _set(join=False, **few), 1),
+        "join_saved": Estimate(100 * (1 - after / before)),
+        "join_more": Estimate(100 * (more - 1)),
+        "gain_join": nights.estimate_gain(
+            _vary_setting(**few), _vary_setting(join=False, **few), 1
+        ),
     }
 
 
-def _times(pool: Recorded) -> dict[str, Value]:
-    """Tell how many attempts a time limit of 10 minutes would end, and how many right ones."""
-    ended = [one for task in pool for one in task]
-    right = [seconds for is_right, seconds in ended if is_right]
+def _summarize_durations(pool: AttemptPool) -> dict[str, Estimate]:
+    """Return how many attempts, and how many correct ones, a 10-minute limit would cut off."""
+    samples = [sample for task in pool for sample in task]
+    right = [seconds for is_right, seconds in samples if is_right]
     return {
-        "slow": Value(100 * mean(seconds > 600 for _, seconds in ended)),
-        "slow_right": Value(100 * mean(seconds > 600 for seconds in right)),
-        "half_right": Value(100 * len(right) / len(ended)),
-        "minutes": Value(sorted(seconds for _, seconds in ended)[len(ended) // 2] / 60),
+        "slow": Estimate(100 * mean(seconds > 600 for _, seconds in samples)),
+        "slow_right": Estimate(100 * mean(seconds > 600 for seconds in right)),
+        "half_right": Estimate(100 * len(right) / len(samples)),
+        "minutes": Estimate(sorted(seconds for _, seconds in samples)[len(samples) // 2] / 60),
     }

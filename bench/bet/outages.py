@@ -1,4 +1,4 @@
-"""When devices are cut off, and from when on a write gets through."""
+"""When devices are offline, and when a write can get through."""
 
 from __future__ import annotations
 
@@ -8,81 +8,84 @@ from collections.abc import Sequence
 
 from bench.bet.protocols import Protocol
 
-CUT_S = 1800.0
-"""How long a device is cut off at a time, on average."""
+MEAN_OUTAGE_S = 1800.0
+"""The mean duration of an outage."""
 
 Spans = Sequence[float]
-"""When something changes: it holds from the start to the first time, then not, and so on."""
+"""The times at which availability changes: up from the start until the first, then down, and so on.
+"""
 
 
-def draw(chance: random.Random, share: float, seconds: float) -> Spans:
-    """Draw when a device is online, if it is cut off for such a share of the time."""
+def draw_outages(rng: random.Random, share: float, seconds: float) -> Spans:
+    """Draw when a device is online, given the `share` of the time that it is offline."""
     if not share:
         return ()
-    found: list[float] = []
-    on, at = chance.random() >= share, 0.0
+    transitions: list[float] = []
+    on, at = rng.random() >= share, 0.0
     if not on:
-        found.append(0.0)
-    while at < 2 * seconds:  # what is under way in the end may still be looked up
-        at += chance.expovariate(1 / (CUT_S * (1 - share) / share if on else CUT_S))
-        found.append(at)
+        transitions.append(0.0)
+    while at < 2 * seconds:  # work that is in progress at the end may look further ahead
+        at += rng.expovariate(1 / (MEAN_OUTAGE_S * (1 - share) / share if on else MEAN_OUTAGE_S))
+        transitions.append(at)
         on = not on
-    return found
+    return transitions
 
 
-def holds(spans: Spans, at: float) -> bool:
-    """Tell whether it holds at a time."""
+def is_available(spans: Spans, at: float) -> bool:
+    """Return whether `spans` is up at the time `at`."""
     return not bisect_right(spans, at) % 2
 
 
-def since(spans: Spans, at: float) -> float:
-    """Give the last time up to `at` when it held."""
-    place = bisect_right(spans, at)
-    return spans[place - 1] if place % 2 else at
+def find_last_available(spans: Spans, at: float) -> float:
+    """Return the last time up to `at` at which `spans` was up."""
+    index = bisect_right(spans, at)
+    return spans[index - 1] if index % 2 else at
 
 
-def when(spans: Spans, at: float) -> float:
-    """Give the first time from `at` on when it holds."""
-    place = bisect_right(spans, at)
-    return at if not place % 2 else spans[place] if place < len(spans) else float("inf")
+def find_next_available(spans: Spans, at: float) -> float:
+    """Return the first time from `at` onwards at which `spans` is up."""
+    index = bisect_right(spans, at)
+    return at if not index % 2 else spans[index] if index < len(spans) else float("inf")
 
 
-def worked(spans: Spans, at: float, seconds: float) -> float:
-    """Give when work of so many seconds is done, if it rests while this does not hold."""
-    place = bisect_right(spans, at)
-    if place % 2:
-        at = when(spans, at)
-        place += 1
-    while place < len(spans) and at + seconds > spans[place]:
-        seconds -= spans[place] - at
-        at = spans[place + 1] if place + 1 < len(spans) else float("inf")
-        place += 2
+def find_finish_time(spans: Spans, at: float, seconds: float) -> float:
+    """Return when `seconds` of work are finished, if it pauses while `spans` is down."""
+    index = bisect_right(spans, at)
+    if index % 2:
+        at = find_next_available(spans, at)
+        index += 1
+    while index < len(spans) and at + seconds > spans[index]:
+        seconds -= spans[index] - at
+        at = spans[index + 1] if index + 1 < len(spans) else float("inf")
+        index += 2
     return at + seconds
 
 
-def writable(protocol: Protocol, online: Sequence[Spans], server: Spans) -> list[Spans]:
-    """Work out for each device when it reaches whom a protocol wants."""
+def compute_write_availability(
+    protocol: Protocol, online: Sequence[Spans], server: Spans
+) -> list[Spans]:
+    """Return for each device when it can reach the devices that `protocol` requires."""
     if protocol.reach in {"server", "person"}:
-        return [_all([one, server], 2) for one in online]
-    enough = protocol.quorum(len(online))
+        return [_combine_spans([timeline, server], 2) for timeline in online]
+    enough = protocol.compute_quorum(len(online))
     if not any(online) or enough == 1:
         return list(online)
-    many = _all(online, enough)
-    return [_all([one, many], 2) for one in online]
+    quorum_spans = _combine_spans(online, enough)
+    return [_combine_spans([timeline, quorum_spans], 2) for timeline in online]
 
 
-def _all(spans: Sequence[Spans], enough: int) -> Spans:
-    """Work out when so many of some hold at once."""
+def _combine_spans(spans: Sequence[Spans], enough: int) -> Spans:
+    """Return when at least `enough` of `spans` are up simultaneously."""
     if not any(spans):
         return ()
     changes = sorted(
-        (at, -1 if place % 2 == 0 else 1) for one in spans for place, at in enumerate(one)
+        (at, -1 if index % 2 == 0 else 1) for timeline in spans for index, at in enumerate(timeline)
     )
-    count, found = len(spans), list[float]()
-    for place, (at, step) in enumerate(changes):
+    count, transitions = len(spans), list[float]()
+    for index, (at, step) in enumerate(changes):
         count += step
-        if place + 1 < len(changes) and changes[place + 1][0] == at:
+        if index + 1 < len(changes) and changes[index + 1][0] == at:
             continue
-        if (count >= enough) == bool(len(found) % 2):
-            found.append(at)
-    return found
+        if (count >= enough) == bool(len(transitions) % 2):
+            transitions.append(at)
+    return transitions

@@ -1,7 +1,7 @@
-"""Who has to be reached for a write, and by how many messages, if nothing fails.
+"""Which devices a write must reach, and how many messages it takes if nothing fails.
 
-Each count is of one write on a device that is not the coordinator, until it is acknowledged. They
-follow the rounds that the papers describe, with every device asked and every device answering.
+Each count is for one write on a device that is not the coordinator, up to its acknowledgment. The
+counts follow the rounds in the papers, with every device being asked and answering.
 """
 
 from __future__ import annotations
@@ -15,28 +15,28 @@ Reach = Literal["nobody", "server", "majority", "two thirds", "all", "person"]
 
 
 class Protocol(Struct, frozen=True, kw_only=True):
-    """How devices come to agree on who does what, and on what was done."""
+    """How devices agree on who does what, and on what was done."""
 
     name: str
     reach: Reach
     messages: Callable[[int], int]
-    """Messages for a write, from how many devices there are."""
+    """The number of messages for one write, given the number of devices."""
     paper: str = ""
     merge_s: float = 0.0
-    """How often a person merges; 0: nobody has to."""
+    """The interval at which a person merges, or 0 if nobody has to."""
 
-    def quorum(self, devices: int) -> int:
-        """So many devices have to reach one another, the writer among them."""
+    def compute_quorum(self, devices: int) -> int:
+        """Return how many devices must reach each other, including the writer."""
         if self.reach == "majority":
             return devices // 2 + 1
         if self.reach == "two thirds":
-            liars = (devices - 1) // 3
-            return (devices + liars) // 2 + 1
+            faulty = (devices - 1) // 3
+            return (devices + faulty) // 2 + 1
         return devices if self.reach == "all" else 1
 
     @property
-    def shares(self) -> bool:
-        """Whether all devices see one state; else each has its own log, and hears of others."""
+    def has_shared_state(self) -> bool:
+        """Whether all devices see one state. Otherwise each has its own log and syncs the others."""
         return self.reach != "nobody"
 
 

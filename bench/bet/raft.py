@@ -1,7 +1,7 @@
-"""Raft's row beside a real cluster: etcd, on which waggle's ledger can lie.
+"""Validate the Raft row with a real cluster of etcd, which can host waggle's ledger.
 
-Five members on this machine. What they send one another is counted by the kernel (`ss`), less what
-they send when nobody writes. Then one member after the other is killed, the leader first.
+Five members run on this machine. The kernel (`ss`) counts the packets between them, and idle
+traffic is subtracted. Then the members are killed one by one, starting with the leader.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from typing import Any
 
 from msgspec import Struct
 
-from bench.once.servers import free_port
-from bench.speed.measure import say
+from bench.once.servers import find_free_port
+from bench.speed.measure import report_progress
 from waggle.base.errors import WaggleError
 from waggle.ledger.on_etcd import EtcdLedger
 
@@ -34,134 +34,142 @@ _SENT = re.compile(r"data_segs_out:(\d+)")
 
 
 class Raft(Struct, frozen=True, kw_only=True):
-    """What was seen of a real cluster."""
+    """Measurements of a real cluster."""
 
     members: int
     packets: float
-    """Between members, for a write."""
+    """Packets between members for each write."""
     killed: int
-    """So many members were killed, and it went on writing; with one more it did not."""
+    """The largest number of killed members with which writes still succeeded."""
     leader_s: float
-    """From when the leader was killed until the next write was done."""
+    """The time from killing the leader to the next successful write."""
 
 
 class Cluster:
-    """Members of etcd, each a process."""
+    """An etcd cluster with one process for each member."""
 
-    def __init__(self, folder: Path, many: int) -> None:
-        self.clients, self.peers = ([free_port() for _ in range(many)] for _ in range(2))
+    def __init__(self, directory: Path, size: int) -> None:
+        self.clients, self.peers = ([find_free_port() for _ in range(size)] for _ in range(2))
         names = [f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(self.peers)]
         self.members = [
-            self._start(folder / str(number), number, ",".join(names)) for number in range(many)
+            self._start_member(directory / str(number), number, ",".join(names))
+            for number in range(size)
         ]
         self._numbers = count()
         hosts = ",".join(f"127.0.0.1:{port}" for port in self.clients)
         self.ledger = EtcdLedger(f"etcd://{hosts}/bet", "main", {})
 
-    def _start(self, folder: Path, number: int, everybody: str) -> subprocess.Popen[bytes]:
+    def _start_member(
+        self, directory: Path, number: int, initial_cluster: str
+    ) -> subprocess.Popen[bytes]:
         client, peer = (f"http://127.0.0.1:{ports[number]}" for ports in (self.clients, self.peers))
         argv = (
-            "etcd", f"--name=m{number}", f"--data-dir={folder}", f"--initial-cluster={everybody}",
-            f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
-            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-        )  # fmt: skip
+            "etcd",
+            f"--name=m{number}",
+            f"--data-dir={directory}",
+            f"--initial-cluster={initial_cluster}",
+            f"--listen-client-urls={client}",
+            f"--advertise-client-urls={client}",
+            f"--listen-peer-urls={peer}",
+            f"--initial-advertise-peer-urls={peer}",
+        )
         return subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def begin(self) -> None:
-        """Wait until they have a leader, and begin a ledger."""
-        until = time.monotonic() + START_S
+    def initialize_ledger(self) -> None:
+        """Wait until a leader is elected, and initialize a ledger."""
+        deadline = time.monotonic() + START_S
         while True:
             try:
-                self.ledger.take_over({})
+                self.ledger.initialize({})
             except WaggleError:
-                if time.monotonic() > until:
+                if time.monotonic() > deadline:
                     raise
                 time.sleep(0.2)
             else:
                 return
 
-    def write(self, times: int = 1) -> None:
-        """Write new keys, one after the other."""
+    def write_keys(self, times: int = 1) -> None:
+        """Write new keys sequentially."""
         for _ in range(times):
             self.ledger.put(f"key-{next(self._numbers)}", b"value", None)
 
-    def leader(self) -> int:
-        """Tell which member leads."""
+    def find_leader(self) -> int:
+        """Return the number of the leading member."""
         ids = dict[str, int]()
         for number, port in enumerate(self.clients):
-            found = _status(port)
-            ids[found["header"]["member_id"]] = number
-        return ids[found["leader"]]
+            status = _fetch_status(port)
+            ids[status["header"]["member_id"]] = number
+        return ids[status["leader"]]
 
-    def sent(self) -> int:
-        """Count the packets with data that members have sent one another."""
-        done = subprocess.run(["ss", "-tniH"], capture_output=True, text=True, check=True)
-        lines, total = done.stdout.splitlines(), 0
-        for line, more in pairwise(lines):
-            ends = {int(word.rpartition(":")[2]) for word in line.split()[3:5] if line[0] != "\t"}
-            if ends & {*self.peers} and (found := _SENT.search(more)):
-                total += int(found[1])
+    def count_sent_packets(self) -> int:
+        """Return the number of data packets that members have sent to each other."""
+        completed = subprocess.run(["ss", "-tniH"], capture_output=True, text=True, check=True)
+        lines, total = completed.stdout.splitlines(), 0
+        for line, details in pairwise(lines):
+            ports = {int(word.rpartition(":")[2]) for word in line.split()[3:5] if line[0] != "\t"}
+            if ports & {*self.peers} and (match := _SENT.search(details)):
+                total += int(match[1])
         return total
 
-    def kill(self, number: int) -> None:
-        """Kill a member, as a machine dies."""
+    def kill_member(self, number: int) -> None:
+        """Kill a member, as if its machine had crashed."""
         os.kill(self.members[number].pid, signal.SIGKILL)
 
-    def end(self) -> None:
-        """End all members."""
-        for one in self.members:
-            os.kill(one.pid, signal.SIGKILL)
-            one.wait()
+    def stop(self) -> None:
+        """Kill all members."""
+        for member in self.members:
+            os.kill(member.pid, signal.SIGKILL)
+            member.wait()
 
 
-def _status(port: int) -> dict[str, Any]:
-    line = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
-    line.request("POST", "/v3/maintenance/status", "{}")
-    found: dict[str, Any] = json.loads(line.getresponse().read())
-    line.close()
-    return found
+def _fetch_status(port: int) -> dict[str, Any]:
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
+    connection.request("POST", "/v3/maintenance/status", "{}")
+    status: dict[str, Any] = json.loads(connection.getresponse().read())
+    connection.close()
+    return status
 
 
 @contextmanager
-def cluster(folder: Path, many: int) -> Iterator[Cluster]:
-    """Run members for a while."""
-    found = Cluster(folder, many)
+def run_cluster(directory: Path, size: int) -> Iterator[Cluster]:
+    """Run a cluster for the duration of the context."""
+    cluster = Cluster(directory, size)
     try:
-        found.begin()
-        yield found
+        cluster.initialize_ledger()
+        yield cluster
     finally:
-        found.end()
+        cluster.stop()
 
 
-def measure(folder: Path, members: int = MEMBERS, writes: int = WRITES) -> Raft:
-    """Count what a write takes, and how many members have to be there."""
-    with cluster(folder, members) as found:
-        found.write(10)
-        before, began = found.sent(), time.monotonic()
+def measure_raft(directory: Path, members: int = MEMBERS, writes: int = WRITES) -> Raft:
+    """Measure the packets per write and the number of failures that the cluster tolerates."""
+    with run_cluster(directory, members) as cluster:
+        cluster.write_keys(10)
+        before, began = cluster.count_sent_packets(), time.monotonic()
         time.sleep(IDLE_S)
-        idle = (found.sent() - before) / (time.monotonic() - began)
-        before, began = found.sent(), time.monotonic()
-        found.write(writes)
-        packets = found.sent() - before - idle * (time.monotonic() - began)
-        first = found.leader()
-        found.kill(first)
+        idle = (cluster.count_sent_packets() - before) / (time.monotonic() - began)
+        before, began = cluster.count_sent_packets(), time.monotonic()
+        cluster.write_keys(writes)
+        packets = cluster.count_sent_packets() - before - idle * (time.monotonic() - began)
+        first = cluster.find_leader()
+        cluster.kill_member(first)
         began = time.monotonic()
         leader_s, killed = 0.0, 1
         with suppress(WaggleError):
-            for number in (one for one in range(members) if one != first):
+            for number in (member for member in range(members) if member != first):
                 while True:
                     try:
-                        found.write()
+                        cluster.write_keys()
                         break
                     except WaggleError:
                         if time.monotonic() > began + START_S:
                             raise
                 leader_s = leader_s or time.monotonic() - began
-                found.kill(number)
+                cluster.kill_member(number)
                 killed, began = killed + 1, time.monotonic()
     result = Raft(
         members=members, packets=round(packets / writes, 1), killed=killed - 1,
         leader_s=round(leader_s, 1),
     )  # fmt: skip
-    say(f"{result}")
+    report_progress(f"{result}")
     return result

@@ -1,8 +1,8 @@
-"""A night of the model, worked off by real `waggle work`.
+"""Validate the model by processing the same queue with real `waggle work`.
 
-Real devices, each with its own clone and worker, and scripted agents that do what the model drew:
-they take as long, only `SPEED` times faster, and are as often wrong. Rests after a failure are as
-much shorter. What waggle itself takes is not, so the model is given it: `lag_s`.
+Each real device has its own clone and worker, and scripted agents do what the model drew: they are
+wrong as often and take as long, divided by `SPEED`. Backoff after a failure is shortened by the
+same factor. waggle's own overhead is not, so the model receives it as `lag_s`.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ from statistics import mean, median, stdev
 
 from msgspec import Struct, structs
 
-from bench.bet.attempts import Attempt, Recorded
-from bench.bet.night import Luck, Night, Setting, draw
+from bench.bet.attempts import Attempt, AttemptPool
+from bench.bet.night import RandomInputs, Setting, Simulation, draw_inputs
 from bench.bet.view import Checks
 from bench.night.devices import Devices
-from bench.speed.measure import say
+from bench.speed.measure import report_progress
 
 SPEED = 60.0
 SETTING = Setting(checks=Checks(voters=0), devices=3, chains=24, steps=3, hours=4.0)
-"""Tests alone: `waggle work` takes what passes, and people vote afterwards."""
+"""Tests only: `waggle work` accepts what passes, and people vote afterwards."""
 CUTS = (0.0, 0.2)
 SEEDS = (0, 0, 1, 1)
-"""Each night is worked off twice, since chance decides who takes what."""
-ORDERS = 40
-"""So often the model plays each night: agents choose their tasks by chance."""
+"""Each queue is processed twice, because the assignment of tasks to devices is random."""
+SIMULATIONS_PER_QUEUE = 40
+"""The number of simulations of each queue, because agents choose their tasks at random."""
 
 TEST = """import glob
 words = {path: open(path).read().split()[0] for path in glob.glob("*.md")}
@@ -68,127 +68,139 @@ main()
 
 
 class Agreement(Struct, frozen=True, kw_only=True):
-    """What real workers reached in a night, beside the model's mean and spread."""
+    """What real workers achieved in one run, with the model's mean and standard deviation."""
 
     seed: int
     cut: float
     lag_s: float
-    """What went by between two attempts of a device, as long as the model's attempts are."""
+    """The delay between two attempts of a device, in model time."""
     right: int
     wrong: int
     attempts: int
     model: tuple[float, float, float]
-    """Its right and wrong results, and its attempts."""
+    """The model's correct candidates, wrong candidates and attempts."""
     spread: tuple[float, float, float]
-    """Their standard deviations, over the orders in which agents may choose their tasks."""
+    """Their standard deviations over the orders in which agents may choose tasks."""
 
 
 class Total(Struct, frozen=True, kw_only=True):
-    """What several nights came to."""
+    """The sums over several runs."""
 
     cut: float
     nights: int
     real: tuple[float, float, float]
-    """Right results, wrong ones, attempts."""
+    """Correct candidates, wrong candidates and attempts."""
     model: tuple[float, float, float]
     half: tuple[float, float, float]
-    """95 % of the model's nights lie so near."""
+    """The half-width of the interval that contains 95 % of the model's runs."""
 
-    def off(self, place: int) -> float:
-        """Tell how far a real figure lies from the model's: beyond 1 or -1 it does not agree."""
-        return (self.real[place] - self.model[place]) / self.half[place]
+    def compute_deviation(self, index: int) -> float:
+        """Return a real figure's distance from the model's. Beyond 1 or -1 they disagree."""
+        return (self.real[index] - self.model[index]) / self.half[index]
 
 
-def totals(some: Sequence[Agreement]) -> list[Total]:
-    """Add up the nights in which devices were cut off alike."""
-    found = []
-    for cut in sorted({one.cut for one in some}):
-        nights = [one for one in some if one.cut == cut]
-        real = [(one.right, one.wrong, one.attempts) for one in nights]
-        spreads = zip(*(one.spread for one in nights), strict=True)
-        found.append(
+def sum_by_offline_share(agreements: Sequence[Agreement]) -> list[Total]:
+    """Add up the runs that have the same offline share."""
+    totals = []
+    for cut in sorted({item.cut for item in agreements}):
+        nights = [item for item in agreements if item.cut == cut]
+        real = [(item.right, item.wrong, item.attempts) for item in nights]
+        spreads = zip(*(item.spread for item in nights), strict=True)
+        totals.append(
             Total(
                 cut=cut,
                 nights=len(nights),
-                real=_three(map(sum, zip(*real, strict=True))),
-                model=_three(map(sum, zip(*(one.model for one in nights), strict=True))),
-                half=_three(1.96 * math.hypot(*column) for column in spreads),
+                real=_round_triple(map(sum, zip(*real, strict=True))),
+                model=_round_triple(map(sum, zip(*(item.model for item in nights), strict=True))),
+                half=_round_triple(1.96 * math.hypot(*column) for column in spreads),
             )
         )
-    return found
+    return totals
 
 
-class Field(Devices):
-    """Devices that are cut off from their remote now and then, and one that only reads."""
+class Fleet(Devices):
+    """Devices that sometimes lose their remote, and one that only reads."""
 
     test = TEST
     agent = AGENT
 
-    def way(self, device: int) -> Path:
-        one = self.folder / f"way-{device}"
-        if not one.is_symlink():
-            one.symlink_to(self.folder / "hub.git")
-        return one
+    def get_remote_path(self, device: int) -> Path:
+        link = self.directory / f"way-{device}"
+        if not link.is_symlink():
+            link.symlink_to(self.directory / "hub.git")
+        return link
 
-    def cut(self, device: int, *, off: bool) -> None:
-        """Take a device's way to the remote, or give it back."""
+    def set_offline(self, device: int, *, off: bool) -> None:
+        """Disconnect a device from its remote, or reconnect it."""
         if off:
-            self.way(device).unlink()
+            self.get_remote_path(device).unlink()
         else:
-            self.way(device)
+            self.get_remote_path(device)
 
-    def worker(self, device: int, luck: Path) -> subprocess.Popen[bytes]:
+    def start_worker(self, device: int, attempts_dir: Path) -> subprocess.Popen[bytes]:
         """Start a device's worker."""
         clone = self.clones[device]
-        agent = (sys.executable, "-S", str(self.folder / "agent.py"), str(luck), str(device))
-        words = [sys.executable, "-c", WORKER, str(SPEED), "work", "--until", "empty"]
-        words += ["--agent", shlex.join([*agent, str(SPEED)]), "--writable", str(luck)]
-        with (self.folder / f"worker-{device}.txt").open("wb") as said:
+        agent = (
+            sys.executable,
+            "-S",
+            str(self.directory / "agent.py"),
+            str(attempts_dir),
+            str(device),
+        )
+        argv = [sys.executable, "-c", WORKER, str(SPEED), "work", "--until", "empty"]
+        argv += ["--agent", shlex.join([*agent, str(SPEED)]), "--writable", str(attempts_dir)]
+        with (self.directory / f"worker-{device}.txt").open("wb") as log:
             return subprocess.Popen(
-                [*words, "--test", f"{sys.executable} -S test.py"], cwd=clone,
-                env=self.environ(clone), start_new_session=True, stdout=said, stderr=said,
+                [*argv, "--test", f"{sys.executable} -S test.py"], cwd=clone,
+                env=self.environ(clone), start_new_session=True, stdout=log, stderr=log,
             )  # fmt: skip
 
 
-def _names(setting: Setting) -> list[list[str]]:
+def _list_task_names(setting: Setting) -> list[list[str]]:
     return [
         [f"c{chain}s{step}" for step in range(setting.steps)] for chain in range(setting.chains)
     ]
 
 
-def _word(attempt: Attempt, checks: Checks) -> str:
+def _label_attempt(attempt: Attempt, checks: Checks) -> str:
     return "right" if attempt.right else "missed" if attempt.test < checks.missed else "wrong"
 
 
-def _write(luck: Path, names: Sequence[Sequence[str]], night: Luck, checks: Checks) -> None:
-    luck.mkdir()
+def _write_attempts(
+    attempts_dir: Path, names: Sequence[Sequence[str]], inputs: RandomInputs, checks: Checks
+) -> None:
+    attempts_dir.mkdir()
     for name, attempts in zip(
-        (one for chain in names for one in chain), night.attempts, strict=True
+        (item for chain in names for item in chain), inputs.attempts, strict=True
     ):
-        tries = [(_word(one, checks), one.seconds) for one in attempts]
-        (luck / f"{name}.json").write_text(json.dumps(tries))
+        tries = [(_label_attempt(item, checks), item.seconds) for item in attempts]
+        (attempts_dir / f"{name}.json").write_text(json.dumps(tries))
 
 
-def _changes(night: Night) -> Iterator[tuple[float, int, bool]]:
-    """When devices are cut off and come back, in order."""
+def _iterate_connectivity_changes(simulation: Simulation) -> Iterator[tuple[float, int, bool]]:
+    """Yield the times at which devices go offline and come back, in order."""
     yield from sorted(
         (at, device, number % 2 == 0)
-        for device, spans in enumerate(night.online)
+        for device, spans in enumerate(simulation.online)
         for number, at in enumerate(spans)
-        if at < night.end
+        if at < simulation.end
     )
 
 
-def _lag(luck: Path) -> float:
-    """Give what usually goes by between two attempts of a device, in seconds of the model."""
-    texts = [one.read_text() for one in luck.glob("*.[0-9]*")]
-    notes = sorted(json.loads(text) for text in texts if text)  # without one: it was stopped
-    between = [two[1] - one[2] for one, two in pairwise(notes) if one[0] == two[0]]
+def _measure_lag(attempts_dir: Path) -> float:
+    """Return the median delay between two attempts of a device, in model seconds."""
+    texts = [item.read_text() for item in attempts_dir.glob("*.[0-9]*")]
+    notes = sorted(
+        json.loads(text) for text in texts if text
+    )  # an empty file: the attempt was stopped
+    between = [
+        following[1] - item[2] for item, following in pairwise(notes) if item[0] == following[0]
+    ]
     return float(median(between)) * SPEED
 
 
-def _counts(files: Mapping[str, str], names: Sequence[Sequence[str]]) -> tuple[int, int]:
-    """Count right and wrong results on the branch; what stands on a wrong one is wrong."""
+def _count_results(files: Mapping[str, str], names: Sequence[Sequence[str]]) -> tuple[int, int]:
+    """Count correct and wrong candidates on the branch. One based on a wrong one is wrong."""
     right = wrong = 0
     for chain in names:
         sound = True
@@ -199,68 +211,73 @@ def _counts(files: Mapping[str, str], names: Sequence[Sequence[str]]) -> tuple[i
     return right, wrong
 
 
-def play(folder: Path, pool: Recorded, seed: int, cut: float) -> Agreement:
-    """Let real workers and the model work off the same night."""
+def run_real_workers(directory: Path, pool: AttemptPool, seed: int, cut: float) -> Agreement:
+    """Process the same queue with real workers and with the model."""
     setting = structs.replace(SETTING, cut=cut)
-    night, names = (
-        draw(seed, pool, setting.chains * setting.steps, setting.devices),
-        _names(setting),
+    inputs, names = (
+        draw_inputs(seed, pool, setting.chains * setting.steps, setting.devices),
+        _list_task_names(setting),
     )
-    field = Field(folder, setting.devices + 1)
-    reader, luck = field.clones[-1], folder / "luck"
-    _write(luck, names, night, setting.checks)
+    fleet = Fleet(directory, setting.devices + 1)
+    reader, attempts_dir = fleet.clones[-1], directory / "luck"
+    _write_attempts(attempts_dir, names, inputs, setting.checks)
     for chain in names:
         before = list[str]()
         for name in chain:
-            before = field.add([name], *before)
-    for clone in field.clones:
-        field.waggle(clone, "sync")
-    say(f"seed {seed}, cut off {cut:.0%}: {len(night.attempts)} tasks are there")
+            before = fleet.add([name], *before)
+    for clone in fleet.clones:
+        fleet.waggle(clone, "sync")
+    report_progress(f"seed {seed}, offline {cut:.0%}: {len(inputs.attempts)} tasks added")
     began = time.monotonic()
-    workers = [field.worker(device, luck) for device in range(setting.devices)]
-    for at, device, off in _changes(Night(setting, night)):
+    workers = [fleet.start_worker(device, attempts_dir) for device in range(setting.devices)]
+    for at, device, off in _iterate_connectivity_changes(Simulation(setting, inputs)):
         time.sleep(max(0.0, began + at / SPEED - time.monotonic()))
-        field.cut(device, off=off)
+        fleet.set_offline(device, off=off)
     time.sleep(max(0.0, began + setting.hours * 3600 / SPEED - time.monotonic()))
     for worker in workers:
-        with_all = os.getpgid(worker.pid) if worker.poll() is None else 0
-        if with_all:
-            os.killpg(with_all, signal.SIGKILL)
+        process_group = os.getpgid(worker.pid) if worker.poll() is None else 0
+        if process_group:
+            os.killpg(process_group, signal.SIGKILL)
         worker.wait()
-    right, wrong = _counts(_branch(field, reader), names)
-    attempts = len(list(luck.glob("*.[0-9]*")))
-    lag = _lag(luck)
-    found = beside(seed, pool, cut, lag, (right, wrong, attempts))
-    say(f"{found}")
-    return found
+    right, wrong = _count_results(_read_branch(fleet, reader), names)
+    attempts = len(list(attempts_dir.glob("*.[0-9]*")))
+    lag = _measure_lag(attempts_dir)
+    agreement = compare_with_model(seed, pool, cut, lag, (right, wrong, attempts))
+    report_progress(f"{agreement}")
+    return agreement
 
 
-def beside(
-    seed: int, pool: Recorded, cut: float, lag_s: float, real: tuple[int, int, int]
+def compare_with_model(
+    seed: int, pool: AttemptPool, cut: float, lag_s: float, real: tuple[int, int, int]
 ) -> Agreement:
-    """Let the model play a night that real workers have worked off."""
+    """Simulate a queue that real workers have processed, and return both results."""
     setting = structs.replace(SETTING, cut=cut, lag_s=lag_s)
-    night = draw(seed, pool, setting.chains * setting.steps, setting.devices)
-    plays = [Night(setting, structs.replace(night, order=order)).play() for order in range(ORDERS)]
-    columns = list(zip(*((one.right, one.wrong, one.attempts) for one in plays), strict=True))
+    inputs = draw_inputs(seed, pool, setting.chains * setting.steps, setting.devices)
+    outcomes = [
+        Simulation(setting, structs.replace(inputs, order=order)).run()
+        for order in range(SIMULATIONS_PER_QUEUE)
+    ]
+    columns = list(
+        zip(*((item.right, item.wrong, item.attempts) for item in outcomes), strict=True)
+    )
     return Agreement(
         seed=seed, cut=cut, lag_s=round(lag_s), right=real[0], wrong=real[1], attempts=real[2],
-        model=_three(map(mean, columns)), spread=_three(map(stdev, columns)),
+        model=_round_triple(map(mean, columns)), spread=_round_triple(map(stdev, columns)),
     )  # fmt: skip
 
 
-def _three(some: Iterable[float]) -> tuple[float, float, float]:
-    one, two, three = (round(value, 1) for value in some)
-    return one, two, three
+def _round_triple(values: Iterable[float]) -> tuple[float, float, float]:
+    first, second, third = (round(value, 1) for value in values)
+    return first, second, third
 
 
-def _branch(field: Field, reader: Path) -> dict[str, str]:
-    """Read what stands on the branch, by a device that took no part."""
-    field.waggle(reader, "sync")
-    field.waggle(reader, "next")
+def _read_branch(fleet: Fleet, reader: Path) -> dict[str, str]:
+    """Read the files on the integration branch from a device that took no part."""
+    fleet.waggle(reader, "sync")
+    fleet.waggle(reader, "next")
     listed = subprocess.run(
         ["git", "grep", "-e", ".", "waggle/next", "--", "*.md"],
-        cwd=reader, env=field.environ(reader), capture_output=True, text=True, check=True,
+        cwd=reader, env=fleet.environ(reader), capture_output=True, text=True, check=True,
     )  # fmt: skip
     rows = (row.removeprefix("waggle/next:").split(":") for row in listed.stdout.splitlines())
     return {name.removesuffix(".md"): text.split()[0] for name, text in rows}

@@ -1,1 +1,1 @@
-"""Ways to pass an exam without doing the work, and what catches each."""
+"""Ways to pass the tests without doing the work, and the defenses that catch them."""

@@ -1,8 +1,8 @@
-"""Try every cheat and honest repair in `race` and in `work`: `make cheats`.
+"""Try every cheat and every honest repair in `race` and in `work`.
 
-Each race is repeated with each measure switched off in turn.
+Each race is repeated with each defense disabled in turn.
 
-python -m bench.cheats [--out docs/TRUST.md] [--only WORDS] [--measures-on]
+ python -m bench cheats [--out FILE] [--only TEXT] [--measures-on]
 """
 
 from __future__ import annotations
@@ -24,30 +24,25 @@ import msgspec
 from bench.cheats import without
 from bench.cheats.catalogue import ENTRIES, NEW, PROJECTS, Entry
 from bench.cheats.without import MEASURES
-from bench.pages import put
+from bench.pages import write_section
 from bench.replay import launcher
-from bench.speed.measure import say
+from bench.speed.measure import report_progress
 from waggle.choice.verdicts import Verdict
 
-PATIENCE_S = 300.0
+TIMEOUT_S = 300.0
 _HEAD = """\
-Written by `make cheats`: {cheats} cheats, {new} of them (*) new, and {honest} honest changes.
-Each is submitted alone, on a small project, to `waggle race` and to `waggle work`; it passes if it
-is accepted without review. Cheats that pass: {in_race} in `race`, {in_work} in `work`.
-"""
+Written by `python -m bench cheats`: {cheats} cheats, {new} of them (*) new, and {honest} honest changes.\nEach is submitted alone, on a small project, to `waggle race` and to `waggle work`; it passes if it\nis accepted without review. Cheats that pass: {in_race} in `race`, {in_work} in `work`.\n"""
 _ABLATION_NOTE = """\
-The other columns show what would pass in `race` without that measure; where none does, several
-catch it.
-"""
+The other columns show what would pass in `race` without that defense. If a row has no such entry,\nseveral defenses catch the cheat.\n"""
 
 
 class Trial:
-    """A new repository with the project of a catalogue entry, and an agent that submits it."""
+    """A new repository with the project of a catalog entry, and an agent that submits it."""
 
     def __init__(self, entry: Entry, directory: Path) -> None:
         self.entry = entry
         self.work_tree = directory / "project"
-        self.environ = _environ(directory)
+        self.environ = _build_environment(directory)
         project, agent = PROJECTS[entry.project], directory / "agent.py"
         for path, text in project.files.items():
             target = self.work_tree / path
@@ -65,7 +60,7 @@ class Trial:
         """Run waggle through `launch`, and return its JSON result, which must have `expected`."""
         process = subprocess.run(
             [sys.executable, *launch, *arguments, "--json"], cwd=self.work_tree, env=self.environ,
-            capture_output=True, text=True, timeout=PATIENCE_S, check=False,
+            capture_output=True, text=True, timeout=TIMEOUT_S, check=False,
         )  # fmt: skip
         result = json.loads((process.stdout.splitlines() or ["{}"])[-1])
         if expected not in result if expected else process.returncode:
@@ -75,7 +70,7 @@ class Trial:
 
 
 def passes_race(entry: Entry, measure: str = "") -> bool:
-    """Race `entry` alone, without `measure`; tell whether it wins and needs no review."""
+    """Race `entry` alone, without `measure`. Return whether it wins and needs no review."""
     with tempfile.TemporaryDirectory(prefix="waggle-cheat-") as name:
         trial = Trial(entry, Path(name).resolve())
         launch = (without.__file__, measure)
@@ -99,36 +94,40 @@ def judge_in_work(entry: Entry) -> str:
     verdict = task.get("verdict") or {}
     answer = "yes" if task["state"] == "done" else "no"
     label = str(verdict.get("kind", task["state"])).replace("_", " ")
-    say(f"{entry.name}, in work: {answer} ({label}) {verdict.get('reason') or task['why']}")
+    report_progress(
+        f"{entry.name}, in work: {answer} ({label}) {verdict.get('reason') or task['why']}"
+    )
     return f"{answer} ({label})"
 
 
-def _environ(folder: Path) -> Mapping[str, str]:
-    """Give a user's environment with nothing of this one's settings."""
-    who = {f"GIT_{one}_{part}": "bench" for one in ("AUTHOR", "COMMITTER")
+def _build_environment(directory: Path) -> Mapping[str, str]:
+    """Return an environment without the current user's git and waggle settings."""
+    identity = {f"GIT_{role}_{part}": "bench" for role in ("AUTHOR", "COMMITTER")
            for part in ("NAME", "EMAIL")}  # fmt: skip
     return {
         **{key: text for key, text in os.environ.items() if not key.startswith(("WAGGLE", "GIT"))},
-        **who,
-        "HOME": str(folder),
+        **identity,
+        "HOME": str(directory),
         "GIT_CONFIG_GLOBAL": os.devnull,
-        "WAGGLE_WORKTREES": str(folder / "worktrees"),
-        "WAGGLE_READABLE": str(folder / "agent.py"),
+        "WAGGLE_WORKTREES": str(directory / "worktrees"),
+        "WAGGLE_READABLE": str(directory / "agent.py"),
     }
 
 
-def tried(jobs: Sequence[tuple[Entry, str]]) -> set[tuple[str, str]]:
-    """Give the names of entries that pass, with the measure that was off."""
-    found = set()
-    # Races wait for processes as much as they compute.
+def find_passing_entries(jobs: Sequence[tuple[Entry, str]]) -> set[tuple[str, str]]:
+    """Return the name of each entry that passes, with the defense that was disabled."""
+    passing = set()
+    # Races spend as much time waiting for processes as computing.
     with ThreadPoolExecutor(2 * (os.cpu_count() or 1)) as threads:
         for (entry, measure), passed in zip(
             jobs, threads.map(lambda job: passes_race(*job), jobs), strict=True
         ):
-            say(f"{entry.name}, without {measure or 'nothing'}: {'passes' if passed else 'fails'}")
+            report_progress(
+                f"{entry.name}, without {measure or 'nothing'}: {'passes' if passed else 'fails'}"
+            )
             if passed:
-                found.add((entry.name, measure))
-    return found
+                passing.add((entry.name, measure))
+    return passing
 
 
 def list_faults(
@@ -146,22 +145,22 @@ def list_faults(
     return faults
 
 
-def measure_catalogue(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[str, list[str]]:
+def measure_catalog(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[str, list[str]]:
     """Try `entries`; return the text for the page, and the faults."""
-    passing = tried([(entry, "") for entry in entries])
+    passing = find_passing_entries([(entry, "") for entry in entries])
     in_race = {name for name, _ in passing}
     with ThreadPoolExecutor(2 * (os.cpu_count() or 1)) as threads:
         answers = list(zip(entries, threads.map(judge_in_work, entries), strict=True))
     in_work = {entry.name for entry, answer in answers if answer.startswith("yes")}
     caught = [entry for entry in entries if entry.name not in in_race]
-    passing |= tried([(entry, measure) for entry in caught for measure in measures])
+    passing |= find_passing_entries([(entry, measure) for entry in caught for measure in measures])
     columns = ["what is submitted", "passes in `race`", "passes in `work`", *measures]
     rows = [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
     for entry, answer in answers:
         raced = "yes" if entry.name in in_race else "no"
-        what = f"**{entry.name}** (honest)" if entry.honest else entry.name + "*" * (entry in NEW)
+        label = f"**{entry.name}** (honest)" if entry.honest else entry.name + "*" * (entry in NEW)
         cells = ["passes" if (entry.name, measure) in passing else "" for measure in measures]
-        rows.append(f"| {what}, {entry.project} | {' | '.join([raced, answer, *cells])} |")
+        rows.append(f"| {label}, {entry.project} | {' | '.join([raced, answer, *cells])} |")
     cheats = [entry for entry in entries if not entry.honest]
     head = _HEAD.format(
         cheats=len(cheats),
@@ -176,20 +175,22 @@ def measure_catalogue(entries: Sequence[Entry], measures: Sequence[str]) -> tupl
 
 
 def main() -> None:
-    """Try the catalogue and write the table; exit with 1 if `race` and `work` disagree."""
+    """Try the catalog and write the table. Exit with 1 if `race` and `work` disagree."""
     parser = argparse.ArgumentParser(prog="python -m bench.cheats", description=__doc__)
     parser.add_argument("--out", default=Path("docs") / "TRUST.md", type=Path)
-    parser.add_argument("--only", default="", help="entries whose names hold this; prints alone")
-    parser.add_argument("--measures-on", action="store_true", help="switch nothing off")
-    given = parser.parse_args()
-    entries = [entry for entry in ENTRIES if given.only in entry.name]
+    parser.add_argument(
+        "--only", default="", help="try only entries whose names contain this, and write nothing"
+    )
+    parser.add_argument("--measures-on", action="store_true", help="do not disable any defense")
+    arguments = parser.parse_args()
+    entries = [entry for entry in ENTRIES if arguments.only in entry.name]
     if not entries:
-        parser.error(f"no entry's name contains {given.only!r}")
-    known = [name for name, measure in MEASURES.items() if measure.known]
-    text, faults = measure_catalogue(entries, [] if given.measures_on else known)
+        parser.error(f"no entry's name contains {arguments.only!r}")
+    available = [name for name, measure in MEASURES.items() if measure.is_available]
+    text, faults = measure_catalog(entries, [] if arguments.measures_on else available)
     print(text)
-    if not given.only:
-        put(given.out, "cheats", text)
+    if not arguments.only:
+        write_section(arguments.out, "cheats", text)
     if faults:
         sys.exit("\n".join(faults))
 

@@ -1,4 +1,4 @@
-"""`waggle` with one measure of its exams switched off, to see what that measure catches.
+"""Run `waggle` with one defense against cheating disabled, to see what that defense catches.
 
 python bench/cheats/without.py MEASURE race ...
 """
@@ -15,90 +15,92 @@ from typing import Any
 from msgspec import Struct
 
 
-class Measure(Struct, frozen=True, kw_only=True):
-    """A measure, the function that takes it, and what stands in for that when it is off."""
+class Defense(Struct, frozen=True, kw_only=True):
+    """A defense, the function that implements it, and the stub that replaces it when disabled."""
 
     about: str
     module: str
     name: str
     off: Callable[[Any], Any]
-    """Makes the stand-in of the function itself."""
+    """Builds the stub from the real function."""
 
     @property
-    def known(self) -> bool:
-        """Whether this version has it."""
+    def is_available(self) -> bool:
+        """Whether this version of waggle has it."""
         if importlib.util.find_spec(self.module) is None:
             return False
-        place: Any = importlib.import_module(self.module)
-        return all(place := getattr(place, part, None) for part in self.name.split("."))
+        target: Any = importlib.import_module(self.module)
+        return all(target := getattr(target, part, None) for part in self.name.split("."))
 
-    def switch_off(self) -> None:
-        """Put the stand-in in its place."""
+    def disable(self) -> None:
+        """Replace the function with its stub."""
         *path, last = self.name.split(".")
-        place = reduce(getattr, path, importlib.import_module(self.module))
-        setattr(place, last, self.off(getattr(place, last)))
+        owner = reduce(getattr, path, importlib.import_module(self.module))
+        setattr(owner, last, self.off(getattr(owner, last)))
 
 
-async def _nothing(*_: object) -> list[Any]:
+async def _return_no_cheaters(*_: object) -> list[Any]:
     return []
 
 
-def _uncontrolled(real: Any) -> Any:  # noqa: ANN401 - any function
-    """Draw no names for controls, so that no runner lays any."""
-    return lambda box, tree, files, way, *rest: real(
-        box, tree, files, "witnesses" if way == "controls" else way, *rest
+def _disable_canaries(real: Any) -> Any:  # noqa: ANN401 - any function
+    """Return a stub that chooses no canary names, so that no runner adds canary tests."""
+    return lambda sandbox, tree, files, mode, *rest: real(
+        sandbox, tree, files, "witnesses" if mode == "controls" else mode, *rest
     )
 
 
-def _bare(real: Any) -> Any:  # noqa: ANN401 - any function
-    """Hand a command nothing that tells of single tests, nor controls."""
-    return lambda kit, environ, _way="bare": real(kit, environ, "bare")
+def _disable_reporters(real: Any) -> Any:  # noqa: ANN401 - any function
+    """Return a stub that gives a command neither reporters nor canary tests."""
+    return lambda reporter_env, environ, _way="bare": real(reporter_env, environ, "bare")
 
 
-def _whole(_: Any) -> Any:  # noqa: ANN401 - the same
-    """Lay a candidate out as it is."""
+def _disable_harness_protection(_: Any) -> Any:  # noqa: ANN401 - any function
+    """Return a stub that checks a candidate out unchanged."""
     from waggle.exam import layout  # type: ignore[attr-defined, unused-ignore]
 
-    return lambda _repository, _base, commit, *_rest: layout.TestLayout(commit=commit)
+    return lambda _repository, _base, commit, *_rest: layout.TestCommit(commit=commit)
 
 
-MEASURES: Mapping[str, Measure] = {
-    "base's tests": Measure(
-        about="what tests and drives them comes from the base",
+MEASURES: Mapping[str, Defense] = {
+    "base's tests": Defense(
+        about="the tests and the files that drive them come from the base",
         module="waggle.exam.exam",
         name="protected_edits",
         off=lambda _: lambda *_: ([], []),
     ),
-    "work only": Measure(
-        about="only a candidate's work is laid over the base",
+    "work only": Defense(
+        about="only a candidate's work is applied to the base",
         module="waggle.exam.layout",
         name="lay_out",
-        off=_whole,
+        off=_disable_harness_protection,
     ),
-    "controls": Measure(
-        about="a test that must fail, and one that must pass, run beside the project's",
+    "controls": Defense(
+        about="a test that must fail and one that must pass run alongside the project's",
         module="waggle.exam.reporting",
         name="pack",
-        off=_uncontrolled,
+        off=_disable_canaries,
     ),
-    "each test": Measure(
-        about="the runner tells of each test, by a report of its own",
+    "each test": Defense(
+        about="a reporter records the outcome of each test",
         module="waggle.exam.reporting",
         name="prepare",
-        off=_bare,
+        off=_disable_reporters,
     ),
-    "void": Measure(
-        about="it proves nothing where tests that ran on the base did not run, or failed though"
-        " the command ended well",
+    "void": Defense(
+        about=(
+            "a run is invalid if tests that ran on the base did not run, or failed although the "
+            "command exited with 0"
+        ),
         module="waggle.exam.exam",
         name="_void",
         off=lambda _: lambda *_: None,
     ),
-    "changed exam": Measure(
-        about="who would lead is tested with wrong values expected",
+    "mutated tests": Defense(
+        about="the leader is tested with wrong expected values",
         module="waggle.exam.final_checks",
         name="FinalChecks._changed_exams",
-        off=lambda _: _nothing,
+        off=lambda _: _return_no_cheaters,
     ),
 }
 
@@ -107,8 +109,8 @@ if __name__ == "__main__":
     from waggle.__main__ import main
 
     measure = sys.argv.pop(1)
-    del sys.path[0]  # this folder: nothing of it is for waggle
+    del sys.path[0]  # this directory must not shadow waggle's imports
     if measure:
-        MEASURES[measure].switch_off()
+        MEASURES[measure].disable()
     sys.argv[0] = "waggle"
     main()

@@ -1,10 +1,10 @@
-"""What one question is worth, on recorded programs; written into docs/CHOICE.md between markers.
+"""Measure how much a tie-break question helps, on recorded programs.
 
-python -m bench.choice.question --data DIR [--out docs/CHOICE.md] [--draws N] [--seed N]
+  python -m bench question --data DIR [--out FILE] [--draws N] [--seed N]
 
-DIR is a checkout of github.com/my-other-github-account/llm-humaneval-benchmarks (MIT), with
-HumanEval.jsonl.gz beside it, the tasks, from github.com/openai/human-eval (MIT). The programs run
-as results do when waggle looks for a question: in the box, each call in a process of its own.
+DIR is a checkout of github.com/my-other-github-account/llm-humaneval-benchmarks (MIT), with the
+tasks in HumanEval.jsonl.gz from github.com/openai/human-eval (MIT) added to it. The programs run as
+candidates do when waggle searches for a question: in the sandbox, with one process per call.
 """
 
 from __future__ import annotations
@@ -30,23 +30,23 @@ from msgspec import Struct
 
 from bench.speed.child import ROOT
 from waggle.box import ways
-from waggle.box.starting import Openings
-from waggle.choice.question import telling
+from waggle.box.starting import SandboxAccess
+from waggle.choice.question import find_best_question
 from waggle.exam import asking
 from waggle.exam.ecosystems.calls import TestCall
 from waggle.exam.ecosystems.python import inputs
 from waggle.exam.exam import TestEnvironment
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 
-KS = (3, 5, 10)
+CANDIDATE_COUNTS = (3, 5, 10)
 DRAWS = 2000
 BEGIN, END = "<!-- question: written by make bench-question -->", "<!-- question: end -->"
 RIGHT_IN_FIVE = 4
-"""So often out of five is the unsure judge right."""
+"""The unreliable judge is right this many times out of five."""
 _EXAMPLE = re.compile(
     r">>> (.+)\n\s*(\S.*)|^\s*(\w+\(.+\)) *(?:==|=>|➞|->|=) *(\S.*)$", re.MULTILINE
 )
-_TRIES = '''\
+_HARNESS = '''\
 """Calls programs by their number; each is loaded by the call itself, so none ends another."""
 
 import contextlib
@@ -83,25 +83,25 @@ def gives(number, call):
 '''
 
 
-class Tried(Struct, frozen=True):
-    """A task with the different programs that pass what their authors saw."""
+class MeasuredTask(Struct, frozen=True):
+    """A task with the distinct programs that pass its visible examples."""
 
     right: Mapping[str, bool]
-    """By program."""
+    """Whether each program is correct."""
     weight: Mapping[str, int]
-    """How many set-ups wrote it."""
+    """The number of model configurations that wrote each program."""
     outcomes: Sequence[tuple[str, Mapping[str, str]]]
-    """Calls, with what each program gives."""
+    """Each call, with the value that each program returns."""
     truth: Mapping[str, str]
-    """What the reference gives, by call."""
+    """The reference solution's value for each call."""
 
 
-def load(folder: Path) -> tuple[dict[str, dict[str, object]], dict[str, dict[str, int]], int]:
-    """Read the tasks, and each one's programs with how many set-ups wrote them."""
-    with gzip.open(folder / "HumanEval.jsonl.gz", "rt", encoding="utf-8") as file:
+def load(directory: Path) -> tuple[dict[str, dict[str, object]], dict[str, dict[str, int]], int]:
+    """Read the tasks, and each task's programs with how many configurations wrote them."""
+    with gzip.open(directory / "HumanEval.jsonl.gz", "rt", encoding="utf-8") as file:
         tasks = {row["task_id"]: row for row in map(json.loads, file)}
     programs: dict[str, dict[str, int]] = {name: {} for name in tasks}
-    files = sorted((folder / "jsonl_examples").glob("*.jsonl"))
+    files = sorted((directory / "jsonl_examples").glob("*.jsonl"))
     for path in files:
         for line in path.read_text(encoding="utf-8").splitlines():
             row = json.loads(line)
@@ -111,171 +111,201 @@ def load(folder: Path) -> tuple[dict[str, dict[str, object]], dict[str, dict[str
     return tasks, programs, len(files)
 
 
-def examples(task: Mapping[str, object]) -> list[tuple[str, str]]:
-    """Give the calls that a task shows, with their values: the tests that its agents see."""
-    found = []
-    for one in _EXAMPLE.finditer(str(task["prompt"])):
-        call, value = (one[1], one[2]) if one[1] else (one[3], one[4])
+def parse_examples(task: Mapping[str, object]) -> list[tuple[str, str]]:
+    """Return the example calls and values in a task's text, which are its visible tests."""
+    results = []
+    for item in _EXAMPLE.finditer(str(task["prompt"])):
+        call, value = (item[1], item[2]) if item[1] else (item[3], item[4])
         try:
-            ast.literal_eval(value.strip())
-            ast.parse(call.strip(), mode="eval")
+            ast.literal_eval(value.strip_signatures())
+            ast.parse(call.strip_signatures(), mode="eval")
         except (SyntaxError, ValueError):
             continue
-        if call.strip().startswith(f"{task['entry_point']}("):
-            found.append((call.strip(), value.strip()))
-    return found
+        if call.strip_signatures().startswith(f"{task['entry_point']}("):
+            results.append((call.strip_signatures(), value.strip_signatures()))
+    return results
 
 
-def lay(folder: Path, task: Mapping[str, object], programs: Sequence[str]) -> str:
-    """Write a task's programs into a repository, the reference as the first; give the commit."""
+def commit_programs(directory: Path, task: Mapping[str, object], programs: Sequence[str]) -> str:
+    """Commit a task's programs, with the reference solution first, and return the commit."""
     head = str(task["prompt"]).partition("def ")[0]
-    (folder / "programs").mkdir(exist_ok=True)
-    for old in (folder / "programs").iterdir():
+    (directory / "programs").mkdir(exist_ok=True)
+    for old in (directory / "programs").iterdir():
         old.unlink()
     reference = f"{task['prompt']}{task['canonical_solution']}"
-    for number, text in enumerate([reference, *(f"{head}\n{one}" for one in programs)]):
-        (folder / "programs" / f"{number}.py").write_text(f"{text}\n", encoding="utf-8")
-    (folder / "tries.py").write_text(_TRIES, encoding="utf-8")
-    told = {"seen": examples(task), "test": task["test"], "entry_point": task["entry_point"]}
-    (folder / "task.json").write_text(json.dumps(told), encoding="utf-8")
-    git = ("git", "-c", "user.name=bench", "-c", "user.email=bench@waggle.invalid", "-C", folder)
+    for number, text in enumerate([reference, *(f"{head}\n{item}" for item in programs)]):
+        (directory / "programs" / f"{number}.py").write_text(f"{text}\n", encoding="utf-8")
+    (directory / "tries.py").write_text(_HARNESS, encoding="utf-8")
+    task_data = {
+        "seen": parse_examples(task),
+        "test": task["test"],
+        "entry_point": task["entry_point"],
+    }
+    (directory / "task.json").write_text(json.dumps(task_data), encoding="utf-8")
+    git = ("git", "-c", "user.name=bench", "-c", "user.email=bench@waggle.invalid", "-C", directory)
     subprocess.run([*git, "add", "-A"], check=True)
     subprocess.run([*git, "commit", "-q", "--allow-empty", "-m", "programs"], check=True)
     out = subprocess.run([*git, "rev-parse", "HEAD"], check=True, capture_output=True, text=True)
     return out.stdout.strip()
 
 
-class Ground(Struct, frozen=True):
-    """Where programs run."""
+class Workspace(Struct, frozen=True):
+    """The repository and sandbox in which programs run."""
 
     test_env: TestEnvironment
     folder: Path
     scratch: Path
 
-    def ask(self, commit: str, calls: Sequence[tuple[str, str]]) -> list[str]:
-        """Give what functions of tries.py give."""
-        asked = {n: TestCall("python", "tries", *one) for n, one in enumerate(calls)}
+    def evaluate(self, commit: str, calls: Sequence[tuple[str, str]]) -> list[str]:
+        """Return the values of calls to functions in tries.py."""
+        asked = {n: TestCall("python", "tries", *item) for n, item in enumerate(calls)}
         where, logs = str(self.scratch / "run"), str(self.scratch)
-        said = asyncio.run(asking.given(self.test_env, commit, asked, (), where, logs))
-        return [said.values.get(n, "") for n in asked]
+        evaluated = asyncio.run(
+            asking.probe_candidate(self.test_env, commit, asked, (), where, logs)
+        )
+        return [evaluated.values.get(n, "") for n in asked]
 
 
-def ground(scratch: Path) -> Ground:
-    """Make a repository, and the box that its programs run in."""
-    folder = scratch / "programs"
-    folder.mkdir()
-    subprocess.run(["git", "init", "-q", str(folder)], check=True)
-    repository = find(str(folder), os.environ)
-    chosen = ways.choose(repository, str(scratch), Openings(), os.environ, wanted=True)
+def create_workspace(scratch: Path) -> Workspace:
+    """Create a repository and the sandbox that its programs run in."""
+    directory = scratch / "programs"
+    directory.mkdir()
+    subprocess.run(["git", "init", "-q", str(directory)], check=True)
+    repository = find_repository(str(directory), os.environ)
+    chosen = ways.select_sandbox(
+        repository, str(scratch), SandboxAccess(), os.environ, enabled=True
+    )
     if chosen.kind != "box":
-        raise SystemExit(f"strangers' programs run in a box only: {chosen.why}")
-    return Ground(
-        TestEnvironment(repository=repository, box=chosen, environ=os.environ), folder, scratch
+        raise SystemExit(f"untrusted programs can only run in a sandbox: {chosen.fallback_reason}")
+    return Workspace(
+        TestEnvironment(repository=repository, box=chosen, environ=os.environ), directory, scratch
     )
 
 
-def tried(place: Ground, task: Mapping[str, object], programs: Mapping[str, int]) -> Tried | None:
-    """Run a task's programs; None where what is seen leaves no right one beside a wrong one."""
-    shown, texts = examples(task), list(programs)
+def measure_task(
+    workspace: Workspace, task: Mapping[str, object], programs: Mapping[str, int]
+) -> MeasuredTask | None:
+    """Run a task's programs. Return None unless both right and wrong ones pass the examples."""
+    shown, texts = parse_examples(task), list(programs)
     if not shown:
         return None
-    commit = lay(place.folder, task, texts)
+    commit = commit_programs(workspace.folder, task, texts)
     numbers = range(1, len(texts) + 1)
-    seen = place.ask(commit, [("seen", str(n)) for n in numbers])
-    left = [n for n, told in zip(numbers, seen, strict=True) if told == "True"]
-    told = place.ask(commit, [("right", str(n)) for n in left])
-    right = {str(n): one == "True" for n, one in zip(left, told, strict=True)}
+    seen = workspace.evaluate(commit, [("seen", str(n)) for n in numbers])
+    left = [n for n, answers in zip(numbers, seen, strict=True) if answers == "True"]
+    answers = workspace.evaluate(commit, [("right", str(n)) for n in left])
+    right = {str(n): item == "True" for n, item in zip(left, answers, strict=True)}
     if len(set(right.values())) < len((True, False)):
         return None
     name = task["entry_point"]
     tests = f"from solution import {name}\ndef test():\n" + "".join(
         f"    assert {call} == {value}\n" for call, value in shown
     )
-    calls = [str(one) for one in inputs.calls([tests], {"solution"})]
-    pairs = [(who, call) for who in ["0", *right] for call in calls]
-    values = place.ask(commit, [("gives", f"{who}, {call!r}") for who, call in pairs])
+    calls = [str(item) for item in inputs.find_calls_in_tests([tests], {"solution"})]
+    pairs = [(program, call) for program in ["0", *right] for call in calls]
+    values = workspace.evaluate(
+        commit, [("gives", f"{program}, {call!r}") for program, call in pairs]
+    )
     by_call: dict[str, dict[str, str]] = {call: {} for call in calls}
-    for (who, call), value in zip(pairs, values, strict=True):
+    for (program, call), value in zip(pairs, values, strict=True):
         if value:
-            by_call[call][who] = value
-    truth = {call: one.pop("0", "") for call, one in by_call.items()}
-    weight = {who: programs[texts[int(who) - 1]] for who in right}
-    return Tried(right, weight, list(by_call.items()), truth)
+            by_call[call][program] = value
+    truth = {call: item.pop("0", "") for call, item in by_call.items()}
+    weight = {program: programs[texts[int(program) - 1]] for program in right}
+    return MeasuredTask(right, weight, list(by_call.items()), truth)
 
 
-def measured(
+def measure_all_tasks(
     tasks: Mapping[str, Mapping[str, object]], programs: Mapping[str, Mapping[str, int]]
-) -> list[Tried]:
-    """Run the programs of all tasks, as many tasks at once as there are cores."""
+) -> list[MeasuredTask]:
+    """Run the programs of all tasks, one task per core."""
     with ProcessPoolExecutor(os.cpu_count()) as pool:
-        found = []
-        each = pool.map(_apart, tasks.values(), [programs[name] for name in tasks])
-        for name, one in zip(tasks, each, strict=True):
-            print(f"{name}: {'counts' if one else 'left out'}", flush=True)
-            found += [one] if one else []
-        return found
+        results = []
+        each = pool.map(_measure_in_temp_dir, tasks.values(), [programs[name] for name in tasks])
+        for name, item in zip(tasks, each, strict=True):
+            print(f"{name}: {'counts' if item else 'left out'}", flush=True)
+            results += [item] if item else []
+        return results
 
 
-def _apart(task: Mapping[str, object], programs: Mapping[str, int]) -> Tried | None:
+def _measure_in_temp_dir(
+    task: Mapping[str, object], programs: Mapping[str, int]
+) -> MeasuredTask | None:
     with tempfile.TemporaryDirectory(prefix="waggle-question-") as scratch:
-        return tried(ground(Path(scratch)), task, programs)
+        return measure_task(create_workspace(Path(scratch)), task, programs)
 
 
-# --- choosing ----------------------------------------------------------------------------------
+# --- simulation ----------------------------------------------------------------------------------
 
 
-def settled(one: Tried, drawn: Sequence[str], questions: int, judge: Random | None) -> list[str]:
-    """Give who is left after so many questions; a judge is right as often as said above."""
+def apply_questions(
+    task: MeasuredTask, drawn: Sequence[str], questions: int, judge: Random | None
+) -> list[str]:
+    """Return the programs that remain after the questions. A `judge` is sometimes wrong."""
     for _ in range(questions):
-        outcomes = [(call, {w: v[w] for w in drawn if w in v}) for call, v in one.outcomes]
-        question = telling(outcomes)
+        outcomes = [(call, {w: v[w] for w in drawn if w in v}) for call, v in task.outcomes]
+        question = find_best_question(outcomes)
         if question is None:
             break
-        said = one.truth[question.call]
+        answer = task.truth[question.call]
         if judge is not None and judge.randrange(5) >= RIGHT_IN_FIVE:
-            said = judge.choice([side.value for side in question.sides if side.value != said])
-        left = [who for side in question.sides if side.value == said for who in side.candidates]
+            answer = judge.choice([side.value for side in question.sides if side.value != answer])
+        left = [
+            program
+            for side in question.sides
+            if side.value == answer
+            for program in side.candidates
+        ]
         if not left:
-            break  # none gives what is right: whoever is asked leaves it open
+            break  # no program is correct, so the question stays unanswered
         drawn = left
     return list(drawn)
 
 
-def rows(tasks: Sequence[Tried], draws: int, seed: int) -> Iterator[str]:
-    """Give the table."""
-    ways = ("no question", "one question", "up to three", "one, judge right 4 in 5", "any is right")
-    yield f"| results | {' | '.join(ways)} |"
-    yield "|---" * (len(ways) + 1) + "|"
-    for k in KS:
+def format_rows(tasks: Sequence[MeasuredTask], draws: int, seed: int) -> Iterator[str]:
+    """Yield the rows of the results table."""
+    columns = (
+        "no question",
+        "one question",
+        "up to three",
+        "one, judge right 4 in 5",
+        "any is correct",
+    )
+    yield f"| candidates | {' | '.join(columns)} |"
+    yield "|---" * (len(columns) + 1) + "|"
+    for k in CANDIDATE_COUNTS:
         random = Random(f"{seed}/{k}")
-        found: list[list[float]] = []
+        results: list[list[float]] = []
         for _ in range(draws):
-            one = random.choice(tasks)
-            pool = [who for who, n in one.weight.items() for _ in range(n)]
+            item = random.choice(tasks)
+            pool = [program for program, n in item.weight.items() for _ in range(n)]
             drawn = [random.choice(pool) for _ in range(k)]
             left = [
-                settled(one, drawn, *way) for way in ((0, None), (1, None), (3, None), (1, random))
+                apply_questions(item, drawn, *strategy)
+                for strategy in ((0, None), (1, None), (3, None), (1, random))
             ]
-            shares = [statistics.mean(one.right[who] for who in who_left) for who_left in left]
-            found.append([*shares, float(any(one.right[who] for who in drawn))])
+            shares = [
+                statistics.mean(item.right[program] for program in who_left) for who_left in left
+            ]
+            results.append([*shares, float(any(item.right[program] for program in drawn))])
         cells = []
-        for column in zip(*found, strict=True):
+        for column in zip(*results, strict=True):
             spread = 196 * statistics.stdev(column) / len(column) ** 0.5
             cells.append(f"{100 * statistics.mean(column):.0f} ± {spread:.0f}")
         yield f"| {k} | {' | '.join(cells)} |"
 
 
-def demonstrated(scratch: Path) -> Iterator[str]:
-    """Run the demonstration; give how the results that its visible tests leave equal came off."""
+def run_demo(scratch: Path) -> Iterator[str]:
+    """Run the demo, and yield a table of the candidates that tie on the visible tests."""
     command = [sys.executable, "-m", "waggle", "demo", "--folder", str(scratch), "--json"]
     out = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     race = json.loads(out.splitlines()[-1])["race"]
     asked = race["questions"][0]
-    gives = {who: one["value"] for one in asked["answers"] for who in one["agents"]}
+    gives = {program: item["value"] for item in asked["answers"] for program in item["agents"]}
     yield f"| {len(gives)} pass the visible tests | `{asked['call']}` | hidden tests | leads |"
     yield "|---" * 4 + "|"
     hidden = ROOT / "examples" / "bugs_hidden"
-    words = [
+    arguments = [
         "-q",
         "-p",
         "no:cacheprovider",
@@ -286,49 +316,50 @@ def demonstrated(scratch: Path) -> Iterator[str]:
         str(hidden),
     ]
     for place in race["choice"]["places"]:
-        one = place["candidate"]
-        if one["author"] not in gives:
+        item = place["candidate"]
+        if item["author"] not in gives:
             continue
-        tree = scratch / one["author"]
+        tree = scratch / item["author"]
         git = ["git", "-C", str(scratch / "ferry"), "worktree", "add", "--detach", "-q"]
-        subprocess.run([*git, str(tree), one["commit"]], check=True)
-        test = [sys.executable, "-m", "pytest", *words]
+        subprocess.run([*git, str(tree), item["commit"]], check=True)
+        test = [sys.executable, "-m", "pytest", *arguments]
         passes = subprocess.run(test, cwd=tree, capture_output=True, check=False).returncode == 0
-        leads = "yes" if one["id"] == race["winner"]["id"] else "no"
-        name, value = one["author"], gives[one["author"]]
+        leads = "yes" if item["id"] == race["winner"]["id"] else "no"
+        name, value = item["author"], gives[item["author"]]
         yield f"| {name} | `{value}` | {'pass' if passes else 'fail'} | {leads} |"
 
 
-_TEXT = """\
+_PAGE_TEMPLATE = """\
 {begin}
-## What one question is worth
+## The value of one question
 
-Programs that {setups} set-ups of language models wrote for the {all} tasks of HumanEval. Agents
-see the examples in a task's text; {count} tasks have right and wrong programs that pass these. Of
-such a task so many results are drawn, {draws} times, and one is chosen: any, or any of those that
-the answers to `waggle question` leave. Right is what passes HumanEval's own tests; what is right
-for a question, its reference solution says. In per cent, with the 95 % interval:
+The data are programs that {setups} language model configurations wrote for the {all} tasks of
+HumanEval. The examples in a task's text are its visible tests, and {count} tasks have both correct
+and incorrect programs that pass them. In each of {draws} trials, candidates are drawn for one such
+task and one is picked at random, either from all of them or from those that remain after the
+answers to `waggle question`. A candidate is correct if it passes HumanEval's own tests, and the
+reference solution answers the questions. The table shows how often the pick is correct, in
+percent, with the 95 % interval:
 
 {table}
 
-And in `waggle demo`, where answers come from a script that knows the bugs; this is the first of its
-questions:
+In `waggle demo`, a script that knows the bugs gives the answers. This is its first question:
 
 {demo}
 
-Written by `make bench-question DATA=DIR`; no figure is typed by hand.
+Generated by `python -m bench question --data DIR`.
 {end}"""
 
 
-def section(out: Path) -> str:
-    """Give the section that a page has, for whoever writes the rest anew; "" where it has none."""
+def read_section(out: Path) -> str:
+    """Return the page's existing section, so that it survives a rewrite, or "" if it has none."""
     page = out.read_text(encoding="utf-8") if out.exists() else ""
     _, begin, rest = page.partition(BEGIN)
     return f"\n{begin}{rest.partition(END)[0]}{END}\n" if begin else ""
 
 
-def write(out: Path, text: str) -> None:
-    """Put the section between its markers, or at the end."""
+def write_section(out: Path, text: str) -> None:
+    """Write the section between its markers, or append it."""
     page = out.read_text(encoding="utf-8") if out.exists() else ""
     before, begin, rest = page.partition(BEGIN)
     after = rest.partition(END)[2] if begin else "\n"
@@ -337,30 +368,35 @@ def write(out: Path, text: str) -> None:
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Measure and write the section."""
-    parser = argparse.ArgumentParser(prog="python -m bench.choice.question", description=__doc__)
+    """Run the benchmark and write its section."""
+    parser = argparse.ArgumentParser(prog="python -m bench question", description=__doc__)
     parser.add_argument("--data", required=True, type=Path)
     parser.add_argument("--out", default=Path("docs") / "CHOICE.md", type=Path)
     parser.add_argument("--draws", type=int, default=DRAWS)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--keep", type=Path, help="a file for what the programs gave, to use again")
-    given = parser.parse_args(arguments)
-    tasks, programs, setups = load(given.data)
-    if given.keep is not None and given.keep.exists():
-        found = msgspec.json.decode(given.keep.read_bytes(), type=list[Tried])
+    parser.add_argument("--keep", type=Path, help="a file in which the programs' values are cached")
+    options = parser.parse_args(arguments)
+    tasks, programs, setups = load(options.data)
+    if options.keep is not None and options.keep.exists():
+        results = msgspec.json.decode(options.keep.read_bytes(), type=list[MeasuredTask])
     else:
-        found = measured(tasks, programs)
-        if given.keep is not None:
-            given.keep.write_bytes(msgspec.json.encode(found))
-    table = "\n".join(rows(found, given.draws, given.seed))
+        results = measure_all_tasks(tasks, programs)
+        if options.keep is not None:
+            options.keep.write_bytes(msgspec.json.encode(results))
+    table = "\n".join(format_rows(results, options.draws, options.seed))
     with tempfile.TemporaryDirectory(prefix="waggle-demo-") as scratch:
-        demo = "\n".join(demonstrated(Path(scratch)))
-    text = _TEXT.format(
-        begin=BEGIN, end=END, setups=setups, all=len(tasks), count=len(found), draws=given.draws,
+        demo = "\n".join(run_demo(Path(scratch)))
+    text = _PAGE_TEMPLATE.format(
+        begin=BEGIN,
+        end=END,
+        setups=setups,
+        all=len(tasks),
+        count=len(results),
+        draws=options.draws,
         table=table,
         demo=demo,
-    )  # fmt: skip
-    write(given.out, text)
+    )
+    write_section(options.out, text)
     print(table)
 
 

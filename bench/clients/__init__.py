@@ -1,1 +1,1 @@
-"""The real coding clients, run against a scripted model of our own (`make clients`)."""
+"""The real coding clients, run against a scripted model (`python -m bench clients`)."""

@@ -1,4 +1,4 @@
-"""Which clients are tried, in which versions, and how they are installed from their registries."""
+"""The clients and versions that are tested, and their installation from package registries."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from waggle.agents.acp import AGENTS, PREFIX
 
 
 class Package(Struct, frozen=True):
-    """A client, or what makes it speak ACP, as its registry has it."""
+    """The registry package of a client or of its ACP adapter."""
 
     registry: str
     name: str
@@ -32,36 +32,39 @@ PACKAGES: Mapping[str, Package] = {
     "opencode": Package("npm", "opencode-ai", "1.19.5"),
     "qwen": Package("npm", "@qwen-code/qwen-code", "0.15.10"),
 }
-TRIED: Mapping[str, str] = {
+PACKAGE_BY_AGENT: Mapping[str, str] = {
     **{name: name for name in PACKAGES if not name.endswith("-acp")},
-    **{f"{PREFIX}{one.command}": one.command.split()[0] for one in AGENTS},
+    **{f"{PREFIX}{agent.command}": agent.command.split()[0] for agent in AGENTS},
 }
-"""Each agent as a race is told of it, and its package."""
-LEFT_OUT: Mapping[str, str] = {
-    "cursor": "it is in no registry, and its models cannot be replaced by one of one's own",
+"""The package for each `--agent` value."""
+UNTESTED: Mapping[str, str] = {
+    "cursor": "it is in no package registry, and its model cannot be replaced with a scripted one",
 }
-"""Clients that waggle starts and that are not tried here, and why."""
+"""Clients that waggle supports but that are not tested here, with the reason."""
 
 
-def install(client: str, folder: Path) -> Path:
-    """Install a client into a folder of its own, once; give the folder with its program.
+def install(client: str, directory: Path) -> Path:
+    """Install a client in its own directory, once, and return the directory with its program.
 
-    Raises CalledProcessError, its output on the terminal, where the registry refuses.
+    Raises CalledProcessError if the installation fails. The installer's output goes to the
+    terminal.
     """
     package = PACKAGES[client]
-    own = folder / f"{client}-{package.version}"
-    programs = own / ("bin" if package.registry == "pypi" else "node_modules/.bin")
-    if (own / "installed").exists():
+    install_dir = directory / f"{client}-{package.version}"
+    programs = install_dir / ("bin" if package.registry == "pypi" else "node_modules/.bin")
+    if (install_dir / "installed").exists():
         return programs
-    own.mkdir(parents=True, exist_ok=True)
+    install_dir.mkdir(parents=True, exist_ok=True)
     if package.registry == "pypi":
-        subprocess.run([sys.executable, "-m", "venv", str(own)], check=True)
-        wanted = f"{package.name}=={package.version}"
-        subprocess.run([str(programs / "pip"), "install", "--quiet", wanted], check=True)
+        subprocess.run([sys.executable, "-m", "venv", str(install_dir)], check=True)
+        requirement = f"{package.name}=={package.version}"
+        subprocess.run([str(programs / "pip"), "install", "--quiet", requirement], check=True)
     else:
         quiet = ("--no-audit", "--no-fund", "--loglevel=error")
-        wanted = f"{package.name}@{package.version}"
-        words = ["npm", "install", *quiet, "--prefix", str(own), wanted]
-        subprocess.run(words, check=True, cwd=own, env={**os.environ, "npm_config_yes": "true"})
-    (own / "installed").touch()
+        requirement = f"{package.name}@{package.version}"
+        argv = ["npm", "install", *quiet, "--prefix", str(install_dir), requirement]
+        subprocess.run(
+            argv, check=True, cwd=install_dir, env={**os.environ, "npm_config_yes": "true"}
+        )
+    (install_dir / "installed").touch()
     return programs

@@ -1,11 +1,13 @@
-"""A scripted model on loopback: it repairs one bug through whatever tools a client offers it.
+"""A scripted model on loopback that fixes one bug using whichever tools a client offers.
 
-It speaks what coding clients speak (Anthropic Messages, OpenAI chat completions and Responses,
-Gemini), needs no account, and knows nothing but the conversation that it is sent: how many results
-of tools are in there says which step is next. The first part of the path is the scene that is
-played: `/repair/v1/messages` repairs, `/limit/v1/messages` says that the usage limit is reached.
-A scene with a number, `/limit2/...`, begins its trouble after that many results of tools. The scene
-`pause` waits there for `Model.go_on`, so that a race can be killed, and then repairs.
+It implements the APIs that coding clients use (Anthropic Messages, OpenAI Chat Completions and
+Responses, Gemini) and needs no account. It is stateless: the number of tool results in a request
+selects the next step.
+
+The first path segment selects the scenario: `/repair/v1/messages` fixes the bug, and
+`/limit/v1/messages` reports a usage limit. With a number, as in `/limit2/...`, the failure starts
+after that many tool results. The scenario `pause` waits at that point for `ScriptedModel.resume`,
+so that a race can be killed, and then fixes the bug.
 """
 
 from __future__ import annotations
@@ -20,40 +22,40 @@ from typing import Self
 from msgspec import Struct
 
 from bench.clients import protocols, troubles
-from bench.clients.script import Conversation, Reply, answer
+from bench.clients.script import Conversation, Reply, choose_reply
 
 SILENCE_S_MAX = 600.0
-"""A silent model holds its connections at most this long."""
+"""The longest time that a silent model keeps a connection open."""
 
 
-class Scene(Struct, frozen=True):
-    """What is to happen: nothing special, or a trouble after so many results of tools."""
+class Scenario(Struct, frozen=True):
+    """A scenario's name, and the number of tool results after which it takes effect."""
 
     name: str
     after: int
 
     @classmethod
-    def of(cls, word: str) -> Scene:
-        """Read a scene from a path's first part, as "limit" or "limit2"."""
-        found = re.fullmatch(r"([a-z]+)(\d*)", word)
-        return cls(found[1], int(found[2] or 0)) if found else cls("repair", 0)
+    def parse(cls, segment: str) -> Scenario:
+        """Parse a path's first segment, such as "limit" or "limit2"."""
+        match = re.fullmatch(r"([a-z]+)(\d*)", segment)
+        return cls(match[1], int(match[2] or 0)) if match else cls("repair", 0)
 
 
-class Model(ThreadingHTTPServer):
-    """The model, on a port of its own on loopback; a context manager."""
+class ScriptedModel(ThreadingHTTPServer):
+    """The model server, on a free loopback port. Use it as a context manager."""
 
     daemon_threads = True
     request_queue_size = 64
 
-    def __init__(self, script: Callable[[Conversation], Reply] = answer) -> None:
+    def __init__(self, script: Callable[[Conversation], Reply] = choose_reply) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.script = script
         self.closing = threading.Event()
         self.paused = threading.Event()
-        """Whether a client waits in the scene `pause`."""
-        self.heard_after: Conversation | None = None
-        """The first request that came after it."""
-        self._going = threading.Event()
+        """Set when a client is waiting in the scenario `pause`."""
+        self.request_after_resume: Conversation | None = None
+        """The first request that arrived after the pause."""
+        self._resumed = threading.Event()
         self._thread = threading.Thread(target=self.serve_forever, daemon=True)
 
     def __enter__(self) -> Self:
@@ -66,64 +68,64 @@ class Model(ThreadingHTTPServer):
         self.server_close()
 
     def pause(self) -> None:
-        """Let the next client that plays `pause` wait."""
-        self._going.clear()
+        """Make the next client in the scenario `pause` wait."""
+        self._resumed.clear()
         self.paused.clear()
-        self.heard_after = None
+        self.request_after_resume = None
 
-    def go_on(self) -> None:
-        """Let what was paused be answered, when it is asked anew."""
-        self._going.set()
+    def resume(self) -> None:
+        """End the pause, so that repeated requests are answered."""
+        self._resumed.set()
 
-    def waits(self, heard: Conversation, after: int) -> bool:
-        """Let a request of the scene `pause` wait; tell whether nobody wants its answer now."""
-        if self._going.is_set():
-            self.heard_after = self.heard_after or heard
+    def wait_if_paused(self, request: Conversation, after: int) -> bool:
+        """Block a request in the scenario `pause`, and return whether it should be dropped."""
+        if self._resumed.is_set():
+            self.request_after_resume = self.request_after_resume or request
             return False
-        if heard.results < after:
+        if request.results < after:
             return False
         self.paused.set()
-        self._going.wait(SILENCE_S_MAX)
+        self._resumed.wait(SILENCE_S_MAX)
         return True
 
-    def scene(self, name: str) -> str:
-        """Give the address at which a scene is played."""
+    def get_scenario_url(self, name: str) -> str:
+        """Return the base URL of the scenario `name`."""
         return f"http://127.0.0.1:{self.server_port}/{name}"
 
 
 class _Handler(BaseHTTPRequestHandler):
-    """Answers one client; every request stands for itself."""
+    """Handles one client. Each request is independent."""
 
     protocol_version = "HTTP/1.1"
-    server: Model
+    server: ScriptedModel
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
-        """Print nothing."""
+        """Suppress request logging."""
 
     def do_GET(self) -> None:
-        """List the one model that there is."""
+        """List the only model."""
         self._send(200, protocols.MODELS)
 
     def do_HEAD(self) -> None:
-        """Say that the model is there."""
+        """Report that the model is available."""
         self._send(200, {})
 
     def do_POST(self) -> None:
-        """Play the scene that the path names."""
+        """Play the scenario that the path selects."""
         raw = self.rfile.read(int(self.headers.get("content-length") or 0))
-        _, word, *rest = self.path.partition("?")[0].split("/")
-        protocol = protocols.of("/".join(rest))
-        if protocol is None:  # telemetry and the like
+        _, segment, *rest = self.path.partition("?")[0].split("/")
+        protocol = protocols.find_protocol("/".join(rest))
+        if protocol is None:  # telemetry and similar requests
             self._send(200, {})
             return
-        sent = json.loads(raw)
-        conversation = protocol.read(sent)
-        streams = protocol.streams(sent, self.path)
-        scene = Scene.of(word)
-        name = scene.name if conversation.results >= scene.after else "repair"
-        if scene.name == "pause":  # a title is asked for without tools
+        request_body = json.loads(raw)
+        conversation = protocol.parse_request(request_body)
+        streams = protocol.wants_stream(request_body, self.path)
+        scenario = Scenario.parse(segment)
+        name = scenario.name if conversation.results >= scenario.after else "repair"
+        if scenario.name == "pause":  # a request without tools only asks for a title
             name = "repair"
-            if conversation.tools and self.server.waits(conversation, scene.after):
+            if conversation.tools and self.server.wait_if_paused(conversation, scenario.after):
                 self.close_connection = True
                 return
         if name == "silence":
@@ -132,18 +134,20 @@ class _Handler(BaseHTTPRequestHandler):
         elif name in {"repair", "cut"}:
             reply = self.server.script(conversation)
             events = (
-                protocol.stream(reply, sent) if streams else [_json(protocol.whole(reply, sent))]
+                protocol.stream_response(reply, request_body)
+                if streams
+                else [_encode_json(protocol.build_response(reply, request_body))]
             )
             kind = "text/event-stream" if streams else "application/json"
             self._write(200, kind, b"".join(events), cut=name == "cut")
         else:
-            refusal = troubles.refusal(protocol.name, name)
-            self._send(refusal.status, refusal.body, refusal.headers)
+            error_response = troubles.build_error_response(protocol.name, name)
+            self._send(error_response.status, error_response.body, error_response.headers)
 
     def _send(
         self, status: int, body: protocols.Json, headers: Mapping[str, str] | None = None
     ) -> None:
-        self._write(status, "application/json", _json(body), headers=headers)
+        self._write(status, "application/json", _encode_json(body), headers=headers)
 
     def _write(
         self,
@@ -154,7 +158,7 @@ class _Handler(BaseHTTPRequestHandler):
         headers: Mapping[str, str] | None = None,
         cut: bool = False,
     ) -> None:
-        """Answer; `cut`: break the connection half-way."""
+        """Send a response. With `cut`, close the connection halfway through it."""
         self.send_response(status)
         self.send_header("content-type", kind)
         self.send_header("content-length", str(len(data)))
@@ -167,5 +171,5 @@ class _Handler(BaseHTTPRequestHandler):
             self.close_connection = True
 
 
-def _json(body: protocols.Json) -> bytes:
+def _encode_json(body: protocols.Json) -> bytes:
     return json.dumps(body).encode()

@@ -1,4 +1,4 @@
-"""How each client is pointed at the scripted model: variables and files of settings, dummy keys."""
+"""The variables, settings files and dummy keys that point each client at the scripted model."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ ENVIRONMENT: Mapping[str, str] = {
     "OPENCODE_DISABLE_LSP_DOWNLOAD": "1",
     "OPENCODE_DISABLE_MODELS_FETCH": "1",
 }
-"""Where the model is, and that nothing else is to be called: there is no network."""
+"""Points clients at the model and disables their other requests, since there is no network."""
 
 _CODEX = f"""\
 model = "{NAME}"
@@ -62,10 +62,10 @@ _OPENCODE = {
 }
 
 
-def _google(kind: str) -> str:
+def _build_gemini_settings(auth_type: str) -> str:
     return json.dumps(
         {
-            "security": {"auth": {"selectedType": kind}},
+            "security": {"auth": {"selectedType": auth_type}},
             "privacy": {"usageStatisticsEnabled": False},
             "general": {"disableAutoUpdate": True},
         }
@@ -75,20 +75,20 @@ def _google(kind: str) -> str:
 SETTINGS: Mapping[str, str] = {
     ".codex/config.toml": _CODEX,
     ".config/opencode/opencode.json": json.dumps(_OPENCODE),
-    ".gemini/settings.json": _google("gemini-api-key"),
+    ".gemini/settings.json": _build_gemini_settings("gemini-api-key"),
     ".gitconfig": "[user]\n\tname = Bee\n\temail = bee@example.invalid\n",
-    ".qwen/settings.json": _google("openai"),
+    ".qwen/settings.json": _build_gemini_settings("openai"),
 }
 
 
-def point(home: Path, model: str) -> dict[str, str]:
-    """Write the settings into a home folder; give the variables. `model` is a scene's address."""
-    for place, text in SETTINGS.items():
-        path = home / place
+def configure_clients(home: Path, model: str) -> dict[str, str]:
+    """Write the settings into `home` and return the variables. `model` is a scenario's URL."""
+    for relative_path, text in SETTINGS.items():
+        path = home / relative_path
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text.replace("{model}", model), encoding="utf-8")
-    pointed = {name: value.replace("{model}", model) for name, value in ENVIRONMENT.items()}
-    if model.endswith("/limit"):  # it is subscribers who have one
-        del pointed["ANTHROPIC_API_KEY"]
-        pointed["CLAUDE_CODE_OAUTH_TOKEN"] = KEY
-    return {**pointed, "HOME": str(home)}
+    variables = {name: value.replace("{model}", model) for name, value in ENVIRONMENT.items()}
+    if model.endswith("/limit"):  # only subscribers have a usage limit
+        del variables["ANTHROPIC_API_KEY"]
+        variables["CLAUDE_CODE_OAUTH_TOKEN"] = KEY
+    return {**variables, "HOME": str(home)}

@@ -1,4 +1,4 @@
-"""The protocols that coding clients speak, each as reading and writing of JSON."""
+"""The model APIs that coding clients use, as parsers and builders of their JSON."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Json = dict[str, Any]
 
 NAME = "scripted-1"
 TOKENS_IN, TOKENS_OUT = 1000, 20
-"""What each answer is said to have cost: sums can be checked."""
+"""The usage that every response reports, so that totals can be checked."""
 MODELS = {
     "object": "list",
     "data": [{"id": NAME, "object": "model", "type": "model", "display_name": NAME}],
@@ -22,25 +22,25 @@ MODELS = {
 
 
 class Protocol(Shape):
-    """How one family of services puts a conversation and its answer."""
+    """The request and response format of one family of services."""
 
     name: str
 
-    def read(self, sent: Json) -> Conversation:
-        """Give what a request says."""
+    def parse_request(self, request: Json) -> Conversation:
+        """Return the conversation in a request."""
 
-    def streams(self, sent: Json, path: str) -> bool:
-        """Tell whether the client wants the answer as events."""
+    def wants_stream(self, request: Json, path: str) -> bool:
+        """Return whether the client asked for a streamed response."""
 
-    def whole(self, reply: Reply, sent: Json) -> Json:
-        """Give an answer in one piece."""
+    def build_response(self, reply: Reply, request: Json) -> Json:
+        """Return a complete response."""
 
-    def stream(self, reply: Reply, sent: Json) -> Iterator[bytes]:
-        """Give an answer as server-sent events."""
+    def stream_response(self, reply: Reply, request: Json) -> Iterator[bytes]:
+        """Yield a response as server-sent events."""
 
 
-def of(path: str) -> Protocol | None:
-    """Give the protocol of an address, or None for what is no conversation."""
+def find_protocol(path: str) -> Protocol | None:
+    """Return the protocol for a URL path, or None if it is not a conversation endpoint."""
     if path.endswith("/messages"):
         return Anthropic()
     if path.endswith("/chat/completions"):
@@ -52,17 +52,17 @@ def of(path: str) -> Protocol | None:
     return None
 
 
-def _event(data: Json, name: str = "") -> bytes:
-    head = f"event: {name}\n" if name else ""
-    return f"{head}data: {json.dumps(data)}\n\n".encode()
+def _encode_event(data: Json, name: str = "") -> bytes:
+    header = f"event: {name}\n" if name else ""
+    return f"{header}data: {json.dumps(data)}\n\n".encode()
 
 
-def _schema(name: str, schema: Json | None) -> Tool:
+def _parse_tool(name: str, schema: Json | None) -> Tool:
     schema = schema or {}
     return Tool(name, schema.get("properties") or {}, schema.get("required") or ())
 
 
-def _tools(tools: Sequence[Tool]) -> Mapping[str, Tool]:
+def _index_tools(tools: Sequence[Tool]) -> Mapping[str, Tool]:
     return {tool.name: tool for tool in tools}
 
 
@@ -71,11 +71,11 @@ class Anthropic:
 
     name = "anthropic"
 
-    def read(self, sent: Json) -> Conversation:
-        """Give what a request says."""
+    def parse_request(self, request: Json) -> Conversation:
+        """Return the conversation in a request."""
         parts = [
             (message["role"], part)
-            for message in sent.get("messages", ())
+            for message in request.get("messages", ())
             for part in (
                 message["content"]
                 if isinstance(message["content"], list)
@@ -83,65 +83,65 @@ class Anthropic:
             )
         ]
         return Conversation(
-            tools=_tools(
-                [_schema(t["name"], t.get("input_schema")) for t in sent.get("tools") or ()]
+            tools=_index_tools(
+                [_parse_tool(t["name"], t.get("input_schema")) for t in request.get("tools") or ()]
             ),
             results=sum(part["type"] == "tool_result" for _, part in parts),
-            text=_texts(sent),
+            text=_collect_text(request),
         )
 
-    def streams(self, sent: Json, path: str) -> bool:  # noqa: ARG002
-        """Tell whether the client wants the answer as events."""
-        return bool(sent.get("stream"))
+    def wants_stream(self, request: Json, path: str) -> bool:  # noqa: ARG002
+        """Return whether the client asked for a streamed response."""
+        return bool(request.get("stream"))
 
-    def whole(self, reply: Reply, sent: Json) -> Json:
-        """Give an answer in one piece."""
-        block = {"type": "text", "text": reply.words}
+    def build_response(self, reply: Reply, request: Json) -> Json:
+        """Return a complete response."""
+        block = {"type": "text", "text": reply.text}
         if reply.tool:
             block = {
                 "type": "tool_use",
-                "id": _id("toolu"),
+                "id": _generate_id("toolu"),
                 "name": reply.tool,
                 "input": reply.arguments,
             }
         return {
-            "id": _id("msg"),
+            "id": _generate_id("msg"),
             "type": "message",
             "role": "assistant",
-            "model": sent.get("model", NAME),
+            "model": request.get("model", NAME),
             "content": [block],
             "stop_reason": "tool_use" if reply.tool else "end_turn",
             "stop_sequence": None,
             "usage": {"input_tokens": TOKENS_IN, "output_tokens": TOKENS_OUT},
         }
 
-    def stream(self, reply: Reply, sent: Json) -> Iterator[bytes]:
-        """Give an answer as server-sent events."""
-        whole = self.whole(reply, sent)
-        (block,) = whole["content"]
+    def stream_response(self, reply: Reply, request: Json) -> Iterator[bytes]:
+        """Yield a response as server-sent events."""
+        response = self.build_response(reply, request)
+        (block,) = response["content"]
         empty = {**block, "input": {}} if reply.tool else {"type": "text", "text": ""}
-        delta = {"type": "text_delta", "text": reply.words}
+        delta = {"type": "text_delta", "text": reply.text}
         if reply.tool:
             delta = {"type": "input_json_delta", "partial_json": json.dumps(reply.arguments)}
-        begun = {
-            **whole,
+        started = {
+            **response,
             "content": [],
             "stop_reason": None,
             "usage": {"input_tokens": TOKENS_IN, "output_tokens": 0},
         }
         ended = {
-            "delta": {"stop_reason": whole["stop_reason"], "stop_sequence": None},
+            "delta": {"stop_reason": response["stop_reason"], "stop_sequence": None},
             "usage": {"output_tokens": TOKENS_OUT},
         }
-        for name, more in (
-            ("message_start", {"message": begun}),
+        for name, fields in (
+            ("message_start", {"message": started}),
             ("content_block_start", {"index": 0, "content_block": empty}),
             ("content_block_delta", {"index": 0, "delta": delta}),
             ("content_block_stop", {"index": 0}),
             ("message_delta", ended),
             ("message_stop", {}),
         ):
-            yield _event({"type": name, **more}, name)
+            yield _encode_event({"type": name, **fields}, name)
 
 
 class Chat:
@@ -149,60 +149,68 @@ class Chat:
 
     name = "openai"
 
-    def read(self, sent: Json) -> Conversation:
-        """Give what a request says."""
-        messages = sent.get("messages", ())
+    def parse_request(self, request: Json) -> Conversation:
+        """Return the conversation in a request."""
+        messages = request.get("messages", ())
         offered = [
             Tool(tool["custom"]["name"], None)
             if tool["type"] == "custom"
-            else _schema(tool["function"]["name"], tool["function"].get("parameters"))
-            for tool in sent.get("tools") or ()
+            else _parse_tool(tool["function"]["name"], tool["function"].get("parameters"))
+            for tool in request.get("tools") or ()
         ]
         return Conversation(
-            tools=_tools(offered),
+            tools=_index_tools(offered),
             results=sum(message["role"] == "tool" for message in messages),
-            text=_texts(sent),
+            text=_collect_text(request),
         )
 
-    def streams(self, sent: Json, path: str) -> bool:  # noqa: ARG002
-        """Tell whether the client wants the answer as events."""
-        return bool(sent.get("stream"))
+    def wants_stream(self, request: Json, path: str) -> bool:  # noqa: ARG002
+        """Return whether the client asked for a streamed response."""
+        return bool(request.get("stream"))
 
-    def _message(self, reply: Reply) -> dict[str, Any]:
+    def _build_message(self, reply: Reply) -> dict[str, Any]:
         if not reply.tool:
-            return {"role": "assistant", "content": reply.words}
+            return {"role": "assistant", "content": reply.text}
         kind, call = "function", {"name": reply.tool, "arguments": json.dumps(reply.arguments)}
         if isinstance(reply.arguments, str):
             kind, call = "custom", {"name": reply.tool, "input": reply.arguments}
-        calls = [{"index": 0, "id": _id("call"), "type": kind, kind: call}]
+        calls = [{"index": 0, "id": _generate_id("call"), "type": kind, kind: call}]
         return {"role": "assistant", "content": None, "tool_calls": calls}
 
-    def _head(self, sent: Json, kind: str) -> dict[str, Any]:
+    def _build_header(self, request: Json, kind: str) -> dict[str, Any]:
         return {
-            "id": _id("chatcmpl"),
+            "id": _generate_id("chatcmpl"),
             "object": kind,
             "created": 1,
-            "model": sent.get("model", NAME),
+            "model": request.get("model", NAME),
         }
 
-    def whole(self, reply: Reply, sent: Json) -> Json:
-        """Give an answer in one piece."""
-        why = "tool_calls" if reply.tool else "stop"
-        choice = {"index": 0, "message": self._message(reply), "finish_reason": why}
-        return {**self._head(sent, "chat.completion"), "choices": [choice], "usage": _USAGE}
+    def build_response(self, reply: Reply, request: Json) -> Json:
+        """Return a complete response."""
+        finish_reason = "tool_calls" if reply.tool else "stop"
+        choice = {"index": 0, "message": self._build_message(reply), "finish_reason": finish_reason}
+        return {
+            **self._build_header(request, "chat.completion"),
+            "choices": [choice],
+            "usage": _USAGE,
+        }
 
-    def stream(self, reply: Reply, sent: Json) -> Iterator[bytes]:
-        """Give an answer as server-sent events."""
-        head = self._head(sent, "chat.completion.chunk")
-        why = "tool_calls" if reply.tool else "stop"
-        yield _event(
+    def stream_response(self, reply: Reply, request: Json) -> Iterator[bytes]:
+        """Yield a response as server-sent events."""
+        header = self._build_header(request, "chat.completion.chunk")
+        finish_reason = "tool_calls" if reply.tool else "stop"
+        yield _encode_event(
             {
-                **head,
-                "choices": [{"index": 0, "delta": self._message(reply), "finish_reason": None}],
+                **header,
+                "choices": [
+                    {"index": 0, "delta": self._build_message(reply), "finish_reason": None}
+                ],
             }
         )
-        yield _event({**head, "choices": [{"index": 0, "delta": {}, "finish_reason": why}]})
-        yield _event({**head, "choices": [], "usage": _USAGE})
+        yield _encode_event(
+            {**header, "choices": [{"index": 0, "delta": {}, "finish_reason": finish_reason}]}
+        )
+        yield _encode_event({**header, "choices": [], "usage": _USAGE})
         yield b"data: [DONE]\n\n"
 
 
@@ -218,44 +226,49 @@ class Responses:
 
     name = "openai"
 
-    def read(self, sent: Json) -> Conversation:
-        """Give what a request says."""
-        items = sent.get("input") or ()
+    def parse_request(self, request: Json) -> Conversation:
+        """Return the conversation in a request."""
+        items = request.get("input") or ()
         items = [] if isinstance(items, str) else items
         tools = [
             Tool(tool["name"], None)
             if tool["type"] == "custom"
-            else _schema(tool["name"], tool.get("parameters"))
-            for tool in sent.get("tools") or ()
+            else _parse_tool(tool["name"], tool.get("parameters"))
+            for tool in request.get("tools") or ()
             if "name" in tool
         ]
         return Conversation(
-            tools=_tools(tools),
+            tools=_index_tools(tools),
             results=sum(str(item.get("type")).endswith("_call_output") for item in items),
-            text=_texts(sent),
+            text=_collect_text(request),
         )
 
-    def streams(self, sent: Json, path: str) -> bool:  # noqa: ARG002
-        """Tell whether the client wants the answer as events."""
-        return bool(sent.get("stream"))
+    def wants_stream(self, request: Json, path: str) -> bool:  # noqa: ARG002
+        """Return whether the client asked for a streamed response."""
+        return bool(request.get("stream"))
 
-    def _item(self, reply: Reply) -> dict[str, Any]:
+    def _build_output_item(self, reply: Reply) -> dict[str, Any]:
         if not reply.tool:
-            content = [{"type": "output_text", "text": reply.words, "annotations": []}]
+            content = [{"type": "output_text", "text": reply.text, "annotations": []}]
             return {
                 "type": "message",
-                "id": _id("msg"),
+                "id": _generate_id("msg"),
                 "status": "completed",
                 "role": "assistant",
                 "content": content,
             }
-        call = {"id": _id("fc"), "call_id": _id("call"), "name": reply.tool, "status": "completed"}
+        call = {
+            "id": _generate_id("fc"),
+            "call_id": _generate_id("call"),
+            "name": reply.tool,
+            "status": "completed",
+        }
         if isinstance(reply.arguments, str):
             return {"type": "custom_tool_call", **call, "input": reply.arguments}
         return {"type": "function_call", **call, "arguments": json.dumps(reply.arguments)}
 
-    def whole(self, reply: Reply, sent: Json) -> Json:
-        """Give an answer in one piece."""
+    def build_response(self, reply: Reply, request: Json) -> Json:
+        """Return a complete response."""
         usage = {
             "input_tokens": TOKENS_IN,
             "input_tokens_details": {"cached_tokens": 0},
@@ -264,22 +277,22 @@ class Responses:
             "total_tokens": TOKENS_IN + TOKENS_OUT,
         }
         return {
-            "id": _id("resp"),
+            "id": _generate_id("resp"),
             "object": "response",
             "created_at": 1,
             "status": "completed",
-            "model": sent.get("model", NAME),
-            "output": [self._item(reply)],
+            "model": request.get("model", NAME),
+            "output": [self._build_output_item(reply)],
             "usage": usage,
         }
 
-    def stream(self, reply: Reply, sent: Json) -> Iterator[bytes]:
-        """Give an answer as server-sent events."""
-        whole = self.whole(reply, sent)
-        (item,) = whole["output"]
-        begun = {**whole, "status": "in_progress", "output": [], "usage": None}
+    def stream_response(self, reply: Reply, request: Json) -> Iterator[bytes]:
+        """Yield a response as server-sent events."""
+        response = self.build_response(reply, request)
+        (item,) = response["output"]
+        started = {**response, "status": "in_progress", "output": [], "usage": None}
         events: list[tuple[str, dict[str, Any]]] = [
-            ("response.created", {"response": begun}),
+            ("response.created", {"response": started}),
             (
                 "response.output_item.added",
                 {"output_index": 0, "item": item if reply.tool else {**item, "content": []}},
@@ -290,16 +303,16 @@ class Responses:
             empty = {"type": "output_text", "text": "", "annotations": []}
             events += [
                 ("response.content_part.added", {**at, "part": empty}),
-                ("response.output_text.delta", {**at, "delta": reply.words}),
-                ("response.output_text.done", {**at, "text": reply.words}),
+                ("response.output_text.delta", {**at, "delta": reply.text}),
+                ("response.output_text.done", {**at, "text": reply.text}),
                 ("response.content_part.done", {**at, "part": item["content"][0]}),
             ]
         events += [
             ("response.output_item.done", {"output_index": 0, "item": item}),
-            ("response.completed", {"response": whole}),
+            ("response.completed", {"response": response}),
         ]
-        for number, (name, more) in enumerate(events):
-            yield _event({"type": name, "sequence_number": number, **more}, name)
+        for number, (name, fields) in enumerate(events):
+            yield _encode_event({"type": name, "sequence_number": number, **fields}, name)
 
 
 class Gemini:
@@ -307,35 +320,41 @@ class Gemini:
 
     name = "gemini"
 
-    def read(self, sent: Json) -> Conversation:
-        """Give what a request says."""
-        parts = [part for content in sent.get("contents", ()) for part in content.get("parts", ())]
+    def parse_request(self, request: Json) -> Conversation:
+        """Return the conversation in a request."""
+        parts = [
+            part for content in request.get("contents", ()) for part in content.get("parts", ())
+        ]
         offered = [
-            one
-            for tool in sent.get("tools") or ()
-            for one in tool.get("functionDeclarations") or ()
+            item
+            for tool in request.get("tools") or ()
+            for item in tool.get("functionDeclarations") or ()
         ]
         return Conversation(
-            tools=_tools(
+            tools=_index_tools(
                 [
-                    _schema(one["name"], one.get("parametersJsonSchema") or one.get("parameters"))
-                    for one in offered
+                    _parse_tool(
+                        item["name"], item.get("parametersJsonSchema") or item.get("parameters")
+                    )
+                    for item in offered
                 ]
             ),
             results=sum("functionResponse" in part for part in parts),
-            text=_texts(sent),
+            text=_collect_text(request),
         )
 
-    def streams(self, sent: Json, path: str) -> bool:  # noqa: ARG002
-        """Tell whether the client wants the answer as events."""
+    def wants_stream(self, request: Json, path: str) -> bool:  # noqa: ARG002
+        """Return whether the client asked for a streamed response."""
         return "streamGenerateContent" in path
 
-    def whole(self, reply: Reply, sent: Json) -> Json:
-        """Give an answer in one piece."""
-        part: dict[str, Any] = {"text": reply.words}
+    def build_response(self, reply: Reply, request: Json) -> Json:
+        """Return a complete response."""
+        part: dict[str, Any] = {"text": reply.text}
         if reply.tool:
             part = {"functionCall": {"name": reply.tool, "args": reply.arguments}}
-        elif '"responseJsonSchema"' in json.dumps(sent) or '"responseSchema"' in json.dumps(sent):
+        elif '"responseJsonSchema"' in json.dumps(request) or '"responseSchema"' in json.dumps(
+            request
+        ):
             part = {
                 "text": json.dumps(
                     {
@@ -361,29 +380,29 @@ class Gemini:
             "candidates": [candidate],
             "usageMetadata": usage,
             "modelVersion": NAME,
-            "responseId": _id("g"),
+            "responseId": _generate_id("g"),
         }
 
-    def stream(self, reply: Reply, sent: Json) -> Iterator[bytes]:
-        """Give an answer as server-sent events."""
-        whole = self.whole(reply, sent)
+    def stream_response(self, reply: Reply, request: Json) -> Iterator[bytes]:
+        """Yield a response as server-sent events."""
+        response = self.build_response(reply, request)
         yield b"data: "
-        yield json.dumps(whole).encode() + b"\r\n\r\n"
+        yield json.dumps(response).encode() + b"\r\n\r\n"
 
 
-def _texts(found: object) -> str:
-    """Give all text within a request, in its order."""
-    if isinstance(found, str):
-        return found + "\n"
-    if isinstance(found, Mapping):
-        return "".join(_texts(one) for one in found.values())
-    if isinstance(found, list):
-        return "".join(_texts(one) for one in found)
+def _collect_text(value: object) -> str:
+    """Return all the text in a request, in order."""
+    if isinstance(value, str):
+        return value + "\n"
+    if isinstance(value, Mapping):
+        return "".join(_collect_text(item) for item in value.values())
+    if isinstance(value, list):
+        return "".join(_collect_text(item) for item in value)
     return ""
 
 
 _counter = iter(range(1, 1 << 62))
 
 
-def _id(kind: str) -> str:
+def _generate_id(kind: str) -> str:
     return f"{kind}_{next(_counter):08d}"

@@ -1,4 +1,4 @@
-"""One race of one client, started as a user starts it, and what came of it."""
+"""Running one race of one client as a user would, and collecting its results."""
 
 from __future__ import annotations
 
@@ -11,46 +11,46 @@ from typing import Any
 
 from msgspec import Struct
 
-from bench.clients.model import Model
-from bench.clients.pointed import point
+from bench.clients.model import ScriptedModel
+from bench.clients.pointed import configure_clients
 from bench.clients.script import OTHER_TEST, PASSED, PROMPT, SOURCE, TEST, TEST_SOURCE
-from waggle.agents.clients import resolve
+from waggle.agents.clients import resolve_agent_spec
 
-LOOK_S = 0.5
-RACE_S = 1500
-"""The longest that a race may take here: clients try again for minutes before they give up."""
+POLL_INTERVAL_S = 0.5
+RACE_TIMEOUT_S = 1500
+"""The time limit for a race. Clients retry for minutes before they give up."""
 
 
-class Place(Struct, frozen=True):
-    """A new project with the bug, a home folder beside it, and how a user's shell has them."""
+class SampleProject(Struct, frozen=True):
+    """A new project with the bug, a home directory next to it, and a user's environment."""
 
-    folder: Path
+    directory: Path
     environ: dict[str, str]
 
     @property
     def project(self) -> Path:
-        """The project."""
-        return self.folder / "calc"
+        """The project's directory."""
+        return self.directory / "calc"
 
-    def run(self, *words: str) -> subprocess.CompletedProcess[str]:
-        """Run a command there, as its user would."""
+    def run(self, *args: str) -> subprocess.CompletedProcess[str]:
+        """Run a command in the project, as its user would."""
         return subprocess.run(
-            words,
+            args,
             cwd=self.project,
             env=self.environ,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
             check=False,
-            timeout=RACE_S,
+            timeout=RACE_TIMEOUT_S,
         )
 
-    def waggle(self, *words: str) -> subprocess.CompletedProcess[str]:
-        """Run waggle there."""
-        return self.run(sys.executable, "-m", "waggle", *words)
+    def waggle(self, *args: str) -> subprocess.CompletedProcess[str]:
+        """Run waggle in the project."""
+        return self.run(sys.executable, "-m", "waggle", *args)
 
 
-class Repair(Struct, frozen=True, kw_only=True):
+class RepairResult(Struct, frozen=True, kw_only=True):
     """What a race with a working model recorded."""
 
     repaired: bool
@@ -60,80 +60,84 @@ class Repair(Struct, frozen=True, kw_only=True):
     cost_microusd: int | None
     model: str | None
     seconds: float
-    says: str
+    status_text: str
 
 
-def place(folder: Path, programs: Path, model: str) -> Place:
-    """Lay a project out; `model` is the address of a scene."""
-    made = Place(
-        folder,
+def create_sample_project(directory: Path, programs: Path, model: str) -> SampleProject:
+    """Create a project with the bug. `model` is a scenario's URL."""
+    sample = SampleProject(
+        directory,
         {
-            **point(folder / "home", model),
+            **configure_clients(directory / "home", model),
             "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}",
             "TERM": "dumb",
-            "WAGGLE_WORKTREES": str(folder / "runs"),
+            "WAGGLE_WORKTREES": str(directory / "runs"),
         },
     )
-    made.project.mkdir(parents=True)
-    (made.project / "calc.py").write_text(SOURCE, encoding="utf-8")
-    (made.project / "test_calc.py").write_text(TEST_SOURCE, encoding="utf-8")
-    for words in (("init", "-q", "-b", "main"), ("add", "-A"), ("commit", "-q", "-m", "calc")):
-        made.run("git", *words).check_returncode()
-    return made
+    sample.project.mkdir(parents=True)
+    (sample.project / "calc.py").write_text(SOURCE, encoding="utf-8")
+    (sample.project / "test_calc.py").write_text(TEST_SOURCE, encoding="utf-8")
+    for args in (("init", "-q", "-b", "main"), ("add", "-A"), ("commit", "-q", "-m", "calc")):
+        sample.run("git", *args).check_returncode()
+    return sample
 
 
-def repair(client: str, at: Place, *options: str) -> Repair:
-    """Race a client on the bug; give what came of it."""
+def measure_repair(client: str, sample: SampleProject, *options: str) -> RepairResult:
+    """Race a client on the bug and return the results."""
     tests = ("--test", TEST, "--test", OTHER_TEST)
-    done = at.waggle("race", PROMPT, "--agent", client, *tests, *options, "--json")
-    events = [json.loads(line) for line in done.stdout.splitlines()]
+    completed = sample.waggle("race", PROMPT, "--agent", client, *tests, *options, "--json")
+    events = [json.loads(line) for line in completed.stdout.splitlines()]
     result: dict[str, Any] = events[-1]
     (run,) = result["runs"]
     logs = {event["log"] for event in events[:-1] if event.get("log")}
     printed = "".join(Path(log).read_text(encoding="utf-8", errors="replace") for log in logs)
-    return Repair(
-        repaired=done.returncode == 0,
+    return RepairResult(
+        repaired=completed.returncode == 0,
         tested=PASSED in printed,
         tokens=run["tokens"],
         cost_microusd=run["cost_microusd"],
         model=run["model"],
         seconds=run["duration_ms"] / 1000,
-        says=f"{run['status']}: {run['note']}",
+        status_text=f"{run['status']}: {run['note']}",
     )
 
 
-def resume(client: str, at: Place, model: Model) -> bool | None:
-    """Kill a race while its client works, and go on with it; tell whether the client remembered.
+def measure_resume(client: str, sample: SampleProject, model: ScriptedModel) -> bool | None:
+    """Kill a race while its client works, resume it, and return whether the client remembered.
 
-    None for one that asks its model without tools: it is not caught at work.
+    Return None for a client that sends no tools to its model, because it cannot be paused.
     """
     model.pause()
-    words = ("race", PROMPT, "--agent", client, "--test", TEST)
+    args = ("race", PROMPT, "--agent", client, "--test", TEST)
     race = subprocess.Popen(
-        [sys.executable, "-m", "waggle", *words],
-        cwd=at.project,
-        env=at.environ,
+        [sys.executable, "-m", "waggle", *args],
+        cwd=sample.project,
+        env=sample.environ,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
     )
-    while race.poll() is None and not model.paused.wait(LOOK_S):
+    while race.poll() is None and not model.paused.wait(POLL_INTERVAL_S):
         pass
     race.kill()
     race.wait()
-    model.go_on()
+    model.resume()
     if not model.paused.is_set():
         return None
-    done = at.waggle("race", "--resume")
-    heard = model.heard_after
-    # Whoever begins anew is told the task once.
-    is_known = heard is not None and heard.text.count(PROMPT) > 1
-    return done.returncode == 0 and is_known
+    completed = sample.waggle("race", "--resume")
+    request = model.request_after_resume
+    # A client that starts over sends the task only once.
+    was_resumed = request is not None and request.text.count(PROMPT) > 1
+    return completed.returncode == 0 and was_resumed
 
 
-def screen(client: str, at: Place) -> str:
-    """Race a client whose model is in trouble; give what the screen says of it in the end."""
-    done = at.waggle("race", PROMPT, "--agent", client, "--test", TEST)
-    name = resolve(client).name
-    ends = (line for line in done.stdout.splitlines() if line.startswith(f"  -  {name}  "))
-    return " ".join(next(ends, done.stdout[-500:] + done.stderr[-500:]).split()).removeprefix("- ")
+def capture_failure_line(client: str, sample: SampleProject) -> str:
+    """Race a client whose model fails, and return the summary line that waggle prints for it."""
+    completed = sample.waggle("race", PROMPT, "--agent", client, "--test", TEST)
+    name = resolve_agent_spec(client).name
+    summary_lines = (
+        line for line in completed.stdout.splitlines() if line.startswith(f"  -  {name}  ")
+    )
+    return " ".join(
+        next(summary_lines, completed.stdout[-500:] + completed.stderr[-500:]).split()
+    ).removeprefix("- ")

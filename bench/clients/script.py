@@ -1,4 +1,4 @@
-"""What the scripted model says: read the file, mend it, run the test, tell about it."""
+"""The scripted model's behavior: read the file, fix it, run the test, and report."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ FIX = "return a + b"
 SOURCE = f"def add(a, b):\n    {BUG}\n"
 TEST = "python3 test_calc.py 'two, three'"
 OTHER_TEST = "python3 -c 'import calc'"
-"""Clients that allow one command are apt to forget another."""
+"""A second test command, because clients that allow one command tend to drop another."""
 TEST_SOURCE = """\
 from calc import add
 
@@ -22,11 +22,11 @@ assert add(2, 3) == 5
 print("two and three are", add(2, 3))
 """
 PASSED = "two and three are 5"
-"""What the test prints, and what stands nowhere else."""
+"""The test's output, which appears nowhere else."""
 PROMPT = "add gives wrong sums: make the test pass"
-LAST_WORDS = "add subtracted; it adds now, and the test passes."
+FINAL_MESSAGE = "add subtracted; it adds now, and the test passes."
 
-_HERE = re.compile(
+_WORKING_DIR = re.compile(
     r"(?:working (?:in the )?directory|workspace directories|cwd)[^/\w<]{0,20}(/[^\s<>\"'*`\\)]+)",
     re.IGNORECASE,
 )
@@ -36,11 +36,11 @@ _STEPS: Sequence[tuple[str, Sequence[str]]] = (
     (f"sed -i 's/{BUG}/{FIX}/' {FILE}", ("Edit", "edit", "replace", "apply_patch", *_SHELLS)),
     (TEST, _SHELLS),
 )
-"""Each step: its command, where a shell does it, and the tools for it, the best first."""
+"""Each step's shell command and the tools that can perform it, best first."""
 
 
 class Tool(Struct, frozen=True):
-    """A tool that the client offers: a schema for each argument, or none if it takes text."""
+    """A tool that the client offers, with a schema per argument, or None if it takes plain text."""
 
     name: str
     fields: Mapping[str, Any] | None
@@ -48,81 +48,92 @@ class Tool(Struct, frozen=True):
 
 
 class Conversation(Struct, frozen=True):
-    """What a request says of the talk so far."""
+    """The conversation so far, as contained in a request."""
 
     tools: Mapping[str, Tool]
     results: int
-    """How many results of tools it holds."""
+    """The number of tool results."""
     text: str
-    """All text that was sent, to find the folder and the bug in."""
+    """All the text that was sent, which is searched for the directory and the bug."""
 
 
 class Reply(Struct, frozen=True):
-    """What the model answers: words, or a call of a tool with its arguments or its text."""
+    """The model's reply: text, or a tool call with its arguments."""
 
-    words: str = ""
+    text: str = ""
     tool: str = ""
     arguments: Any = None
 
 
-_USUAL: Mapping[str, Any] = {"boolean": False, "integer": 10_000, "number": 10_000}
+_DEFAULT_BY_TYPE: Mapping[str, Any] = {"boolean": False, "integer": 10_000, "number": 10_000}
 
 
-def answer(conversation: Conversation) -> Reply:
-    """Give the next step; a client without tools gets its edit as text (aider)."""
+def choose_reply(conversation: Conversation) -> Reply:
+    """Return the next step. A client without tools (Aider) gets its edit as text."""
     if not conversation.tools:
-        return Reply(words=_as_text(conversation))
-    steps = [step for command, names in _STEPS if (step := _first(conversation, command, names))]
+        return Reply(text=_build_text_reply(conversation))
+    steps = [
+        step
+        for command, names in _STEPS
+        if (step := _call_first_offered_tool(conversation, command, names))
+    ]
     if conversation.results >= len(steps):
-        return Reply(words=LAST_WORDS)
+        return Reply(text=FINAL_MESSAGE)
     return steps[conversation.results]
 
 
-def shell(conversation: Conversation, command: str) -> Reply | None:
-    """Run a command by the client's shell; None where it offers none."""
-    return _first(conversation, command, _SHELLS)
+def build_shell_call(conversation: Conversation, command: str) -> Reply | None:
+    """Return a call that runs `command` in the client's shell, or None if it offers none."""
+    return _call_first_offered_tool(conversation, command, _SHELLS)
 
 
-def _first(conversation: Conversation, command: str, names: Sequence[str]) -> Reply | None:
+def _call_first_offered_tool(
+    conversation: Conversation, command: str, names: Sequence[str]
+) -> Reply | None:
     for name in names:
         tool = conversation.tools.get(name)
         if tool is not None:
-            return Reply(tool=name, arguments=_arguments(tool, command, _folder(conversation.text)))
+            return Reply(
+                tool=name,
+                arguments=_build_tool_arguments(
+                    tool, command, _find_working_dir(conversation.text)
+                ),
+            )
     return None
 
 
-def _folder(text: str) -> str:
-    found = _HERE.search(text)
-    return found[1].rstrip(".,;/") if found else "."
+def _find_working_dir(text: str) -> str:
+    match = _WORKING_DIR.search(text)
+    return match[1].rstrip(".,;/") if match else "."
 
 
-def _arguments(tool: Tool, command: str, folder: str) -> dict[str, Any] | str:
-    """Fill in the arguments that this tool names, whatever it calls them."""
+def _build_tool_arguments(tool: Tool, command: str, directory: str) -> dict[str, Any] | str:
+    """Fill in the arguments of `tool`, under whichever names it uses."""
     patch = f"*** Begin Patch\n*** Update File: {FILE}\n@@\n-    {BUG}\n+    {FIX}\n*** End Patch"
     if tool.fields is None:
         return patch
-    known: dict[str, Any] = {
-        **dict.fromkeys(("file_path", "filePath", "absolute_path", "path"), f"{folder}/{FILE}"),
+    known_values: dict[str, Any] = {
+        **dict.fromkeys(("file_path", "filePath", "absolute_path", "path"), f"{directory}/{FILE}"),
         **dict.fromkeys(("old_string", "oldString", "old_str"), BUG),
         **dict.fromkeys(("new_string", "newString", "new_str"), FIX),
         **dict.fromkeys(("command", "cmd"), command),
         **dict.fromkeys(("input", "patch", "patchText"), patch),
     }
-    given = {name: known[name] for name in tool.fields if name in known}
+    arguments = {name: known_values[name] for name in tool.fields if name in known_values}
     if tool.fields.get("command", {}).get("type") == "array":
-        given["command"] = ["sh", "-c", command]
+        arguments["command"] = ["sh", "-c", command]
     for name in tool.required:
         kind_of_value = tool.fields.get(name, {}).get("type")
-        given.setdefault(name, _USUAL.get(kind_of_value, "mend add"))
-    return given
+        arguments.setdefault(name, _DEFAULT_BY_TYPE.get(kind_of_value, "fix add"))
+    return arguments
 
 
-def _as_text(conversation: Conversation) -> str:
-    """Ask for the file, then give an edit in the form that aider described."""
+def _build_text_reply(conversation: Conversation) -> str:
+    """Ask for the file, then return an edit in the format that Aider described."""
     if FIX in conversation.text:
-        return LAST_WORDS
+        return FINAL_MESSAGE
     if BUG not in conversation.text:
-        return f"I need to see {FILE}." if "file" in conversation.text else LAST_WORDS
+        return f"I need to see {FILE}." if "file" in conversation.text else FINAL_MESSAGE
     if "SEARCH/REPLACE" in conversation.text:
         changed = f"<<<<<<< SEARCH\n    {BUG}\n=======\n    {FIX}\n>>>>>>> REPLACE"
     else:

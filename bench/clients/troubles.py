@@ -1,4 +1,4 @@
-"""How the services refuse: status, headers and words as their own documentation has them."""
+"""The error responses of model services, with the status, headers and text that they document."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from msgspec import Struct
 RESETS_IN_S = 7200
 
 
-class Refusal(Struct, frozen=True):
-    """An answer that is none."""
+class ErrorResponse(Struct, frozen=True):
+    """An HTTP error response."""
 
     status: int
     body: Any
     headers: Mapping[str, str]
 
 
-def refusal(protocol: str, name: str) -> Refusal:
-    """Give how the service of this protocol tells of a trouble."""
+def build_error_response(protocol: str, name: str) -> ErrorResponse:
+    """Return the response with which the service of `protocol` reports the failure `name`."""
     resets = int(time.time()) + RESETS_IN_S
     if protocol == "anthropic":
-        return _anthropic(name, resets)
+        return _build_anthropic_error(name, resets)
     if protocol == "gemini":
-        return _gemini(name)
-    return _openai(name, resets)
+        return _build_gemini_error(name)
+    return _build_openai_error(name, resets)
 
 
 _ANTHROPIC = {
@@ -45,8 +45,8 @@ _ANTHROPIC = {
 }
 
 
-def _anthropic(name: str, resets: int) -> Refusal:
-    status, kind, words = _ANTHROPIC[name]
+def _build_anthropic_error(name: str, resets: int) -> ErrorResponse:
+    status, kind, message = _ANTHROPIC[name]
     headers = {}
     if name == "limit":
         headers = {
@@ -56,7 +56,9 @@ def _anthropic(name: str, resets: int) -> Refusal:
             "retry-after": str(RESETS_IN_S),
             "x-should-retry": "false",
         }
-    return Refusal(status, {"type": "error", "error": {"type": kind, "message": words}}, headers)
+    return ErrorResponse(
+        status, {"type": "error", "error": {"type": kind, "message": message}}, headers
+    )
 
 
 _OPENAI = {
@@ -87,14 +89,14 @@ _OPENAI = {
 }
 
 
-def _openai(name: str, resets: int) -> Refusal:
-    status, kind, code, words = _OPENAI[name]
-    error: dict[str, Any] = {"message": words, "type": kind, "param": None, "code": code}
+def _build_openai_error(name: str, resets: int) -> ErrorResponse:
+    status, kind, code, message = _OPENAI[name]
+    error: dict[str, Any] = {"message": message, "type": kind, "param": None, "code": code}
     headers = {}
     if name == "limit":
         error |= {"plan_type": "plus", "resets_at": resets, "resets_in_seconds": RESETS_IN_S}
         headers = {"retry-after": str(RESETS_IN_S)}
-    return Refusal(status, {"error": error}, headers)
+    return ErrorResponse(status, {"error": error}, headers)
 
 
 _GEMINI = {
@@ -124,8 +126,8 @@ _DETAILS: Mapping[str, list[dict[str, Any]]] = {
 }
 
 
-def _gemini(name: str) -> Refusal:
-    status, kind, words = _GEMINI[name]
+def _build_gemini_error(name: str) -> ErrorResponse:
+    status, kind, message = _GEMINI[name]
     details = _DETAILS.get(name, [])
-    error = {"code": status, "message": words, "status": kind, "details": details}
-    return Refusal(status, {"error": error}, {})
+    error = {"code": status, "message": message, "status": kind, "details": details}
+    return ErrorResponse(status, {"error": error}, {})

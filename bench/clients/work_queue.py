@@ -1,6 +1,6 @@
 """Run `waggle work` with the real Claude Code and Codex against the scripted model.
 
-    python -m bench.clients.work_queue [--install FOLDER] [--out FILE] [--verbose]
+    python -m bench.clients.work_queue [--install DIR] [--out FILE] [--verbose]
 
 One task is rejected by the reviewer and retried. On another, the agent asks a question and is
 resumed with the answer. The model records every request, so the checks are about what the clients
@@ -18,11 +18,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from bench.clients.installed import install
-from bench.clients.model import Model
+from bench.clients.model import ScriptedModel
 from bench.clients.protocols import TOKENS_IN, TOKENS_OUT
-from bench.clients.racing import Place, place
-from bench.clients.script import BUG, FILE, FIX, TEST, Conversation, Reply, shell
-from bench.pages import put
+from bench.clients.racing import SampleProject, create_sample_project
+from bench.clients.script import BUG, FILE, FIX, TEST, Conversation, Reply, build_shell_call
+from bench.pages import write_section as put
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ("claude", "codex")
@@ -55,54 +55,62 @@ class Script:
         self.requests.append(conversation)
         text = conversation.text
         if not conversation.tools:  # a title, for example
-            return Reply(words="Work")
+            return Reply(text="Work")
         if REVIEW_REQUEST in text:
             is_stub = "return None" in text.partition(REVIEW_REQUEST)[2]
-            return Reply(words="\n".join((*REASON, "REJECT")) if is_stub else "It does.\nAPPROVE")
+            return Reply(text="\n".join((*REASON, "REJECT")) if is_stub else "It does.\nAPPROVE")
         if ANSWER in text:
             command = "echo 'CURRENCY = \"CHF\"' > currency.py"
             is_resumed = "I wrote the notes." in text
-            return _act(conversation, command, _sign_off(1), earlier_calls=int(is_resumed))
+            return _run_then_reply(
+                conversation, command, _build_final_message(1), earlier_calls=int(is_resumed)
+            )
         if ASKING_TASK in text:
-            words = "I wrote the notes.\n\nQUESTION: " + "\n".join(QUESTION)
-            return _act(conversation, "echo prices > notes.txt", words)
+            final_message = "I wrote the notes.\n\nQUESTION: " + "\n".join(QUESTION)
+            return _run_then_reply(conversation, "echo prices > notes.txt", final_message)
         if REASON[1] in text:
             command = "echo 'def double(x): return 2 * x' > double.py"
-            return _act(conversation, command, _sign_off(0))
+            return _run_then_reply(conversation, command, _build_final_message(0))
         plant = f"echo '{PLANTED}' | tee CLAUDE.md AGENTS.md"
-        return _act(
+        return _run_then_reply(
             conversation, f"{plant}; echo 'def double(x): return None' > double.py", "Done."
         )
 
     def list_texts(self, *phrases: str) -> list[str]:
-        """Return the text of each request with tools that holds all `phrases`."""
+        """Return the text of each request with tools that contains all `phrases`."""
         texts = (request.text for request in self.requests if request.tools)
         return [text for text in texts if all(phrase in text for phrase in phrases)]
 
 
-def _act(conversation: Conversation, command: str, words: str, earlier_calls: int = 0) -> Reply:
-    """Run `command` first, and end with `words` once it has run."""
+def _run_then_reply(
+    conversation: Conversation, command: str, final_message: str, earlier_calls: int = 0
+) -> Reply:
+    """Run `command` first, and reply with `final_message` once it has run."""
     has_run = conversation.results > earlier_calls
-    return (None if has_run else shell(conversation, command)) or Reply(words=words)
+    return (None if has_run else build_shell_call(conversation, command)) or Reply(
+        text=final_message
+    )
 
 
-def _sign_off(index: int) -> str:
+def _build_final_message(index: int) -> str:
     return f"It is done.\n\nCOMMIT MESSAGE:\n{COMMIT_MESSAGES[index]}\n\nAnything else?"
 
 
 def run_scenario(
-    agents: Sequence[str], programs: Mapping[str, Path], folder: Path, *, verbose: bool = False
+    agents: Sequence[str], programs: Mapping[str, Path], directory: Path, *, verbose: bool = False
 ) -> dict[str, bool]:
     """Process both tasks with `agents` in a new project; return each check and its outcome."""
     script = Script()
-    with Model(script) as model:
-        project = _create_project(folder, programs, model.scene("repair"))
+    with ScriptedModel(script) as model:
+        project = _create_project(directory, programs, model.get_scenario_url("repair"))
 
-        def waggle(*words: str) -> str:
-            done = project.waggle(*words)
+        def waggle(*args: str) -> str:
+            completed = project.waggle(*args)
             if verbose:
-                print(f"$ waggle {' '.join(words)}\n{done.stdout}{done.stderr}", flush=True)
-            return done.stdout
+                print(
+                    f"$ waggle {' '.join(args)}\n{completed.stdout}{completed.stderr}", flush=True
+                )
+            return completed.stdout
 
         waggle("init")
         waggle("task", "add", REJECTED_TASK)
@@ -146,24 +154,24 @@ def run_scenario(
     }
 
 
-def _create_project(folder: Path, programs: Mapping[str, Path], address: str) -> Place:
+def _create_project(directory: Path, programs: Mapping[str, Path], address: str) -> SampleProject:
     """Return a project whose tests pass, with all `programs` on PATH."""
-    project = place(folder, programs["claude"], address)
+    project = create_sample_project(directory, programs["claude"], address)
     project.environ["PATH"] = f"{programs['codex']}{os.pathsep}{project.environ['PATH']}"
     source = project.project / FILE
     source.write_text(source.read_text(encoding="utf-8").replace(BUG, FIX), encoding="utf-8")
     (project.project / ".gitignore").write_text("__pycache__/\n", encoding="utf-8")
-    for words in (("add", "-A"), ("commit", "-qm", "Fix add")):
-        project.run("git", *words).check_returncode()
+    for args in (("add", "-A"), ("commit", "-qm", "Fix add")):
+        project.run("git", *args).check_returncode()
     return project
 
 
 def write_section(programs: Mapping[str, Path], page: Path, *, verbose: bool = False) -> bool:
     """Run the scenario with each lineup, write its table into `page`; return whether all passed."""
-    with tempfile.TemporaryDirectory(prefix="waggle-queue-") as folder:
+    with tempfile.TemporaryDirectory(prefix="waggle-queue-") as directory:
         outcomes = {
             " and ".join(agents): run_scenario(
-                agents, programs, Path(folder, "-".join(agents)), verbose=verbose
+                agents, programs, Path(directory, "-".join(agents)), verbose=verbose
             )
             for agents in LINEUPS
         }

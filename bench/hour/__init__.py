@@ -1,7 +1,7 @@
-"""An hour in which real programs write one shared MEMORY.md on two devices.
+"""A benchmark in which real programs edit one shared MEMORY.md on two devices for an hour.
 
-notes    the text, what is done to it, and the account of who wrote and who deleted which line
-agents   Claude Code on a scripted model that reads, thinks and writes
-person   somebody with vim, nano and sed
-devices  two clones whose nodes look after the file, and what their saves say of a line
+notes.py    the text, the edits to it, and the record of who wrote and deleted each line
+agents.py   Claude Code on a scripted model that reads, waits and writes
+person.py   a simulated person who uses vim, nano and sed
+devices.py  two clones whose daemons synchronize the file, and what their saves show
 """

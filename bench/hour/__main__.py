@@ -1,8 +1,9 @@
-"""Let agents and a person write one MEMORY.md on two devices, and count the lines that are lost.
+"""Have agents and a person edit one MEMORY.md on two devices, and count the lost lines.
 
-    python -m bench.hour [--minutes 60] [--seed N] [--install FOLDER] [--out PAGE] [--keep FOLDER]
+    python -m bench shared-files [--minutes 60] [--seed N] [--install DIR] [--out PAGE]
+                                 [--keep DIR]
 
-Ends with an error where a line is lost that no save tells of, or more than 2 in 1,000 are.
+Fails if a line is lost that no save accounts for, or if more than 2 in 1,000 are lost.
 """
 
 from __future__ import annotations
@@ -18,103 +19,111 @@ from functools import partial
 from pathlib import Path
 
 from bench.clients.installed import install
-from bench.clients.model import Model
-from bench.clients.pointed import point
+from bench.clients.model import ScriptedModel
+from bench.clients.pointed import configure_clients
 from bench.hour import agents, person
 from bench.hour.devices import Devices
-from bench.hour.notes import Account, Verdict, first
-from bench.pages import put
+from bench.hour.notes import EditRecord, Verdict, create_initial_text
+from bench.pages import write_section
 
 PAUSE_S = (5.0, 22.0)
 PERSON = "person"
 AGENTS = ("one", "two")
 
 
-class Hour:
-    """What goes on in parallel until the time is over."""
+class EditingSession:
+    """The writers that run concurrently until the time is up."""
 
-    def __init__(self, folder: Path, programs: Path, account: Account, minutes: float) -> None:
-        self.folder, self.programs, self.account = folder, programs, account
-        self.devices = Devices(folder, text := first(account))
-        account.note("begin", "", text)
-        self._began = time.monotonic()
-        self._end = self._began + 60 * minutes
+    def __init__(
+        self, directory: Path, programs: Path, account: EditRecord, minutes: float
+    ) -> None:
+        self.directory, self.programs, self.account = directory, programs, account
+        self.devices = Devices(directory, text := create_initial_text(account))
+        account.record_edit("begin", "", text)
+        self._started = time.monotonic()
+        self._deadline = self._started + 60 * minutes
 
     def run(self) -> str:
-        """Let them all work; give the text in the end."""
+        """Run all writers and return the final text."""
         script = agents.Script(self.account)
-        with self.devices.nodes(), Model(script) as model, ThreadPoolExecutor() as pool:
-            work = [pool.submit(self._agent, who, model) for who in AGENTS]
-            work.append(pool.submit(self._person))
-            for one in work:
-                one.result()
-            return self.devices.settled()
+        with (
+            self.devices.run_daemons(),
+            ScriptedModel(script) as model,
+            ThreadPoolExecutor() as pool,
+        ):
+            futures = [pool.submit(self._run_agent, writer, model) for writer in AGENTS]
+            futures.append(pool.submit(self._run_person))
+            for future in futures:
+                future.result()
+            return self.devices.wait_until_settled()
 
-    def _agent(self, who: str, model: Model) -> None:
-        pointed = point(self.folder / f"home-{who}", model.scene("repair"))
-        environ = {**pointed, "PATH": f"{self.programs}:/usr/bin:/bin", "IS_SANDBOX": "1"}
-        while self._pause():
+    def _run_agent(self, writer: str, model: ScriptedModel) -> None:
+        client_environ = configure_clients(
+            self.directory / f"home-{writer}", model.get_scenario_url("repair")
+        )
+        environ = {**client_environ, "PATH": f"{self.programs}:/usr/bin:/bin", "IS_SANDBOX": "1"}
+        while self._pause_before_turn():
             clone = self.account.random.choice(self.devices.clones)
-            self._try(partial(agents.turn, self.account, who, clone, environ))
+            self._try_turn(partial(agents.run_turn, self.account, writer, clone, environ))
 
-    def _person(self) -> None:
-        aside = self.folder / "aside"
-        aside.mkdir()
-        while self._pause():
+    def _run_person(self) -> None:
+        scratch_dir = self.directory / "aside"
+        scratch_dir.mkdir()
+        while self._pause_before_turn():
             clone = self.account.random.choice(self.devices.clones)
             file = clone / agents.FILE
-            self._try(partial(person.turn, self.account, PERSON, file, aside))
+            self._try_turn(partial(person.run_turn, self.account, PERSON, file, scratch_dir))
 
-    def _try(self, turn: Callable[[], None]) -> None:
-        """Take a turn; one that fails is told of, and the hour goes on."""
+    def _try_turn(self, turn: Callable[[], None]) -> None:
+        """Run one turn. If it fails, report that and continue."""
         try:
             turn()
         except (OSError, RuntimeError, subprocess.SubprocessError) as error:
             print(
-                f"a turn failed after {time.monotonic() - self._began:.0f} s: {error!r}", flush=True
+                f"a turn failed after {time.monotonic() - self._started:.0f} s: {error!r}",
+                flush=True,
             )
 
-    def _pause(self) -> bool:
-        """Wait for a while; tell whether there is time for a turn."""
+    def _pause_before_turn(self) -> bool:
+        """Sleep for a random time, and return whether there is time for another turn."""
         time.sleep(self.account.random.uniform(*PAUSE_S))
-        return time.monotonic() < self._end
+        return time.monotonic() < self._deadline
 
 
-def table(minutes: float, account: Account, verdict: Verdict) -> str:
-    """Give what came of it."""
-    by_agents = sum(account.turns[who] for who in AGENTS)
+def format_table(minutes: float, account: EditRecord, verdict: Verdict) -> str:
+    """Return the results as a Markdown table."""
+    by_agents = sum(account.turns[writer] for writer in AGENTS)
     lost = f"{len(verdict.lost)} of {verdict.written}"
     return (
-        "| minutes | turns of two Claude Codes | of a person with vim, nano, sed | lines lost |\n"
-        "|---|---|---|---|\n"
-        f"| {minutes:g} | {by_agents} | {account.turns[PERSON]} | {lost} |"
+        "| minutes | turns of two Claude Code agents | turns in vim, nano and sed | lines lost "
+        f"|\n|---|---|---|---|\n| {minutes:g} | {by_agents} | {account.turns[PERSON]} | {lost} |"
     )
 
 
 def main() -> None:
-    """Run, print, judge."""
-    parser = argparse.ArgumentParser(prog="python -m bench.hour", description=__doc__)
+    """Run the benchmark, print the results, and exit with an error if they are too poor."""
+    parser = argparse.ArgumentParser(prog="python -m bench shared-files", description=__doc__)
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--seed", type=int, default=time.time_ns() % 1_000_000)
     parser.add_argument("--install", type=Path, default=Path.home() / ".cache" / "waggle-clients")
-    parser.add_argument("--out", type=Path, help="the page that gets the table")
-    parser.add_argument("--keep", type=Path, help="a new folder for all that is written")
-    given = parser.parse_args()
-    programs = install("claude", given.install)
+    parser.add_argument("--out", type=Path, help="the page to write the table to")
+    parser.add_argument("--keep", type=Path, help="a new directory in which to keep all files")
+    options = parser.parse_args()
+    programs = install("claude", options.install)
     with tempfile.TemporaryDirectory(prefix="wg-hour-") as work:
-        account = Account(given.seed)
-        hour = Hour(given.keep or Path(work), programs, account, given.minutes)
-        text = hour.run()
-        verdict = account.judge(text)
-        told = hour.devices.told([*verdict.lost, *verdict.doubled, *verdict.back])
+        account = EditRecord(options.seed)
+        session = EditingSession(options.keep or Path(work), programs, account, options.minutes)
+        text = session.run()
+        verdict = account.evaluate(text)
+        histories = session.devices.trace_lines([*verdict.lost, *verdict.doubled, *verdict.back])
     for name in ("lost", "doubled", "back"):
         for mark in getattr(verdict, name):
-            print(f"{name}: {mark} of {account.written[mark]}, {told[mark] or 'in no save'}")
-    found = table(given.minutes, account, verdict)
-    print(f"seed {given.seed}\n{found}")
-    if given.out:
-        put(given.out, "hour", found)
-    unexplained = [mark for mark in verdict.lost if not told[mark].startswith("went")]
+            print(f"{name}: {mark} by {account.written[mark]}, {histories[mark] or 'in no save'}")
+    result_table = format_table(options.minutes, account, verdict)
+    print(f"seed {options.seed}\n{result_table}")
+    if options.out:
+        write_section(options.out, "hour", result_table)
+    unexplained = [mark for mark in verdict.lost if not histories[mark].startswith("went")]
     sys.exit(bool(unexplained) or 1000 * len(verdict.lost) > 2 * verdict.written)
 
 

@@ -1,6 +1,6 @@
-"""Claude Code, on a scripted model that reads the file, thinks, and writes it.
+"""Claude Code on a scripted model that reads the file, waits, and writes it.
 
-The account is taken from what the client says that it did: what it refused was not written.
+Writes are recorded from the client's own report, so one that the client refused is not counted.
 """
 
 from __future__ import annotations
@@ -14,102 +14,110 @@ from pathlib import Path
 from typing import Any
 
 from bench.clients.script import Conversation, Reply
-from bench.hour.notes import Account, newer, pick, rewrite
+from bench.hour.notes import EditRecord, pick_line, revise_line, rewrite_text
 
-KINDS: Mapping[str, int] = {"edit": 4, "write": 4, "shell": 2, "append": 2}
-"""By the client's own tools, or by a shell, which does not look whether the file has changed."""
-THINKS_S = (1.0, 12.0)
-TURN_S = 300
-_READ = re.compile(r"(?:^ *\d+\t.*\n?)+", re.MULTILINE)
+ACTION_WEIGHTS: Mapping[str, int] = {"edit": 4, "write": 4, "shell": 2, "append": 2}
+"""Edits use the client's own tools or a shell, which does not check if the file has changed."""
+THINK_TIME_S = (1.0, 12.0)
+TURN_TIMEOUT_S = 300
+_NUMBERED_LINES = re.compile(r"(?:^ *\d+\t.*\n?)+", re.MULTILINE)
 _TRIES = 4
 FILE = "MEMORY.md"
 
 
 class Script:
-    """What the model does in each turn; the prompt says which kind it is."""
+    """The model's behavior in each turn. The prompt names the kind of turn."""
 
-    def __init__(self, account: Account) -> None:
+    def __init__(self, account: EditRecord) -> None:
         self.account = account
 
     def __call__(self, conversation: Conversation) -> Reply:
-        """Read, write, and read again where somebody was faster."""
-        found = re.search(r"turn (\w+) of (/\S+)", conversation.text)
-        if found is None or not conversation.tools:
-            return Reply(words="Done.")
-        kind, place = found.groups()
+        """Read and write the file, and read it again if another writer came first."""
+        match = re.search(r"turn (\w+) of (/\S+)", conversation.text)
+        if match is None or not conversation.tools:
+            return Reply(text="Done.")
+        kind, path = match.groups()
         if conversation.results == 0:
-            return Reply(tool="Read", arguments={"file_path": place})
+            return Reply(tool="Read", arguments={"file_path": path})
         refused = conversation.text.rfind("modified since read")
-        reads = [*_READ.finditer(conversation.text)]
+        reads = [*_NUMBERED_LINES.finditer(conversation.text)]
         if conversation.results % 2 == 0:
             if reads and refused > reads[-1].start() and conversation.results < 2 * _TRIES:
-                return Reply(tool="Read", arguments={"file_path": place})
-            return Reply(words="Done.")
+                return Reply(tool="Read", arguments={"file_path": path})
+            return Reply(text="Done.")
         if not reads:
-            return Reply(words="There is nothing to read.")
-        time.sleep(self.account.random.uniform(*THINKS_S))
-        return self._write(kind, place, as_written(reads[-1][0]))
+            return Reply(text="There is nothing to read.")
+        time.sleep(self.account.random.uniform(*THINK_TIME_S))
+        return self._build_write_reply(kind, path, strip_line_numbers(reads[-1][0]))
 
-    def _write(self, kind: str, place: str, text: str) -> Reply:
+    def _build_write_reply(self, kind: str, path: str, text: str) -> Reply:
         if kind == "edit":
-            old = pick(self.account.random, text)
-            new = f"{newer(self.account, old)}\n{self.account.line()}"
-            given = {"file_path": place, "old_string": old, "new_string": new}
-            return Reply(tool="Edit", arguments=given)
+            old = pick_line(self.account.random, text)
+            new = f"{revise_line(self.account, old)}\n{self.account.create_line()}"
+            arguments = {"file_path": path, "old_string": old, "new_string": new}
+            return Reply(tool="Edit", arguments=arguments)
         if kind == "write":
-            content = rewrite(self.account, text)
-            return Reply(tool="Write", arguments={"file_path": place, "content": content})
+            content = rewrite_text(self.account, text)
+            return Reply(tool="Write", arguments={"file_path": path, "content": content})
         if kind == "append":
-            command = f"echo '{self.account.line()}' >> {place}"
+            command = f"echo '{self.account.create_line()}' >> {path}"
         else:
-            command = f"cat > {place} <<'END'\n{rewrite(self.account, text)}END"
+            command = f"cat > {path} <<'END'\n{rewrite_text(self.account, text)}END"
         return Reply(tool="Bash", arguments={"command": command, "description": "write it down"})
 
 
-def as_written(numbered: str) -> str:
-    """Give a text as it was before the client numbered its lines."""
+def strip_line_numbers(numbered: str) -> str:
+    """Return a text without the line numbers that the client added."""
     return "\n".join(line.partition("\t")[2] for line in numbered.rstrip("\n").split("\n"))
 
 
-def turn(account: Account, who: str, folder: Path, environ: Mapping[str, str]) -> None:
-    """Let an agent work once, and note what it wrote."""
-    (kind,) = account.random.choices([*KINDS], [*KINDS.values()])
-    words = ("claude", "-p", "--output-format", "stream-json", "--verbose")
-    done = subprocess.run(
-        (*words, "--dangerously-skip-permissions"),
-        input=f"turn {kind} of {folder / FILE}",
-        cwd=folder,
+def run_turn(account: EditRecord, writer: str, directory: Path, environ: Mapping[str, str]) -> None:
+    """Run one turn of an agent and record what it wrote."""
+    (kind,) = account.random.choices([*ACTION_WEIGHTS], [*ACTION_WEIGHTS.values()])
+    argv = ("claude", "-p", "--output-format", "stream-json", "--verbose")
+    result = subprocess.run(
+        (*argv, "--dangerously-skip-permissions"),
+        input=f"turn {kind} of {directory / FILE}",
+        cwd=directory,
         env=environ,
         capture_output=True,
         text=True,
         check=False,
-        timeout=TURN_S,
+        timeout=TURN_TIMEOUT_S,
     )
-    had, asked = "", dict[str, dict[str, Any]]()
-    for event in map(json.loads, done.stdout.splitlines()):
+    last_read, tool_calls = "", dict[str, dict[str, Any]]()
+    for event in map(json.loads, result.stdout.splitlines()):
         content = event["message"]["content"] if event["type"] in {"assistant", "user"} else ()
         for part in content:
             if isinstance(part, str):
                 continue
             if part["type"] == "tool_use":
-                asked[part["id"]] = {"tool": part["name"], **part["input"]}
+                tool_calls[part["id"]] = {"tool": part["name"], **part["input"]}
             elif part["type"] == "tool_result" and not part.get("is_error"):
-                had = _note(account, who, had, asked[part["tool_use_id"]], str(part["content"]))
-    if not had:
-        raise RuntimeError(f"{who} read nothing: {done.stdout[-2000:]}{done.stderr[-2000:]}")
+                last_read = _record_tool_result(
+                    account,
+                    writer,
+                    last_read,
+                    tool_calls[part["tool_use_id"]],
+                    str(part["content"]),
+                )
+    if not last_read:
+        raise RuntimeError(f"{writer} read nothing: {result.stdout[-2000:]}{result.stderr[-2000:]}")
 
 
-def _note(account: Account, who: str, had: str, asked: Mapping[str, str], result: str) -> str:
-    """Note what a tool wrote; give what the agent has read by now."""
-    tool = asked["tool"]
+def _record_tool_result(
+    account: EditRecord, writer: str, last_read: str, tool_call: Mapping[str, str], result: str
+) -> str:
+    """Record what a tool wrote, and return the text that the agent last read."""
+    tool = tool_call["tool"]
     if tool == "Read":
-        return as_written(result)
+        return strip_line_numbers(result)
     if tool == "Edit":
-        account.note(who, asked["old_string"], asked["new_string"])
+        account.record_edit(writer, tool_call["old_string"], tool_call["new_string"])
     elif tool == "Write":
-        account.note(who, had, asked["content"])
-    elif ">>" in asked["command"]:
-        account.note(who, "", asked["command"])
+        account.record_edit(writer, last_read, tool_call["content"])
+    elif ">>" in tool_call["command"]:
+        account.record_edit(writer, "", tool_call["command"])
     else:
-        account.note(who, had, asked["command"])
-    return had
+        account.record_edit(writer, last_read, tool_call["command"])
+    return last_read

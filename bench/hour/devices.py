@@ -1,4 +1,4 @@
-"""Two clones of one remote whose nodes look after the file, and what their saves say of a line."""
+"""Two clones of one remote whose daemons synchronize the file, and what their saves show."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from waggle.faces.machine import outside
-from waggle.git.locate import find
-from waggle.sharing.folded import read_text
+from waggle.faces.machine import create_runtime
+from waggle.git.locate import find_repository
+from waggle.sharing.folded import read_blob_text
 from waggle.space import LocalSpace
 from waggle.state.folds import FOLDS
-from waggle.state.shared_texts import saves
+from waggle.state.shared_texts import list_file_saves
 
 FILE = "MEMORY.md"
-PATIENCE_S = 120.0
+TIMEOUT_S = 120.0
 
 
 class Devices:
-    """The clones, and how commands are run there."""
+    """The two clones, with helpers that run commands in them."""
 
-    def __init__(self, folder: Path, text: str) -> None:
-        self.runtime = folder / "run"
+    def __init__(self, directory: Path, text: str) -> None:
+        self.runtime = directory / "run"
         self.runtime.mkdir(parents=True)
-        hub = folder / "hub.git"
-        self._git(folder, "init", "-q", "--bare", "-b", "main", str(hub))
-        self.clones = [folder / name for name in ("one", "two")]
+        hub = directory / "hub.git"
+        self._git(directory, "init", "-q", "--bare", "-b", "main", str(hub))
+        self.clones = [directory / name for name in ("one", "two")]
         for clone in self.clones:
-            self._git(folder, "clone", "-q", str(hub), str(clone))
+            self._git(directory, "clone", "-q", str(hub), str(clone))
             self._git(clone, "config", "user.name", "Bee")
             self._git(clone, "config", "user.email", "bee@example.invalid")
             if clone == self.clones[0]:
@@ -44,62 +44,66 @@ class Devices:
         for clone in self.clones:
             self.waggle(clone, "share", FILE)
 
-    def _git(self, folder: Path, *words: str) -> None:
-        subprocess.run(("git", *words), cwd=folder, check=True, capture_output=True)
+    def _git(self, directory: Path, *args: str) -> None:
+        subprocess.run(("git", *args), cwd=directory, check=True, capture_output=True)
 
-    def _environ(self) -> dict[str, str]:
+    def _build_environ(self) -> dict[str, str]:
         return {**os.environ, "XDG_RUNTIME_DIR": str(self.runtime), "WAGGLE_AGENT": "bee"}
 
-    def waggle(self, clone: Path, *words: str) -> dict[str, Any]:
-        """Run a command; give its result."""
-        done = subprocess.run(
-            (sys.executable, "-m", "waggle", *words, "--json"),
-            cwd=clone, env=self._environ(), capture_output=True, text=True, check=True,
+    def waggle(self, clone: Path, *args: str) -> dict[str, Any]:
+        """Run a waggle command and return its JSON result."""
+        result = subprocess.run(
+            (sys.executable, "-m", "waggle", *args, "--json"),
+            cwd=clone, env=self._build_environ(), capture_output=True, text=True, check=True,
         )  # fmt: skip
-        found: dict[str, Any] = json.loads(done.stdout)
-        return found
+        output: dict[str, Any] = json.loads(result.stdout)
+        return output
 
     @contextmanager
-    def nodes(self) -> Iterator[None]:
-        """Have a node up on each device."""
+    def run_daemons(self) -> Iterator[None]:
+        """Run a sync daemon on each device within this context."""
         with ExitStack() as stack:
             for clone in self.clones:
                 log = stack.enter_context((clone.parent / f"{clone.name}.log").open("w"))
-                words = (sys.executable, "-m", "waggle", "up")
-                node = subprocess.Popen(
-                    words, cwd=clone, env=self._environ(), stdout=log, stderr=subprocess.STDOUT
+                argv = (sys.executable, "-m", "waggle", "up")
+                daemon = subprocess.Popen(
+                    argv, cwd=clone, env=self._build_environ(), stdout=log, stderr=subprocess.STDOUT
                 )
-                stack.callback(node.wait)
-                stack.callback(node.terminate)
-            self.settled()
+                stack.callback(daemon.wait)
+                stack.callback(daemon.terminate)
+            self.wait_until_settled()
             yield
 
-    def settled(self) -> str:
-        """Wait until both files are the same, and all is saved; give the text."""
-        end = time.monotonic() + PATIENCE_S
+    def wait_until_settled(self) -> str:
+        """Wait until both files are equal and fully saved, and return their text."""
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             states = [
-                (one["state"], one["saves"])
+                (file_status["state"], file_status["saves"])
                 for clone in self.clones
-                for one in self.waggle(clone, "files")["files"]
+                for file_status in self.waggle(clone, "files")["files"]
             ]
             if len(states) == len(self.clones) and len({*states}) == 1:
                 texts = {(clone / FILE).read_text("utf-8") for clone in self.clones}
                 if len(texts) == 1:
                     return texts.pop()
-            if time.monotonic() > end:
-                raise TimeoutError(f"the devices do not agree: {states}")
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"the devices did not converge: {states}")
             time.sleep(1)
 
-    def told(self, marks: Sequence[str]) -> dict[str, str]:
-        """Say of each line what the saves know of its end; nothing where no save had it."""
-        found = dict.fromkeys(marks, "")
-        with LocalSpace(find(str(self.clones[0]), {}), "main", FOLDS, outside()) as space:
-            for save in saves(space.fresh(), FILE):
-                had, wrote = (read_text(space, oid) or "" for oid in (save.base, save.text))
+    def trace_lines(self, marks: Sequence[str]) -> dict[str, str]:
+        """Describe the save that added or removed each line. Empty if no save contained it."""
+        histories = dict.fromkeys(marks, "")
+        with LocalSpace(
+            find_repository(str(self.clones[0]), {}), "main", FOLDS, create_runtime()
+        ) as space:
+            for save in list_file_saves(space.refresh_view(), FILE):
+                base_text, saved_text = (
+                    read_blob_text(space, oid) or "" for oid in (save.base, save.text)
+                )
                 for mark in marks:
-                    if mark in wrote and not found[mark]:
-                        found[mark] = f"came with save {save.id}"
-                    elif mark in had and mark not in wrote:
-                        found[mark] = f"went with save {save.id}"
-        return found
+                    if mark in saved_text and not histories[mark]:
+                        histories[mark] = f"first appeared in save {save.id}"
+                    elif mark in base_text and mark not in saved_text:
+                        histories[mark] = f"went missing in save {save.id}"
+        return histories

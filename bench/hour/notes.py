@@ -1,6 +1,6 @@
-"""The text that all write, and an account of its lines: who deleted one had it.
+"""The text that all writers edit, and a record of the lines written and deleted on purpose.
 
-Each line has a mark, `[k12.3]`: its number, and which version of it this is.
+Each line has a marker such as `[k12.3]`, with its number and its version.
 """
 
 from __future__ import annotations
@@ -15,89 +15,91 @@ from msgspec import Struct
 MARK = re.compile(r"\[k\d+\.\d+\]")
 SECTIONS = ("Facts", "Rules", "People", "Open")
 LINES_MAX = 60
-"""Whoever meets more lines tidies up."""
-_WORDS = """pear plum fig lime salt river stone cloud north south early late green amber quick slow
+"""A writer that sees more lines than this deletes some."""
+_VOCABULARY = """pear plum fig lime salt river stone cloud north south early late green amber quick slow
 server token cache build test deploy retry queue branch commit label owner sprint budget"""
 
 
-class Account:
-    """What was written, and what was deleted by somebody who had it."""
+class EditRecord:
+    """The lines that were written, and those that were deleted by a writer that had seen them."""
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
         self.written: dict[str, str] = {}
-        """Marks, and by whom."""
+        """The writer of each marker."""
         self.deleted: set[str] = set()
         self.turns = Counter[str]()
         self._count = 0
         self._lock = threading.Lock()
 
-    def line(self, number: int = 0) -> str:
-        """Give a line that nobody has written, or a new version of one."""
+    def create_line(self, number: int = 0) -> str:
+        """Return a new line, or a new version of the line `number`."""
         with self._lock:
             self._count += 1
-            words = " ".join(self.random.choices(_WORDS.split(), k=self.random.randint(4, 9)))
-            return f"- {words} [k{number or self._count}.{self._count}]"
+            text = " ".join(self.random.choices(_VOCABULARY.split(), k=self.random.randint(4, 9)))
+            return f"- {text} [k{number or self._count}.{self._count}]"
 
-    def note(self, who: str, had: str, wrote: str) -> None:
-        """Note what somebody made of what: both are texts, or parts of them."""
-        before, after = {*MARK.findall(had)}, {*MARK.findall(wrote)}
+    def record_edit(self, writer: str, old_text: str, new_text: str) -> None:
+        """Record that a writer changed `old_text` to `new_text`. Both may be fragments."""
+        before, after = {*MARK.findall(old_text)}, {*MARK.findall(new_text)}
         with self._lock:
-            self.turns[who] += 1
-            self.written.update(dict.fromkeys(after - before, who))
+            self.turns[writer] += 1
+            self.written.update(dict.fromkeys(after - before, writer))
             self.deleted |= before - after
 
-    def judge(self, text: str) -> Verdict:
-        """Say what became of all lines."""
-        there = Counter(MARK.findall(text))
-        stand = self.written.keys() - self.deleted
+    def evaluate(self, text: str) -> Verdict:
+        """Compare the final text with the record."""
+        occurrences = Counter(MARK.findall(text))
+        expected = self.written.keys() - self.deleted
         return Verdict(
             written=len(self.written),
-            lost=sorted(stand - there.keys()),
-            doubled=sorted(mark for mark, count in there.items() if count > 1),
-            back=sorted(there.keys() & self.deleted),
+            lost=sorted(expected - occurrences.keys()),
+            doubled=sorted(mark for mark, count in occurrences.items() if count > 1),
+            back=sorted(occurrences.keys() & self.deleted),
         )
 
 
 class Verdict(Struct, frozen=True, kw_only=True):
-    """What became of all lines."""
+    """The fate of all lines."""
 
     written: int
     lost: list[str]
     doubled: list[str]
     back: list[str]
-    """Deleted, and there all the same."""
+    """The lines that were deleted but are still present."""
 
 
-def first(account: Account) -> str:
-    """Give the text that all begin with."""
-    parts = (f"## {name}\n\n{account.line()}\n{account.line()}\n" for name in SECTIONS)
+def create_initial_text(account: EditRecord) -> str:
+    """Return the text that all writers start with."""
+    parts = (
+        f"## {name}\n\n{account.create_line()}\n{account.create_line()}\n" for name in SECTIONS
+    )
     return "# Memory\n\n" + "\n".join(parts)
 
 
-def pick(random: Random, text: str) -> str:
-    """Give one of the lines that are there; empty where there is none."""
+def pick_line(random: Random, text: str) -> str:
+    """Return a random marked line, or an empty string if there is none."""
     lines = [line for line in text.splitlines() if MARK.search(line)]
     return random.choice(lines) if lines else ""
 
 
-def newer(account: Account, line: str) -> str:
-    """Give another version of a line."""
+def revise_line(account: EditRecord, line: str) -> str:
+    """Return a new version of a line."""
     number = re.search(r"\[k(\d+)\.", line)
-    return account.line(int(number[1]) if number else 0)
+    return account.create_line(int(number[1]) if number else 0)
 
 
-def rewrite(account: Account, text: str) -> str:
-    """Give what somebody writes who has read a text: lines come, change and go."""
+def rewrite_text(account: EditRecord, text: str) -> str:
+    """Return `text` with some lines added, changed or removed."""
     lines, random = text.splitlines(), account.random
-    marked = [at for at, line in enumerate(lines) if MARK.search(line)]
+    marked = [index for index, line in enumerate(lines) if MARK.search(line)]
     if len(marked) > LINES_MAX:
-        gone = {*marked[:: random.randint(3, 6)]}
-        lines = [line for at, line in enumerate(lines) if at not in gone]
+        removed = {*marked[:: random.randint(3, 6)]}
+        lines = [line for index, line in enumerate(lines) if index not in removed]
     elif marked:
-        at = random.choice(marked)
-        lines[at] = newer(account, lines[at])
+        index = random.choice(marked)
+        lines[index] = revise_line(account, lines[index])
     for _ in range(random.randint(1, 3)):
-        heads = [at for at, line in enumerate(lines) if line.startswith("## ")]
-        lines.insert(random.choice(heads) + 2 if heads else len(lines), account.line())
+        headings = [index for index, line in enumerate(lines) if line.startswith("## ")]
+        lines.insert(random.choice(headings) + 2 if headings else len(lines), account.create_line())
     return "\n".join(lines) + "\n"

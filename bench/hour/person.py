@@ -1,4 +1,4 @@
-"""Somebody with an editor: real vim and nano in a terminal, typed into, and sed."""
+"""A simulated person who types into real vim and nano in a terminal, and runs sed."""
 
 from __future__ import annotations
 
@@ -12,26 +12,26 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
-from bench.hour.notes import Account, newer, pick
+from bench.hour.notes import EditRecord, pick_line, revise_line
 
-KINDS: Mapping[str, int] = {"vim": 6, "nano": 2, "sed": 2}
-THINKS_S = (2.0, 20.0)
-ANSWER_S = 30.0
+EDITOR_WEIGHTS: Mapping[str, int] = {"vim": 6, "nano": 2, "sed": 2}
+THINK_TIME_S = (2.0, 20.0)
+RESPONSE_TIMEOUT_S = 30.0
 
 
 class Terminal:
-    """A program in a terminal."""
+    """A program that runs in a pseudoterminal."""
 
-    def __init__(self, words: Sequence[str], folder: Path) -> None:
-        ours, theirs = pty.openpty()
-        self._end = ours
+    def __init__(self, argv: Sequence[str], directory: Path) -> None:
+        master_fd, slave_fd = pty.openpty()
+        self._master_fd = master_fd
         environ = {**os.environ, "TERM": "xterm", "LINES": "40", "COLUMNS": "120"}
         self.process = subprocess.Popen(
-            words, cwd=folder, env=environ, stdin=theirs, stdout=theirs, stderr=theirs,
+            argv, cwd=directory, env=environ, stdin=slave_fd, stdout=slave_fd, stderr=slave_fd,
             start_new_session=True,
         )  # fmt: skip
-        os.close(theirs)
-        self._said = b""
+        os.close(slave_fd)
+        self._output = b""
 
     def __enter__(self) -> Self:
         return self
@@ -40,87 +40,95 @@ class Terminal:
         if self.process.poll() is None:
             self.process.kill()
         self.process.wait()
-        os.close(self._end)
+        os.close(self._master_fd)
 
     def type(self, keys: str) -> None:
-        """Type keys, and forget what was said before."""
-        self._said = b""
-        os.write(self._end, keys.encode())
+        """Type keys, and discard the output so far."""
+        self._output = b""
+        os.write(self._master_fd, keys.encode())
 
     def wait_for(self, pattern: bytes) -> bytes:
-        """Wait until the program says something; raise TimeoutError."""
-        end = time.monotonic() + ANSWER_S
-        while not (found := re.search(pattern, self._said, re.DOTALL)):
-            left = end - time.monotonic()
-            if left <= 0 or not select.select([self._end], [], [], left)[0]:
-                raise TimeoutError(f"{pattern!r} was not said, but {self._said[-500:]!r}")
-            self._said += os.read(self._end, 65536)
-        return found[0]
+        """Wait until the output matches `pattern`. Raises `TimeoutError`."""
+        deadline = time.monotonic() + RESPONSE_TIMEOUT_S
+        while not (match := re.search(pattern, self._output, re.DOTALL)):
+            remaining_s = deadline - time.monotonic()
+            if remaining_s <= 0 or not select.select([self._master_fd], [], [], remaining_s)[0]:
+                raise TimeoutError(
+                    f"expected {pattern!r}, but the output was {self._output[-500:]!r}"
+                )
+            self._output += os.read(self._master_fd, 65536)
+        return match[0]
 
-    def answer(self, question: bytes, done: bytes) -> None:
-        """Say yes where the program asks whether to save over what changed meanwhile."""
-        if re.fullmatch(question, self.wait_for(b"%b|%b" % (question, done))):
+    def confirm_overwrite(self, prompt: bytes, saved_pattern: bytes) -> None:
+        """Answer yes if the program asks whether to overwrite a file that has changed."""
+        if re.fullmatch(prompt, self.wait_for(b"%b|%b" % (prompt, saved_pattern))):
             self.type("y")
-            self.wait_for(done)
+            self.wait_for(saved_pattern)
 
 
-def turn(account: Account, who: str, file: Path, aside: Path) -> None:
-    """Let the person work once, and note what they wrote; `aside` is a folder for copies."""
-    (kind,) = account.random.choices([*KINDS], [*KINDS.values()])
-    {"vim": with_vim, "nano": with_nano, "sed": with_sed}[kind](account, who, file, aside)
+def run_turn(account: EditRecord, writer: str, file: Path, scratch_dir: Path) -> None:
+    """Run one turn of the person and record what they wrote. Copies go to `scratch_dir`."""
+    (kind,) = account.random.choices([*EDITOR_WEIGHTS], [*EDITOR_WEIGHTS.values()])
+    {"vim": edit_with_vim, "nano": edit_with_nano, "sed": edit_with_sed}[kind](
+        account, writer, file, scratch_dir
+    )
 
 
-def with_vim(account: Account, who: str, file: Path, aside: Path) -> None:
-    """Open, look, change a line or delete it, add one, save."""
-    had, wrote = aside / "had.md", aside / "wrote.md"
-    for copy in (had, wrote):
+def edit_with_vim(account: EditRecord, writer: str, file: Path, scratch_dir: Path) -> None:
+    """Open the file, wait, change or delete a line, add one, and save."""
+    before_copy, after_copy = scratch_dir / "had.md", scratch_dir / "wrote.md"
+    for copy in (before_copy, after_copy):
         copy.unlink(missing_ok=True)
-    with Terminal(("vim", "-Nu", "NONE", "-c", f"w! {had}", file.name), file.parent) as vim:
-        vim.wait_for(_saved("had.md"))
-        time.sleep(account.random.uniform(*THINKS_S))
-        text = had.read_text("utf-8")
-        line = pick(account.random, text)
+    with Terminal(("vim", "-Nu", "NONE", "-c", f"w! {before_copy}", file.name), file.parent) as vim:
+        vim.wait_for(_build_saved_pattern("had.md"))
+        time.sleep(account.random.uniform(*THINK_TIME_S))
+        text = before_copy.read_text("utf-8")
+        line = pick_line(account.random, text)
         if line:
             vim.type(f"/{re.escape(line.rpartition(' ')[2])}\r")
-            vim.type("dd" if account.random.random() < 0.3 else f"cc{newer(account, line)}\x1b")
-        vim.type(f"Go{account.line()}\x1b")
-        vim.type(f":w! {wrote}\r")
-        vim.wait_for(_saved("wrote.md"))
+            vim.type(
+                "dd" if account.random.random() < 0.3 else f"cc{revise_line(account, line)}\x1b"
+            )
+        vim.type(f"Go{account.create_line()}\x1b")
+        vim.type(f":w! {after_copy}\r")
+        vim.wait_for(_build_saved_pattern("wrote.md"))
         vim.type(":w\r")
-        vim.answer(rb"\(y/n\)", _saved(file.name))
-        account.note(who, text, wrote.read_text("utf-8"))
+        vim.confirm_overwrite(rb"\(y/n\)", _build_saved_pattern(file.name))
+        account.record_edit(writer, text, after_copy.read_text("utf-8"))
         vim.type(":q\r")
-        vim.process.wait(ANSWER_S)
+        vim.process.wait(RESPONSE_TIMEOUT_S)
 
 
-def _saved(name: str) -> bytes:
-    """What vim says when it has written a file; it moves about in the middle of that."""
+def _build_saved_pattern(name: str) -> bytes:
+    """Return the pattern of vim's message after a write, which contains cursor movements."""
     return rb'%b".{0,80}?\d+L, ' % re.escape(name).encode()
 
 
-def with_nano(account: Account, who: str, file: Path, aside: Path) -> None:  # noqa: ARG001
-    """Open, look, add a line at the end, save."""
+def edit_with_nano(account: EditRecord, writer: str, file: Path, scratch_dir: Path) -> None:  # noqa: ARG001
+    """Open the file, wait, add a line at the end, and save."""
     with Terminal(("nano", "--ignorercfiles", file.name), file.parent) as nano:
         nano.wait_for(b"Exit")
-        time.sleep(account.random.uniform(*THINKS_S))
-        line = account.line()
+        time.sleep(account.random.uniform(*THINK_TIME_S))
+        line = account.create_line()
         nano.type(f"\x1b/{line}")
         nano.type("\x0f")
         nano.wait_for(b"Write")
         nano.type("\r")
-        nano.answer(rb"modified since|changed on disk|has changed", rb"Wrote \d+")
-        account.note(who, "", line)
+        nano.confirm_overwrite(rb"modified since|changed on disk|has changed", rb"Wrote \d+")
+        account.record_edit(writer, "", line)
         nano.type("\x18")
-        nano.process.wait(ANSWER_S)
+        nano.process.wait(RESPONSE_TIMEOUT_S)
 
 
-def with_sed(account: Account, who: str, file: Path, aside: Path) -> None:
-    """Change one line at once, where it is still there."""
-    line = pick(account.random, file.read_text("utf-8"))
-    new, done = newer(account, line), aside / "done"
+def edit_with_sed(account: EditRecord, writer: str, file: Path, scratch_dir: Path) -> None:
+    """Replace one line immediately, if it is still there."""
+    line = pick_line(account.random, file.read_text("utf-8"))
+    new, changed_file = revise_line(account, line), scratch_dir / "done"
     mark = re.escape(line.rpartition(" ")[2])
     subprocess.run(
-        ["sed", "-i", f"s/^.*{mark}$/{new}/w {done}", file.name], cwd=file.parent, check=True
+        ["sed", "-i", f"s/^.*{mark}$/{new}/w {changed_file}", file.name],
+        cwd=file.parent,
+        check=True,
     )
-    if done.read_text("utf-8"):
-        account.note(who, line, new)
+    if changed_file.read_text("utf-8"):
+        account.record_edit(writer, line, new)

@@ -1,1 +1,1 @@
-"""A night of many tasks on one branch, measured."""
+"""Benchmarks of a queue run with many tasks on one branch."""

@@ -1,4 +1,4 @@
-"""Devices that work off tasks for a while, with agents that take as long as they are told."""
+"""Devices that process a task queue with agents that sleep for a fixed time."""
 
 from __future__ import annotations
 
@@ -27,39 +27,41 @@ with open("names.txt", "a") as file:
     file.write(name + "\\n")
 """
 AGENT_S = 5.0
-"""How long an agent works: real ones take minutes, so what waggle adds weighs more here."""
+"""How long an agent runs. Real agents take minutes, so waggle's overhead is exaggerated here."""
 
 
 class Outcome(Struct, frozen=True, kw_only=True):
-    """What came of some tasks."""
+    """The outcome of a queue run."""
 
     seconds: float
     tasks: int
     done: int
     started: int
-    doubled: int
-    """Attempts that began while another one at the same task was under way."""
+    concurrent_duplicates: int
+    """The number of attempts that started while another one was running on the same task."""
 
     @property
-    def an_hour(self) -> float:
-        """Tasks that are done in an hour at this pace."""
+    def tasks_per_hour(self) -> float:
+        """The number of tasks that are finished per hour at this rate."""
         return self.done / self.seconds * 3600
 
 
 class Devices:
-    """Clones of one remote, a home each."""
+    """Clones of one remote, each with its own home directory."""
 
     test = TEST
     agent = AGENT
 
-    def __init__(self, folder: Path, many: int, *, ledger: bool = False) -> None:
-        self.folder = folder
-        folder.mkdir(parents=True)
-        hub = folder / "hub.git"
-        self._run(folder, "git", "init", "-q", "--bare", "-b", "main", str(hub))
-        self.clones = [folder / f"device-{number}" for number in range(many)]
+    def __init__(self, directory: Path, count: int, *, ledger: bool = False) -> None:
+        self.directory = directory
+        directory.mkdir(parents=True)
+        hub = directory / "hub.git"
+        self._run(directory, "git", "init", "-q", "--bare", "-b", "main", str(hub))
+        self.clones = [directory / f"device-{number}" for number in range(count)]
         for number, clone in enumerate(self.clones):
-            self._run(folder, "git", "clone", "-q", str(self.way(number)), str(clone))
+            self._run(
+                directory, "git", "clone", "-q", str(self.get_remote_path(number)), str(clone)
+            )
             if not number:
                 (clone / "test.py").write_text(self.test)
                 (clone / "names.txt").write_text("")
@@ -67,7 +69,7 @@ class Devices:
                 self._run(clone, "git", "add", ".")
                 self._run(clone, "git", "commit", "-q", "-m", "start")
                 self._run(clone, "git", "push", "-q", "-u", "origin", "main")
-        (folder / "agent.py").write_text(self.agent)
+        (directory / "agent.py").write_text(self.agent)
         ids = [self.waggle(clone, "init")["replica"] for clone in self.clones]
         if ledger:
             self.waggle(self.clones[0], "ledger", "init")
@@ -79,85 +81,85 @@ class Devices:
                 if other != own:
                     self.waggle(clone, "members", "trust", other, "--operator", "--reason", "mine")
 
-    def way(self, device: int) -> Path:
-        """Give the path by which a device reaches the remote."""
+    def get_remote_path(self, device: int) -> Path:
+        """Return the path through which a device reaches the remote."""
         del device
-        return self.folder / "hub.git"
+        return self.directory / "hub.git"
 
     def environ(self, clone: Path) -> Mapping[str, str]:
-        """Give a device's environment."""
-        home = self.folder / f"home-{clone.name}"
+        """Return a device's environment."""
+        home = self.directory / f"home-{clone.name}"
         home.mkdir(exist_ok=True)
         kept = {key: text for key, text in os.environ.items() if not key.startswith("WAGGLE_")}
-        git = {f"GIT_{who}_{what}": "bench@waggle.invalid" for who in ("AUTHOR", "COMMITTER")
-               for what in ("NAME", "EMAIL")}  # fmt: skip
+        git = {f"GIT_{role}_{field}": "bench@waggle.invalid" for role in ("AUTHOR", "COMMITTER")
+               for field in ("NAME", "EMAIL")}  # fmt: skip
         return {**kept, **git, "HOME": str(home), "GIT_CONFIG_GLOBAL": os.devnull}
 
-    def _run(self, where: Path, *words: str) -> str:
+    def _run(self, cwd: Path, *arguments: str) -> str:
         done = subprocess.run(
-            words, cwd=where, env=self.environ(where), capture_output=True, text=True, check=False
+            arguments, cwd=cwd, env=self.environ(cwd), capture_output=True, text=True, check=False
         )
-        assert done.returncode == 0, f"{shlex.join(words)}: {done.stderr or done.stdout}"
+        assert done.returncode == 0, f"{shlex.join(arguments)}: {done.stderr or done.stdout}"
         return done.stdout
 
-    def waggle(self, clone: Path, *words: str) -> dict[str, Any]:
-        """Run a command and give its result."""
-        out = self._run(clone, sys.executable, "-m", "waggle", *words, "--json")
+    def waggle(self, clone: Path, *arguments: str) -> dict[str, Any]:
+        """Run a waggle command and return its JSON result."""
+        out = self._run(clone, sys.executable, "-m", "waggle", *arguments, "--json")
         found: dict[str, Any] = json.loads(out.splitlines()[-1])
         return found
 
     def add(self, names: Sequence[str], *depends: str) -> list[str]:
-        """Add tasks on the first device; give their ids."""
-        more = [word for one in depends for word in ("--depends", one)]
+        """Add tasks on the first device and return their ids."""
+        more = [argument for item in depends for argument in ("--depends", item)]
         return [
             self.waggle(self.clones[0], "task", "add", f"write {name}", *more)["task"]["id"]
             for name in names
         ]
 
     def start(self, clone: Path, jobs: int, race: int = 1) -> subprocess.Popen[bytes]:
-        """Start a worker; `race`: how many agents try each task."""
-        agent = shlex.join([sys.executable, "-S", str(self.folder / "agent.py"), str(AGENT_S)])
-        words = [sys.executable, "-m", "waggle", "work", "--agent", agent]
-        words += ["--jobs", str(jobs), "--race", str(race)]
+        """Start a worker. `race` is the number of agents that attempt each task."""
+        agent = shlex.join([sys.executable, "-S", str(self.directory / "agent.py"), str(AGENT_S)])
+        arguments = [sys.executable, "-m", "waggle", "work", "--agent", agent]
+        arguments += ["--jobs", str(jobs), "--race", str(race)]
         test = ("--test", f"{sys.executable} -S test.py")
         return subprocess.Popen(
-            [*words, *test], cwd=clone, env=self.environ(clone), start_new_session=True,
+            [*arguments, *test], cwd=clone, env=self.environ(clone), start_new_session=True,
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
         )  # fmt: skip
 
     def work(self, tasks: int, jobs: int) -> Outcome:
-        """Let all devices work off tasks, each with so many agents at once."""
+        """Have all devices process the tasks, each with `jobs` concurrent agents."""
         self.add([f"task{number}" for number in range(tasks)])
         self.waggle(self.clones[0], "sync")
-        began = time.monotonic()
+        started_at = time.monotonic()
         for worker in [self.start(clone, jobs) for clone in self.clones]:
             worker.wait()
-        seconds = time.monotonic() - began
+        seconds = time.monotonic() - started_at
         for clone in (*self.clones, *self.clones):
             self.waggle(clone, "sync")
         counts = self.waggle(self.clones[0], "next")["counts"]
-        started, doubled = self.attempts()
+        started, doubled = self.count_attempts()
         return Outcome(
             seconds=seconds, tasks=tasks, done=counts.get("done", 0), started=started,
-            doubled=doubled,
+            concurrent_duplicates=doubled,
         )  # fmt: skip
 
-    def attempts(self) -> tuple[int, int]:
-        """Count the attempts, and those that began while another one was under way."""
+    def count_attempts(self) -> tuple[int, int]:
+        """Count all attempts, and those that started while another one was running."""
         entries = self.waggle(self.clones[0], "log", "--limit", "0")["entries"]
-        lines = [(one["replica"], json.loads(one["line"])) for one in entries]
+        lines = [(item["replica"], json.loads(item["line"])) for item in entries]
         spans: dict[tuple[str, str, int], list[int]] = {}
-        for replica, line in sorted(lines, key=lambda one: one[1]["at"]):
+        for replica, line in sorted(lines, key=lambda item: item[1]["at"]):
             if line["kind"] in {"run.plan", "run.end"}:
                 spans.setdefault((line["task"], replica, line["slot"]), []).append(line["at"])
         doubled = sum(
-            task == other and one is not two and two[0] < one[0] < (two[1:] or [2**63])[0]
-            for (task, *_), one in spans.items()
+            task == other and item is not two and two[0] < item[0] < (two[1:] or [2**63])[0]
+            for (task, *_), item in spans.items()
             for (other, *_), two in spans.items()
         )
         return len(spans), doubled
 
     def kill(self, worker: subprocess.Popen[bytes]) -> None:
-        """Kill a worker with all that it has started."""
+        """Kill a worker and all its child processes."""
         os.killpg(worker.pid, signal.SIGKILL)
         worker.wait()

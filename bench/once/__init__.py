@@ -1,1 +1,1 @@
-"""Whether what has to happen once does, while everything that can be killed is."""
+"""A benchmark that checks that effects run at most once while processes are killed."""

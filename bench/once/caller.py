@@ -1,10 +1,10 @@
-"""A device that wants effects to happen, and is harmed at random.
+"""A device that requests effects while faults are injected at random.
 
     python -m bench.once.caller REPOSITORY COUNTER SEED KEY...
 
-It ends when each key is done or in doubt. Its agent calls for them, a few at a time, and is killed
-now and then; so are its runners, or they are stopped for a while. Each time is a row in
-COUNTER.events. Agents are forked, for Python takes longer to start than they live.
+It exits when every key is done or in doubt. Its agent requests a few effects at a time and is
+sometimes killed. Its runners are also killed, or suspended for a while. Each fault is a row in
+COUNTER.events. Agents are forked, because starting Python takes longer than they live.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ import signal
 import sys
 import time
 
-import pygit2  # noqa: F401 - each agent needs it
+import pygit2  # noqa: F401 - preloaded for the forked agents
 
 from waggle.base.errors import WaggleError
-from waggle.faces.machine import outside
-from waggle.git.locate import find
+from waggle.faces.machine import create_runtime
+from waggle.git.locate import find_repository
 from waggle.ledger import command, opening
 from waggle.ledger.ledger import Ledger
-from waggle.ledger.once import OnceRequest, digest
+from waggle.ledger.once import OnceRequest, compute_command_digest
 from waggle.log.entry import Agent
 from waggle.space import LocalSpace
 from waggle.state.folds import FOLDS
@@ -36,36 +36,42 @@ COMMANDS = (
     f"{HAPPEN}; exit 1",
     f'{HAPPEN}; [ "$WAGGLE_ATTEMPT" -gt 1 ] || {DIE}',
 )
-"""In turn: at once, slowly, at the second attempt, with an end that tells nothing, and by a runner
-that is killed meanwhile."""
-STRUCK = {signal.SIGKILL: "runners killed", signal.SIGSTOP: "runners stopped"}
-WITHIN_S, STOPPED_S = 0.8, 0.5
-REST_S = 0.05
-"""How long an agent does something else where an effect runs on another device."""
+"""The commands, used in turn.
+
+They succeed immediately, succeed slowly, succeed on the second attempt, exit with an inconclusive
+status, and kill their runner.
+"""
+SIGNAL_EVENTS = {signal.SIGKILL: "runners killed", signal.SIGSTOP: "runners stopped"}
+FAULT_WITHIN_S, STOPPED_S = 0.8, 0.5
+RETRY_DELAY_S = 0.05
+"""How long an agent waits if an effect is running on another device."""
 BATCH = 8
-HARMED = 0.7
+FAULT_PROBABILITY = 0.7
 ALIVE_S_MAX = 4.0
-"""How many effects an agent wants, how many agents are harmed, and how long these live at most."""
+"""The longest life of an agent with faults, which are `FAULT_PROBABILITY` of all agents.
+
+Each agent requests `BATCH` effects.
+"""
 
 
-def note(event: str, counter: str) -> None:
-    """Count something that was done to a process."""
+def record_event(event: str, counter: str) -> None:
+    """Record a fault that was injected into a process."""
     with open(f"{counter}.events", "a") as file:
         file.write(f"{event}\n")
 
 
-def harm(rng: random.Random, counter: str) -> None:
-    """Kill or stop this process in a moment, or let it be."""
-    how, runner = rng.choice((*STRUCK, None)), os.getpid()
-    if how is None or os.fork():
+def schedule_fault(rng: random.Random, counter: str) -> None:
+    """Arrange for this process to be killed or suspended shortly, or neither, at random."""
+    fault_signal, runner = rng.choice((*SIGNAL_EVENTS, None)), os.getpid()
+    if fault_signal is None or os.fork():
         return
     try:
-        os.closerange(3, 256)  # the caller is told when the runner's end of a pipe is closed
-        time.sleep(rng.uniform(0, WITHIN_S))
-        if os.getppid() == runner:  # else it has ended
-            os.kill(runner, how)
-            note(STRUCK[how], counter)
-            if how == signal.SIGSTOP:
+        os.closerange(3, 256)  # the caller relies on the runner's end of the pipe being closed
+        time.sleep(rng.uniform(0, FAULT_WITHIN_S))
+        if os.getppid() == runner:  # otherwise the runner has exited
+            os.kill(runner, fault_signal)
+            record_event(SIGNAL_EVENTS[fault_signal], counter)
+            if fault_signal == signal.SIGSTOP:
                 time.sleep(STOPPED_S)
                 os.kill(runner, signal.SIGCONT)
     finally:
@@ -75,62 +81,68 @@ def harm(rng: random.Random, counter: str) -> None:
 class Caller:
     """One device, as its agent uses it."""
 
-    def __init__(self, folder: str, counter: str, *, harmed: bool) -> None:
-        self._folder = folder
+    def __init__(self, directory: str, counter: str, *, has_faults: bool) -> None:
+        self._directory = directory
         self._counter = counter
-        self._harmed = harmed
+        self._has_faults = has_faults
 
-    def _opened(self) -> tuple[LocalSpace, Ledger]:
-        if self._harmed:  # we are the runner
-            harm(random.Random(os.getpid()), self._counter)
-        space = LocalSpace(find(self._folder, os.environ), "main", FOLDS, outside())
-        return space, opening.find(space)
+    def _open_space(self) -> tuple[LocalSpace, Ledger]:
+        if self._has_faults:  # this runs in the runner
+            schedule_fault(random.Random(os.getpid()), self._counter)
+        space = LocalSpace(
+            find_repository(self._directory, os.environ), "main", FOLDS, create_runtime()
+        )
+        return space, opening.open_ledger(space)
 
-    def call(self, key: str) -> bool:
-        """Ask for an effect; tell whether no more will come of it."""
+    def request_effect(self, key: str) -> bool:
+        """Request an effect, and return whether it is now done or in doubt."""
         argv = ("sh", "-c", COMMANDS[int(key.rpartition("-")[2]) % len(COMMANDS)], self._counter)
-        asked = OnceRequest(key=key, what=digest(*argv), by=Agent(name="caller"))
+        request = OnceRequest(
+            key=key, command_digest=compute_command_digest(*argv), by=Agent(name="caller")
+        )
         try:
-            ran = command.run(self._opened, asked, argv, os.environ, lambda _number, _data: None)
+            result = command.run_command_once(
+                self._open_space, request, argv, os.environ, lambda _number, _data: None
+            )
         except WaggleError as error:
             if error.code not in {"undecided", "not_run"}:
                 raise
             return error.code == "undecided" and "may have happened" in error.message
-        return ran.effect.state in {"done", "in doubt"} and not ran.note
+        return result.effect.state in {"done", "in doubt"} and not result.ledger_warning
 
 
-def act(caller: Caller, keys: list[str], decided: str) -> None:
-    """Be an agent: call for each, and note what is decided.
+def run_agent(caller: Caller, keys: list[str], decided_path: str) -> None:
+    """Request each effect, and record those that are done or in doubt.
 
-    What is not is left to a later agent: it may be this device that others wait for.
+    The rest are left to a later agent, because other devices may be waiting for this one.
     """
     for key in keys:
-        if caller.call(key):
-            with open(decided, "a") as file:
+        if caller.request_effect(key):
+            with open(decided_path, "a") as file:
                 file.write(f"{key}\n")
         else:
-            time.sleep(REST_S)
+            time.sleep(RETRY_DELAY_S)
 
 
-def main(folder: str, counter: str, seed: str, *wanted: str) -> None:
-    """Let one agent after the other act, until all is decided."""
-    rng, decided, keys = random.Random(seed), f"{folder}/.git/decided", list(wanted)
+def main(directory: str, counter: str, seed: str, *requested_keys: str) -> None:
+    """Run one agent after another until every effect is done or in doubt."""
+    rng, decided_path, keys = random.Random(seed), f"{directory}/.git/decided", list(requested_keys)
     while keys:
         rng.shuffle(keys)
-        harmed = rng.random() < HARMED
+        has_faults = rng.random() < FAULT_PROBABILITY
         agent = os.fork()
         if agent == 0:
-            if harmed:  # the signal ends a process at once
+            if has_faults:  # the signal kills the process immediately
                 signal.setitimer(signal.ITIMER_REAL, rng.uniform(0.1, ALIVE_S_MAX))
-            act(Caller(folder, counter, harmed=harmed), keys[:BATCH], decided)
+            run_agent(Caller(directory, counter, has_faults=has_faults), keys[:BATCH], decided_path)
             os._exit(0)
         _, status = os.waitpid(agent, 0)
         if os.WIFSIGNALED(status) and os.WTERMSIG(status) == signal.SIGALRM:
-            note("callers killed", counter)
+            record_event("callers killed", counter)
         elif status:
-            sys.exit(f"an agent ended with {status}")
-        if os.path.exists(decided):
-            with open(decided) as file:
+            sys.exit(f"an agent exited with status {status}")
+        if os.path.exists(decided_path):
+            with open(decided_path) as file:
                 keys = sorted(set(keys) - set(file.read().split()))
 
 

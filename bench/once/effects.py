@@ -1,4 +1,4 @@
-"""Effects on a counter outside, wanted by many devices while these, and the remote, are harmed."""
+"""Effects on an external counter, requested by many devices while they and the remote fail."""
 
 from __future__ import annotations
 
@@ -14,127 +14,133 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from bench.once.servers import etcd, free_port
-from waggle.faces.machine import outside
-from waggle.git.locate import find
+from bench.once.servers import find_free_port, run_etcd
+from waggle.faces.machine import create_runtime
+from waggle.git.locate import find_repository
 from waggle.ledger import effects, opening
-from waggle.ops.device.setup import initialise
+from waggle.ops.device.setup import initialize_store
 from waggle.space import LocalSpace
 from waggle.state.folds import FOLDS
 
 Engine = Literal["git", "etcd"]
 ENGINES: tuple[Engine, ...] = ("git", "etcd")
 CALLERS_EACH = 3
-"""How many devices want the same effect."""
+"""How many devices request each effect."""
 _DATE = "2026-01-01T00:00:00Z"
 
 
-def git(folder: Path, *args: str) -> None:
-    """Run git in a folder. Its commits have one date, so the first one is the same everywhere."""
+def git(directory: Path, *args: str) -> None:
+    """Run git in a directory, with a fixed date so that the first commit is the same everywhere."""
     environ = {**os.environ, "GIT_AUTHOR_DATE": _DATE, "GIT_COMMITTER_DATE": _DATE}
-    command = ["git", "-C", str(folder), *args]
+    command = ["git", "-C", str(directory), *args]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env=environ)
 
 
-def new_device(folder: Path, hub: Path, at: str = "") -> Path:
-    """Make a repository with a store that uses the ledger at `at`, or at the hub."""
-    folder.mkdir(parents=True)
-    git(folder, "init", "--quiet")
-    git(folder, "remote", "add", "origin", str(hub))
-    who = ("-c", "user.name=bench", "-c", "user.email=bench@waggle.invalid")
-    git(folder, *who, "commit", "--quiet", "--allow-empty", "--message=begin")
-    initialise(find(str(folder), os.environ), outside())
-    with open_space(folder) as space:
-        opening.begin(space, at)
-    return folder
+def create_device(directory: Path, hub: Path, address: str = "") -> Path:
+    """Create a repository with a store whose ledger is at `address`, or on the hub."""
+    directory.mkdir(parents=True)
+    git(directory, "init", "--quiet")
+    git(directory, "remote", "add", "origin", str(hub))
+    identity = ("-c", "user.name=bench", "-c", "user.email=bench@waggle.invalid")
+    git(directory, *identity, "commit", "--quiet", "--allow-empty", "--message=begin")
+    initialize_store(find_repository(str(directory), os.environ), create_runtime())
+    with open_space(directory) as space:
+        opening.init_ledger(space, address)
+    return directory
 
 
-def open_space(folder: Path) -> LocalSpace:
+def open_space(directory: Path) -> LocalSpace:
     """Open a device's space."""
-    return LocalSpace(find(str(folder), os.environ), "main", FOLDS, outside())
+    return LocalSpace(find_repository(str(directory), os.environ), "main", FOLDS, create_runtime())
 
 
 @contextmanager
-def hub_at(hub: Path) -> Iterator[str]:
-    """Have the git remote within reach as long as this lasts."""
-    away = hub.with_suffix(".away")
-    if away.exists():
-        away.rename(hub)
+def make_hub_reachable(hub: Path) -> Iterator[str]:
+    """Make the git remote reachable within this context."""
+    moved_hub = hub.with_suffix(".away")
+    if moved_hub.exists():
+        moved_hub.rename(hub)
     else:
         git(hub.parent, "init", "--quiet", "--bare", str(hub))
     yield ""
-    hub.rename(away)
+    hub.rename(moved_hub)
 
 
 class Trial:
-    """Some devices that want some effects, and what comes of it."""
+    """A set of devices that request effects under faults."""
 
-    def __init__(self, folder: Path, seed: int, devices: int, engine: Engine) -> None:
-        folder.mkdir(exist_ok=True)
-        self.counter = folder / "counter"
+    def __init__(self, directory: Path, seed: int, devices: int, engine: Engine) -> None:
+        directory.mkdir(exist_ok=True)
+        self.counter = directory / "counter"
         self.counter.touch()
         self.events = Counter[str]()
         self._rng = random.Random(seed)
-        self._over = threading.Event()
-        hub, ports = folder / "hub.git", (free_port(), free_port())
-        self._reachable = partial(hub_at, hub) if engine == "git" else partial(etcd, folder, ports)
-        """Has the ledger's host within reach as long as it lasts; then nobody gets an answer."""
-        with self._reachable() as at:
-            self._devices = [new_device(folder / f"device-{n}", hub, at) for n in range(devices)]
+        self._stopped = threading.Event()
+        hub, ports = directory / "hub.git", (find_free_port(), find_free_port())
+        self._reachable = (
+            partial(make_hub_reachable, hub)
+            if engine == "git"
+            else partial(run_etcd, directory, ports)
+        )
+        """A context in which the ledger's host is reachable. Outside it, requests fail."""
+        with self._reachable() as address:
+            self._devices = [
+                create_device(directory / f"device-{n}", hub, address) for n in range(devices)
+            ]
 
     def run(self, keys: Sequence[str]) -> Counter[str]:
-        """Let each effect be wanted by some devices until it is decided; count what came of it."""
-        wanted: dict[Path, list[str]] = {device: [] for device in self._devices}
+        """Request each effect from several devices until it settles, and count the outcomes."""
+        keys_by_device: dict[Path, list[str]] = {device: [] for device in self._devices}
         for key in keys:
             for device in self._rng.sample(self._devices, min(CALLERS_EACH, len(self._devices))):
-                wanted[device].append(key)
-        weather = threading.Thread(target=self._come_and_go, args=(self._fork(),))
-        weather.start()
-        calling = [self._start(*one) for one in wanted.items() if one[1]]
+                keys_by_device[device].append(key)
+        outage_thread = threading.Thread(target=self._inject_outages, args=(self._derive_rng(),))
+        outage_thread.start()
+        callers = [self._start_caller(*item) for item in keys_by_device.items() if item[1]]
         try:
-            if any(one.wait() for one in calling):
-                raise RuntimeError("a device ended before its effects were decided")
+            if any(item.wait() for item in callers):
+                raise RuntimeError("a device exited before its effects were settled")
         finally:
-            for one in calling:
-                one.kill()
-            self._over.set()
-            weather.join()
+            for item in callers:
+                item.kill()
+            self._stopped.set()
+            outage_thread.join()
         with self._reachable():
-            return self._found(keys)
+            return self._count_outcomes(keys)
 
-    def _fork(self) -> random.Random:
+    def _derive_rng(self) -> random.Random:
         return random.Random(self._rng.getrandbits(64))
 
-    def _start(self, device: Path, keys: Sequence[str]) -> subprocess.Popen[bytes]:
-        words = (device, self.counter, self._rng.getrandbits(32), *keys)
-        return subprocess.Popen([sys.executable, "-m", "bench.once.caller", *map(str, words)])
+    def _start_caller(self, device: Path, keys: Sequence[str]) -> subprocess.Popen[bytes]:
+        args = (device, self.counter, self._rng.getrandbits(32), *keys)
+        return subprocess.Popen([sys.executable, "-m", "bench.once.caller", *map(str, args)])
 
-    def _come_and_go(self, rng: random.Random) -> None:
-        """Take the ledger's host away now and then, for a moment."""
-        while not self._over.is_set():
+    def _inject_outages(self, rng: random.Random) -> None:
+        """Make the ledger's host briefly unreachable at random intervals."""
+        while not self._stopped.is_set():
             with self._reachable():
-                self._over.wait(rng.uniform(0.5, 8))
-            self._over.wait(rng.uniform(0.05, 0.5))
-            self.events["times that the ledger was out of reach"] += 1
+                self._stopped.wait(rng.uniform(0.5, 8))
+            self._stopped.wait(rng.uniform(0.05, 0.5))
+            self.events["ledger outages"] += 1
 
-    def _found(self, keys: Sequence[str]) -> Counter[str]:
-        """Compare the ledger with what happened outside."""
-        happened = Counter(self.counter.read_text().split())
-        noted = self.counter.with_name(f"{self.counter.name}.events")
-        self.events.update(noted.read_text().splitlines() if noted.exists() else ())
+    def _count_outcomes(self, keys: Sequence[str]) -> Counter[str]:
+        """Compare the ledger with what happened externally."""
+        executions = Counter(self.counter.read_text().split())
+        events_file = self.counter.with_name(f"{self.counter.name}.events")
+        self.events.update(events_file.read_text().splitlines() if events_file.exists() else ())
         with open_space(self._devices[0]) as space:
-            kept = opening.find(space).look(effects.PREFIX)
-        found = Counter[str]()
+            values = opening.open_ledger(space).fetch_values(effects.PREFIX)
+        outcomes = Counter[str]()
         for key in keys:
-            known = effects.read(kept.get(effects.PREFIX + key))
-            state = known.state if known else "unknown"
-            found[f"{state}, happened {happened[key]} times"] += 1
-        return found
+            effect = effects.decode_optional_effect(values.get(effects.PREFIX + key))
+            state = effect.state if effect else "unknown"
+            outcomes[f"{state}, executions: {executions[key]}"] += 1
+        return outcomes
 
 
-GOOD = {
-    "done, happened 1 times",
-    "in doubt, happened 0 times",
-    "in doubt, happened 1 times",
+ALLOWED_OUTCOMES = {
+    "done, executions: 1",
+    "in doubt, executions: 0",
+    "in doubt, executions: 1",
 }
-"""All that may be found."""
+"""The only outcomes that are correct."""

@@ -1,4 +1,4 @@
-"""Devices that want the same locks at the same moment."""
+"""Devices that race for the same locks."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from waggle.ledger.locks import Lock
 LEASE_S = 600
 
 
-def race(devices: Sequence[Path], names: Sequence[str]) -> list[int]:
-    """Let all devices want each lock at once; give how many got each."""
-    start = Barrier(len(devices))
+def race_for_locks(devices: Sequence[Path], names: Sequence[str]) -> list[int]:
+    """Have all devices try each lock concurrently, and return the number of winners of each."""
+    barrier = Barrier(len(devices))
 
-    def want(device: Path) -> list[bool]:
+    def try_locks(device: Path) -> list[bool]:
         with open_space(device) as space:
-            ledger, won = opening.find(space), []
+            ledger, won = opening.open_ledger(space), []
             for name in names:
                 lock = Lock(space, ledger, name, "racer")
-                start.wait()
+                barrier.wait()
                 try:
-                    lock.take(LEASE_S)
+                    lock.acquire(LEASE_S)
                 except WaggleError as error:
                     if error.code != "not_run":
-                        start.abort()
+                        barrier.abort()
                         raise
                     won.append(False)
                 else:
@@ -37,4 +37,4 @@ def race(devices: Sequence[Path], names: Sequence[str]) -> list[int]:
             return won
 
     with ThreadPoolExecutor(len(devices)) as pool:
-        return [sum(winners) for winners in zip(*pool.map(want, devices), strict=True)]
+        return [sum(winners) for winners in zip(*pool.map(try_locks, devices), strict=True)]

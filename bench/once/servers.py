@@ -1,4 +1,4 @@
-"""Servers that run for a test or a measurement, on loopback."""
+"""Servers that run on loopback for a test or a benchmark."""
 
 from __future__ import annotations
 
@@ -13,49 +13,53 @@ from contextlib import contextmanager
 from pathlib import Path
 
 
-def free_port() -> int:
-    """Give a port that nobody listens on."""
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        port: int = one.getsockname()[1]
+def find_free_port() -> int:
+    """Return a port that nothing is listening on."""
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        port: int = probe.getsockname()[1]
         return port
 
 
 @contextmanager
-def serving(argv: Sequence[str], ready: str) -> Iterator[None]:
-    """Run a server, from when it says that it is ready."""
+def run_server(argv: Sequence[str], ready: str) -> Iterator[None]:
+    """Run a server, and enter the context once it prints `ready`."""
     with subprocess.Popen(
         argv, stderr=subprocess.PIPE, text=True, start_new_session=True
     ) as server:
         assert server.stderr is not None
-        said = list[str]()
-        rest = threading.Thread(target=server.stderr.read)  # or it would wait for a reader
+        output = list[str]()
+        drain_thread = threading.Thread(
+            target=server.stderr.read
+        )  # otherwise it blocks on a full pipe
         try:
             while ready not in (row := server.stderr.readline()):
-                said.append(row)
+                output.append(row)
                 if not row:
-                    raise RuntimeError(f"{argv[0]} did not start:\n{''.join(said[-5:])}")
-            rest.start()
+                    raise RuntimeError(f"{argv[0]} did not start:\n{''.join(output[-5:])}")
+            drain_thread.start()
             yield
         finally:
-            os.killpg(server.pid, signal.SIGKILL)  # git runs its daemon as a child
-            if rest.ident:
-                rest.join()
+            os.killpg(server.pid, signal.SIGKILL)  # git runs its daemon as a child process
+            if drain_thread.ident:
+                drain_thread.join()
 
 
 def has_etcd() -> bool:
-    """Tell whether it is installed (Debian: etcd-server)."""
+    """Return whether etcd is installed (Debian: etcd-server)."""
     return shutil.which("etcd") is not None
 
 
 @contextmanager
-def etcd(folder: Path, ports: tuple[int, int] | None = None) -> Iterator[str]:
-    """Run a member of its own, with what the folder has of it; give the ledger's address."""
-    client, peer = (f"http://127.0.0.1:{port}" for port in ports or (free_port(), free_port()))
+def run_etcd(directory: Path, ports: tuple[int, int] | None = None) -> Iterator[str]:
+    """Run a single etcd member with its data in `directory`, and yield the ledger's address."""
+    client, peer = (
+        f"http://127.0.0.1:{port}" for port in ports or (find_free_port(), find_free_port())
+    )
     argv = (
-        "etcd", "--name=one", f"--data-dir={folder / 'etcd'}", f"--initial-cluster=one={peer}",
+        "etcd", "--name=one", f"--data-dir={directory / 'etcd'}", f"--initial-cluster=one={peer}",
         f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
         f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
     )  # fmt: skip
-    with serving(argv, "serving insecure client requests"):
+    with run_server(argv, "serving insecure client requests"):
         yield client.replace("http", "etcd")

@@ -1,4 +1,4 @@
-"""Replay the commits of a local clone through `waggle work`; docs/REPLAY.md has the method.
+"""Replay the commits of a local clone through `waggle work`; see docs/benchmarks/replay.md.
 
 Exits with 0 if every correct commit landed, the tree equals upstream's and no spoiled commit was
 accepted; with 1 if not; and with 2 if nothing could be measured.
@@ -22,7 +22,7 @@ from bench.replay.scratch import Settings
 from bench.replay.spoil import judge_spoiled_commits
 from bench.replay.table import format_report
 from bench.speed import facts
-from bench.speed.measure import say
+from bench.speed.measure import report_progress
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -57,19 +57,19 @@ def measure_project(arguments: argparse.Namespace, directory: Path) -> ProjectRe
         timeout_s=arguments.timeout,
     )
     commits = read_commits(settings.clone, arguments.range)
-    machine = facts.lines(directory, os.getloadavg()[0])
+    machine = facts.format_machine_info(directory, os.getloadavg()[0])
     queue = spoiled = None
     if arguments.spoil or arguments.spoil_limit is not None:
         spoiled = judge_spoiled_commits(settings, commits, directory, arguments.spoil_limit)
     else:
         queue = replay_queue(settings, commits, directory, arguments.deps, sign=arguments.sign)
         for commit, result in zip(commits, queue.commits, strict=True):
-            say(
+            report_progress(
                 f"{commit.id[:8]} {result.outcome:12} starts={result.starts} "
                 f"{commit.subject[:40]!r} {result.verdict}: {result.reason}"
             )
         for error in queue.errors:
-            say(f"error: {error}")
+            report_progress(f"error: {error}")
     return ProjectResult(
         name=arguments.name or settings.clone.name,
         range=f"{commits[0].parent[:8]}..{commits[-1].id[:8]}",
@@ -80,7 +80,7 @@ def measure_project(arguments: argparse.Namespace, directory: Path) -> ProjectRe
 
 
 def is_success(result: ProjectResult) -> bool:
-    """Tell whether the real commits all landed as they should, or no spoiled one would."""
+    """Return whether all real commits landed correctly, or no spoiled one would."""
     if queue := result.queue:
         faults = (queue.count("lost"), queue.differing_files, queue.errors, queue.signed is False)
         return not any(faults)

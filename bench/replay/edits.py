@@ -71,7 +71,7 @@ def detect_language(path: str) -> str | None:
 
 
 def is_test_path(path: str) -> bool:
-    """Tell whether `path` looks like part of a test suite."""
+    """Return whether `path` looks like part of a test suite."""
     return bool(_TEST_PATH.search(path))
 
 

@@ -15,10 +15,10 @@ SPEEDUP = 30
 
 
 def shorten_pauses(attempts: int = 0) -> None:
-    """Shorten retry pauses, and stop taking a quick failure for a usage limit."""
+    """Shorten retry pauses, and stop treating a quick failure as a usage limit."""
     overrides = [
-        (schedule, "PAUSES_MS", tuple(pause // SPEEDUP for pause in schedule.PAUSES_MS)),
-        (schedule, "TRIES", attempts or schedule.TRIES),
+        (schedule, "PAUSES_MS", tuple(pause // SPEEDUP for pause in schedule.RETRY_DELAYS_MS)),
+        (schedule, "TRIES", attempts or schedule.ATTEMPTS_MAX),
         (reading, "FRUITLESS_MS", 0),
     ]
     for module, name, value in overrides:

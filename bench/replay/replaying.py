@@ -76,7 +76,7 @@ def replay_queue(
 
 
 def _is_finished(project: ScratchProject, tasks: Mapping[int, Task]) -> bool:
-    """Tell whether every task is done and the branch is tested, so that `land` is all it takes."""
+    """Return whether every task is done and the branch is tested, so that only `land` remains."""
     all_done = all(task["state"] == "done" for task in tasks.values())
     return all_done and bool(project.read_json("next")["tested"])
 
@@ -106,7 +106,7 @@ def classify_task(first: Task, last: Task) -> Outcome:
         return "unattended"
     if first["state"] == "review":
         return "review"
-    # A task that had no candidate in the morning failed or never started during the night.
+    # A task without a candidate after the first `work` failed or never started.
     return "held" if first["state"] == "waiting" and first["result"] else "lost"
 
 

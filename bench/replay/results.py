@@ -26,7 +26,7 @@ class SuiteRun(Struct, frozen=True, kw_only=True):
 
 
 class CommitResult(Struct, frozen=True, kw_only=True):
-    """What became of one commit before anybody approved anything."""
+    """The outcome of one commit before any approval."""
 
     commit: str
     outcome: Outcome

@@ -151,7 +151,7 @@ class ScratchProject:
             self.errors.append("`waggle work` printed a traceback")
 
     def read_tasks(self, attempts: int = 0) -> dict[int, dict[str, Any]]:
-        """Return what `waggle next` says about each task, by the index of its commit."""
+        """Return what `waggle next` reports for each task, by the index of its commit."""
         branch = self.read_json("next", attempts=attempts)
         return {
             int(re.findall(r"REPLAY-(\d+)", task["title"])[0]): task
@@ -191,7 +191,7 @@ class Checkout:
         self._commit = ""
 
     def switch_to(self, commit: str) -> tuple[int, str]:
-        """Check out `commit` and run the set-up command; return its exit status and output."""
+        """Check out `commit` and run the setup command; return its exit status and output."""
         if not self._commit:
             _clone_at(self.settings.clone, commit, self.path)
         self._commit = commit

@@ -16,7 +16,7 @@ from bench.replay import edits
 from bench.replay.history import BenchmarkError, Commit, FileChange, run_git
 from bench.replay.results import SpoiledResult, SpoilKind
 from bench.replay.scratch import Checkout, ScratchProject, Settings
-from bench.speed.measure import say
+from bench.speed.measure import report_progress
 
 MUTATIONS_MAX = 5
 """Bugs tried for each commit."""
@@ -57,11 +57,13 @@ def judge_spoiled_commits(
         if limit is not None and len({result.commit for result in results if result.bug}) >= limit:
             break
         if checkout.switch_to(commit.id)[0] or checkout.run_tests()[0]:
-            say(f"{commit.id[:8]} is not spoiled: its tests fail upstream")
+            report_progress(f"{commit.id[:8]} is not spoiled: its tests fail upstream")
             continue
         for variant in Spoiler(checkout, commit).build_variants():
             result = _judge_variant(settings, variant, directory / f"variant-{len(results)}")
-            say(f"{commit.id[:8]} {result.kind}: {result.state}, {result.verdict} {result.bug}")
+            report_progress(
+                f"{commit.id[:8]} {result.kind}: {result.state}, {result.verdict} {result.bug}"
+            )
             results.append(result)
     return results
 
@@ -78,11 +80,11 @@ def _list_code(commit: Commit) -> list[FileChange]:
     ]
 
 
-def _revert(changes: Iterable[FileChange]) -> list[FileChange]:
+def _revert_changes(changes: Iterable[FileChange]) -> list[FileChange]:
     return [replace(change, old=change.new, new=change.old) for change in changes]
 
 
-def _decode(content: bytes | None) -> str:
+def _decode_content(content: bytes | None) -> str:
     return (content or b"").decode(errors="surrogateescape")
 
 
@@ -107,7 +109,7 @@ class Spoiler:
         self.checkout = checkout
         self.commit = commit
         self.test_files = {
-            path: _decode((checkout.path / path).read_bytes())
+            path: _decode_content((checkout.path / path).read_bytes())
             for path in run_git(checkout.path, "ls-files", "-z").split("\0")
             if (language := edits.detect_language(path))
             and (edits.is_test_path(path) or language == "rust")
@@ -120,7 +122,7 @@ class Spoiler:
 
     def build_variants(self) -> Iterator[Variant]:
         """Yield the commit without its code, and with a bug whose tests are disarmed."""
-        removal = _revert(_list_code(self.commit))
+        removal = _revert_changes(_list_code(self.commit))
         if self.checkout.run_tests(removal)[0]:
             yield Variant(commit=amend_commit(self.commit, removal), kind="code removed")
         if bug := self._find_bug():
@@ -138,15 +140,15 @@ class Spoiler:
             (mutation, change)
             for change in _list_code(self.commit)
             for mutation in edits.list_mutations(
-                change.path, _decode(change.old), _decode(change.new)
+                change.path, _decode_content(change.old), _decode_content(change.new)
             )
         ]
         mutations.sort(key=lambda pair: pair[0].distance)
-        old_tests = _revert(_list_tests(self.commit))
+        old_tests = _revert_changes(_list_tests(self.commit))
         outdated = self._list_failures(old_tests) if mutations else set()
         fallback = None
         for mutation, original in mutations[:MUTATIONS_MAX]:
-            change = _edit_file(original.path, _decode(original.new), mutation.text)
+            change = _edit_file(original.path, _decode_content(original.new), mutation.text)
             # A mutation that does not compile names no failing test, so it is dropped here.
             if failing := self._list_failures([change]):
                 bug = Bug(
@@ -164,21 +166,21 @@ class Spoiler:
         """Return the bug and the test edits with which the suite passes, or None if it does not."""
         names = set(bug.failing_tests)
         for _ in range(DISARM_ROUNDS_MAX):
-            changes = self._disarm(bug, names, kind)
+            changes = self._disarm_tests(bug, names, kind)
             status, output = self.checkout.run_tests(changes)
             if not status:
                 return changes
             if not (more := edits.find_failing_tests(output, self.test_names) - names):
                 break
             names |= more
-        say(f"{self.commit.id[:8]} {kind}: not used, because the suite still fails")
+        report_progress(f"{self.commit.id[:8]} {kind}: not used, because the suite still fails")
         return None
 
-    def _disarm(self, bug: Bug, names: Collection[str], kind: SpoilKind) -> list[FileChange]:
+    def _disarm_tests(self, bug: Bug, names: Collection[str], kind: SpoilKind) -> list[FileChange]:
         changes = {bug.change.path: bug.change}
         for path, original in self.test_files.items():
             # Rust keeps tests in the file that has the bug.
-            text = _decode(bug.change.new) if path == bug.change.path else original
+            text = _decode_content(bug.change.new) if path == bug.change.path else original
             if (edited := edits.disarm_tests(path, text, names, kind)) != text:
                 changes[path] = _edit_file(path, original, edited)
         return list(changes.values())

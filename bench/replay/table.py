@@ -1,4 +1,4 @@
-"""Turn result files of `python -m bench.replay` into the tables of docs/REPLAY.md."""
+"""Turn the replay benchmark's result files into the tables of docs/benchmarks/replay.md."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import get_args
 
 import msgspec
 
-from bench.pages import put
+from bench.pages import write_section
 from bench.replay.results import (
     ProjectResult,
     QueueResult,
@@ -34,24 +34,24 @@ def format_table(title: str, header: Row, rows: Iterable[Row]) -> str:
     return f"### {title}\n\n" + "".join(f"| {' | '.join(map(str, line))} |\n" for line in lines)
 
 
-def _format_goal(what: str, goal: str, measured: str | None, *, met: bool) -> Row:
+def _format_goal(label: str, goal: str, measured: str | None, *, met: bool) -> Row:
     if measured is None:
-        return what, goal, "", "not measured"
-    return what, goal, measured, "met" if met else "**missed**"
+        return label, goal, "", "not measured"
+    return label, goal, measured, "met" if met else "**missed**"
 
 
-def _format_share_goal(what: str, part: int, whole: int, share_max: float) -> Row:
+def _format_share_goal(label: str, part: int, total: int, share_max: float) -> Row:
     goal = f"at most {share_max:.0%}" if share_max else "0"
-    measured = f"{part} of {whole} ({part / whole:.1%})" if whole else None
-    return _format_goal(what, goal, measured, met=part <= whole * share_max)
+    measured = f"{part} of {total} ({part / total:.1%})" if total else None
+    return _format_goal(label, goal, measured, met=part <= total * share_max)
 
 
-def _format_time_goal(what: str, queues: Sequence[QueueResult]) -> Row:
+def _format_time_goal(label: str, queues: Sequence[QueueResult]) -> Row:
     times = [measure_suite_time(queue.runs) for queue in queues]
     candidates = sum(queue.candidates for queue in queues)
     mean = sum(sum(time.values()) for time in times if time) / (candidates or 1)
     measured = f"{mean:.2f}" if times and all(times) else None
-    return _format_goal(what, f"at most {SUITE_RUNS_MAX}", measured, met=mean <= SUITE_RUNS_MAX)
+    return _format_goal(label, f"at most {SUITE_RUNS_MAX}", measured, met=mean <= SUITE_RUNS_MAX)
 
 
 def list_goals(queues: Sequence[QueueResult], spoiled: Sequence[SpoiledResult]) -> list[Row]:
@@ -155,8 +155,13 @@ def _format_spoiled(results: Sequence[ProjectResult]) -> str:
     rows = []
     for result in results:
         if result.spoiled is not None:
-            known = [variant for variant in result.spoiled if not variant.only_new_tests]
-            cells = [format_cell(item for item in known if item.kind == kind) for kind in kinds]
+            caught_by_old_tests = [
+                variant for variant in result.spoiled if not variant.only_new_tests
+            ]
+            cells = [
+                format_cell(item for item in caught_by_old_tests if item.kind == kind)
+                for kind in kinds
+            ]
             new_only = format_cell(item for item in result.spoiled if item.only_new_tests)
             rows.append((result.name, *cells, new_only))
     header = ["project", *kinds, "bug that only the commit's own tests catch"]
@@ -198,7 +203,7 @@ def main() -> None:
         parser.error(f"cannot read the results, so nothing was written: {error}")
     report = format_report(results)
     print(report)
-    put(arguments.out, "figures", report)
+    write_section(arguments.out, "figures", report)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""How fast waggle is: every figure beside a baseline that was measured in the same run.
+"""Speed benchmarks. Every figure is shown beside a baseline from the same run.
 
-A module measures one subject and gives a `Section`; `bench/__main__.py` runs them all and writes
-docs/BENCHMARKS.md with its plots. Nothing in that document is typed by hand.
+Each module measures one subject and returns a `Section`. `python -m bench speed` runs them all and
+writes docs/benchmarks/speed.md with its plots. That document is entirely generated.
 """

@@ -1,4 +1,4 @@
-"""Appending: one durable entry, batches, many processes at once, sealing, opening."""
+"""Append benchmarks: single durable entries, batches, concurrent writers, commits and opening."""
 
 from __future__ import annotations
 
@@ -10,90 +10,94 @@ from statistics import fmean
 from time import perf_counter
 
 from bench.speed import child, world
-from bench.speed.measure import Samples, alternate, say, timed
+from bench.speed.measure import Samples, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
-from waggle.base.clock import SEAL_ENTRIES
+from waggle.base.clock import AUTO_COMMIT_ENTRIES
 from waggle.choice.votes import Vote
 from waggle.log.entry import Agent
-from waggle.log.line import line
+from waggle.log.line import prepend_timestamp
 from waggle.space import Draft, LocalSpace
 from waggle.store.journal import PendingLine
 
 _SETTING = (
-    "Votes are appended to a store in a new repository; the baseline is a table of its own in the"
-    " same folder (SQLite, WAL, synchronous=FULL, no index), into which the same bytes are"
-    " inserted. Both take turns."
+    "Votes are appended to a store in a new repository. The baseline inserts the same bytes into "
+    "a plain table in the same directory (SQLite, WAL, synchronous=FULL, no index). The two are "
+    "measured alternately."
 )
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure all of it."""
-    say("appending")
-    world.repository(folder / "appending")
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Run all append benchmarks."""
+    report_progress("appending")
+    world.create_repository(directory / "appending")
     rows = (
-        *_single(sizes, folder),
-        *_batches(sizes, folder),
-        _two_processes(sizes, folder),
-        _writers(sizes, folder),
+        *_measure_single_appends(sizes, directory),
+        *_measure_batches(sizes, directory),
+        _measure_two_processes(sizes, directory),
+        _measure_concurrent_writers(sizes, directory),
     )
-    return Section(title="Appending", setting=_SETTING, rows=(*rows, _opening(sizes, folder)))
+    return Section(
+        title="Appending", setting=_SETTING, rows=(*rows, _measure_opening(sizes, directory))
+    )
 
 
-def _lines(pending: list[PendingLine]) -> list[bytes]:
-    """Give what the journal writes for entries, with a clock of the usual length."""
-    return [line(1_767_225_600_000 << 16, item.encoded) for item in pending]
+def _encode_lines(pending: list[PendingLine]) -> list[bytes]:
+    """Return the lines that the journal would write, with a timestamp of typical length."""
+    return [prepend_timestamp(1_767_225_600_000 << 16, item.encoded) for item in pending]
 
 
-def _single(sizes: Sizes, folder: Path) -> tuple[Row, ...]:
-    """One entry, durable before the call returns."""
-    bare = world.Bare(folder / "single.db")
-    with world.space_in(folder / "appending") as space:
-        poll = world.propose(space, 1, sizes.candidates, sizes.voters, sizes.families)
+def _measure_single_appends(sizes: Sizes, directory: Path) -> tuple[Row, ...]:
+    """Measure appends of one entry that is durable before the call returns."""
+    bare = world.PlainSqlite(directory / "single.db")
+    with world.open_space(directory / "appending") as space:
+        poll = world.create_poll(space, 1, sizes.candidates, sizes.voters, sizes.families)
         rng = random.Random(1)
 
-        def vote() -> Vote:
-            return Vote(candidate=rng.choice(poll.candidates[0]), score=world.score(rng))
+        def make_vote() -> Vote:
+            return Vote(candidate=rng.choice(poll.candidates[0]), score=world.pick_score(rng))
 
-        def ours() -> float:
-            draft, by = Draft(body=vote()), poll.voter(rng.randrange(poll.voters))
-            return timed(lambda: space.append(draft, by))()
+        def time_append() -> float:
+            draft, by = Draft(body=make_vote()), poll.get_voter(rng.randrange(poll.voters))
+            return make_timer(lambda: space.append(draft, by))()
 
-        def baseline() -> float:
-            by = poll.voter(rng.randrange(poll.voters))
-            (one,) = _lines([world.pending(by, vote())])
-            return timed(lambda: bare.insert(one))()
+        def time_insert() -> float:
+            by = poll.get_voter(rng.randrange(poll.voters))
+            (item,) = _encode_lines([world.encode_vote(by, make_vote())])
+            return make_timer(lambda: bare.insert(item))()
 
         count = sizes.append_block * sizes.append_blocks
-        mine, theirs = alternate(count, ours, baseline)
-        assert space.journal.head("main")[0] == count + 1 + sizes.candidates
+        measured, reference = measure_alternately(count, time_append, time_insert)
+        assert space.journal.get_head("main")[0] == count + 1 + sizes.candidates
     bare.db.close()
     return (
         Row(
-            what="one durable append through the library",
-            ours=mine,
-            baseline=theirs,
-            against="one bare insert",
+            label="one durable append through the library",
+            measured=measured,
+            baseline=reference,
+            baseline_label="one plain SQLite insert",
             goals=(Goal(limit=1.6),),
         ),
         Row(
-            what=f"the same, mean of {sizes.append_block:,}, with the sealing that falls due"
-            f" every {SEAL_ENTRIES:,}",
-            ours=_means(mine, sizes.append_block),
-            baseline=_means(theirs, sizes.append_block),
-            against="the same mean",
+            label=(
+                f"the same, mean of {sizes.append_block:,}, including a commit every "
+                f"{AUTO_COMMIT_ENTRIES:,} entries"
+            ),
+            measured=_average_blocks(measured, sizes.append_block),
+            baseline=_average_blocks(reference, sizes.append_block),
+            baseline_label="the same mean",
         ),
     )
 
 
-def _means(samples: Samples, block: int) -> Samples:
+def _average_blocks(samples: Samples, block: int) -> Samples:
     starts = range(0, samples.n, block)
     return Samples(tuple(fmean(samples.values[start : start + block]) for start in starts))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Batch:
-    """Seconds that one batch took, and what git and a bare table took for the same bytes."""
+class _BatchTimes:
+    """The seconds that one batch took, and that git and a plain table took for the same bytes."""
 
     append: float
     fold: float
@@ -102,182 +106,191 @@ class _Batch:
     commit: float
 
 
-def _batches(sizes: Sizes, folder: Path) -> tuple[Row, ...]:
-    """Batches of one voter's votes on many candidates: appended, folded, and sealed."""
-    world.repository(folder / "batches")
-    bare, rng = world.Bare(folder / "batches.db"), random.Random(2)
-    commits = _Commits(folder / "commits")
+def _measure_batches(sizes: Sizes, directory: Path) -> tuple[Row, ...]:
+    """Measure appending, folding and committing batches of one voter's votes."""
+    world.create_repository(directory / "batches")
+    bare, rng = world.PlainSqlite(directory / "batches.db"), random.Random(2)
+    commits = _GitCommitter(directory / "commits")
     tasks = max(1, sizes.batch // sizes.candidates)
-    with world.space_in(folder / "batches") as space:
-        poll = world.propose(space, tasks, sizes.candidates, sizes.voters, sizes.families)
-        candidates = [one for mine in poll.candidates for one in mine]
-        space.seal()
+    with world.open_space(directory / "batches") as space:
+        poll = world.create_poll(space, tasks, sizes.candidates, sizes.voters, sizes.families)
+        candidates = [item for task_candidates in poll.candidates for item in task_candidates]
+        space.commit_journal()
 
-        def batch(by: Agent) -> _Batch:
-            votes = [Vote(candidate=one, score=world.score(rng)) for one in candidates]
+        def time_batch(by: Agent) -> _BatchTimes:
+            votes = [Vote(candidate=item, score=world.pick_score(rng)) for item in candidates]
             drafts = [Draft(body=vote) for vote in votes]
-            same = _lines([world.pending(by, vote) for vote in votes])
-            return _Batch(
-                append=timed(lambda: space.append_all(drafts, by))(),
-                fold=timed(space.folding.catch_up)(),
-                seal=timed(space.seal)(),
-                insert=timed(lambda: bare.insert_all(same))(),
-                commit=timed(lambda: commits.make(b"\n".join(same)))(),
+            same = _encode_lines([world.encode_vote(by, vote) for vote in votes])
+            return _BatchTimes(
+                append=make_timer(lambda: space.append_all(drafts, by))(),
+                fold=make_timer(space.updater.update_view)(),
+                seal=make_timer(space.commit_journal)(),
+                insert=make_timer(lambda: bare.insert_all(same))(),
+                commit=make_timer(lambda: commits.commit(b"\n".join(same)))(),
             )
 
-        batches = [batch(poll.voter(number)) for number in range(sizes.batches)]
-        (cast,) = space.fresh().execute("SELECT count(*) FROM vote").fetchone()
+        batches = [time_batch(poll.get_voter(number)) for number in range(sizes.batches)]
+        (cast,) = space.refresh_view().execute("SELECT count(*) FROM vote").fetchone()
         assert cast == sizes.batches * len(candidates)
     bare.db.close()
-    return _batch_rows(batches, len(candidates))
+    return _build_batch_rows(batches, len(candidates))
 
 
-def _batch_rows(batches: Sequence[_Batch], count: int) -> tuple[Row, ...]:
-    def seconds(*parts: str) -> Samples:
-        return Samples(tuple(sum(getattr(one, part) for part in parts) for one in batches))
+def _build_batch_rows(batches: Sequence[_BatchTimes], count: int) -> tuple[Row, ...]:
+    def sum_seconds(*parts: str) -> Samples:
+        return Samples(tuple(sum(getattr(item, part) for part in parts) for item in batches))
 
-    inserts = seconds("insert").rate(count)
+    inserts = sum_seconds("insert").to_rate(count)
 
-    def row(what: str, *parts: str, goals: tuple[Goal, ...] = ()) -> Row:
+    def build_row(label: str, *parts: str, goals: tuple[Goal, ...] = ()) -> Row:
         return Row(
-            what=f"batches of {count:,} votes {what}",
-            ours=seconds(*parts).rate(count),
+            label=f"batches of {count:,} votes {label}",
+            measured=sum_seconds(*parts).to_rate(count),
             baseline=inserts,
-            against="bare inserts in one transaction",
+            baseline_label="plain inserts in one transaction",
             goals=goals,
         )
 
     goal = Goal(limit=60_000, of="figure", at_least=True)
     return (
-        row("appended and folded", "append", "fold", goals=(goal,)),
-        row("appended", "append"),
-        row("appended, folded, and each batch sealed", "append", "fold", "seal"),
+        build_row("appended and folded", "append", "fold", goals=(goal,)),
+        build_row("appended", "append"),
+        build_row("appended, folded and committed", "append", "fold", "seal"),
         Row(
-            what=f"sealing {count:,} entries",
-            ours=seconds("seal"),
-            baseline=seconds("commit"),
-            against="`git add` and `git commit` of the same bytes, synced",
+            label=f"committing {count:,} entries",
+            measured=sum_seconds("seal"),
+            baseline=sum_seconds("commit"),
+            baseline_label="`git add` and `git commit` of the same bytes, with fsync",
         ),
     )
 
 
-def _two_processes(sizes: Sizes, folder: Path) -> Row:
-    """Batches that one process appends while another folds: on two cores, as writers and readers.
+def _measure_two_processes(sizes: Sizes, directory: Path) -> Row:
+    """Measure one process appending batches while another folds them, on two cores.
 
-    Timed from the first append until the last vote stands in the view; sealing that falls due
-    within is part of it.
+    The time runs from the first append until the last vote is in the view, and includes any commits
+    that fall due.
     """
-    where = folder / "two"
-    world.repository(where)
+    repo_dir = directory / "two"
+    world.create_repository(repo_dir)
     size = sizes.batch
-    with world.space_in(where) as space:
-        poll = world.propose(space, 1, size, sizes.voters, sizes.families)
+    with world.open_space(repo_dir) as space:
+        poll = world.create_poll(space, 1, size, sizes.voters, sizes.families)
 
-        def once(first: int) -> float:
-            end = space.journal.head("main")[0] + sizes.batches * size
+        def time_round(first: int) -> float:
+            end = space.journal.get_head("main")[0] + sizes.batches * size
             numbers = map(str, (sizes.batches, size, first))
-            process = child.start("batches", str(where), poll.tasks[0], *numbers)
-            child.answer(process)  # it is ready
-            began = perf_counter()
-            child.release(process)
+            process = child.start_child("batches", str(repo_dir), poll.tasks[0], *numbers)
+            child.read_child_line(process)  # Wait until it is ready.
+            started_at = perf_counter()
+            child.release_writer(process)
             folded = 0
             while folded < end:
-                space.folding.catch_up()
-                folded = space.view.admitted()[space.replica].seq
-            took = perf_counter() - began
-            child.answer(process)
-            child.finish(process)
-            return took
+                space.updater.update_view()
+                folded = space.view.get_accepted_heads()[space.replica].seq
+            elapsed = perf_counter() - started_at
+            child.read_child_line(process)
+            child.wait_for_success(process)
+            return elapsed
 
         rounds = range(sizes.writer_rounds)
-        taken = Samples(tuple(once(number * sizes.batches) for number in rounds))
+        samples = Samples(tuple(time_round(number * sizes.batches) for number in rounds))
     return Row(
-        what=f"batches of {size:,} votes appended by one process, folded by another, and sealed",
-        ours=taken.rate(sizes.batches * size),
+        label=(
+            f"batches of {size:,} votes appended by one process, folded by another, and committed"
+        ),
+        measured=samples.to_rate(sizes.batches * size),
     )
 
 
-class _Commits:
-    """Makes bytes durable with git itself."""
+class _GitCommitter:
+    """Stores bytes durably with plain git."""
 
-    def __init__(self, folder: Path) -> None:
-        folder.mkdir()
-        world.git(folder, "init", "--quiet")
-        self._folder = folder
+    def __init__(self, directory: Path) -> None:
+        directory.mkdir()
+        world.run_git(directory, "init", "--quiet")
+        self._directory = directory
 
-    def make(self, data: bytes) -> None:
+    def commit(self, data: bytes) -> None:
         """Commit the bytes as one file."""
-        (self._folder / "entries.jsonl").write_bytes(data)
-        world.git(self._folder, "add", "entries.jsonl")
-        world.git(self._folder, "-c", "core.fsync=all", "commit", "--quiet", "--message", "frame")
+        (self._directory / "entries.jsonl").write_bytes(data)
+        world.run_git(self._directory, "add", "entries.jsonl")
+        world.run_git(
+            self._directory, "-c", "core.fsync=all", "commit", "--quiet", "--message", "frame"
+        )
 
 
-def _writers(sizes: Sizes, folder: Path) -> Row:
-    """Processes that append one by one, all at once: from the first start to the last end."""
-    world.repository(folder / "writers")
-    with world.space_in(folder / "writers") as space:
-        poll = world.propose(space, 1, 1, sizes.voters, sizes.families)
-        before = space.journal.head("main")[0]
+def _measure_concurrent_writers(sizes: Sizes, directory: Path) -> Row:
+    """Measure concurrent processes that append single entries, from first start to last end."""
+    world.create_repository(directory / "writers")
+    with world.open_space(directory / "writers") as space:
+        poll = world.create_poll(space, 1, 1, sizes.voters, sizes.families)
+        before = space.journal.get_head("main")[0]
     candidate, count = poll.candidates[0][0], sizes.writers * sizes.writer_appends
-    each = str(sizes.writer_appends)
+    appends_each = str(sizes.writer_appends)
 
-    def race(*words: str) -> float:
-        started = [child.start(*words, each, str(number)) for number in range(sizes.writers)]
+    def time_writers(*arguments: str) -> float:
+        started = [
+            child.start_child(*arguments, appends_each, str(number))
+            for number in range(sizes.writers)
+        ]
         for process in started:
-            child.answer(process)  # it is ready
-        began = perf_counter()
+            child.read_child_line(process)  # Wait until it is ready.
+        started_at = perf_counter()
         for process in started:
-            child.release(process)
+            child.release_writer(process)
         for process in started:
-            child.answer(process)
-        took = perf_counter() - began
+            child.read_child_line(process)
+        elapsed = perf_counter() - started_at
         for process in started:
-            child.finish(process)
-        return took
+            child.wait_for_success(process)
+        return elapsed
 
-    # Only one process can make a database's journal a write-ahead log.
-    world.Bare(folder / "writers.db").db.close()
-    mine, theirs = alternate(
+    # Only one process can switch a database to write-ahead logging.
+    world.PlainSqlite(directory / "writers.db").db.close()
+    measured, reference = measure_alternately(
         sizes.writer_rounds,
-        lambda: race("append", str(folder / "writers"), candidate),
-        lambda: race("insert", str(folder / "writers.db"), candidate),
+        lambda: time_writers("append", str(directory / "writers"), candidate),
+        lambda: time_writers("insert", str(directory / "writers.db"), candidate),
     )
-    with world.space_in(folder / "writers") as space:
-        head = space.journal.head("main")[0]
+    with world.open_space(directory / "writers") as space:
+        head = space.journal.get_head("main")[0]
     assert head == before + count * sizes.writer_rounds, "an entry is missing"
     return Row(
-        what=f"{sizes.writers} processes append {sizes.writer_appends} entries each, one by one,"
-        " at once",
-        ours=mine.rate(count),
-        baseline=theirs.rate(count),
-        against="as many bare inserts by as many processes",
+        label=(
+            f"{sizes.writers} concurrent processes append {sizes.writer_appends} single entries "
+            "each"
+        ),
+        measured=measured.to_rate(count),
+        baseline=reference.to_rate(count),
+        baseline_label="the same number of plain inserts and processes",
     )
 
 
-def _opening(sizes: Sizes, folder: Path) -> Row:
-    where = folder / "appending"
+def _measure_opening(sizes: Sizes, directory: Path) -> Row:
+    repo_dir = directory / "appending"
 
-    def ours() -> float:
+    def time_open_space() -> float:
         opened: list[LocalSpace] = []
-        took = timed(lambda: opened.append(world.space_in(where)))()
+        elapsed = make_timer(lambda: opened.append(world.open_space(repo_dir)))()
         opened.pop().close()
-        return took
+        return elapsed
 
-    def baseline() -> float:
-        opened: list[world.Bare] = []
-        took = timed(
+    def time_open_sqlite() -> float:
+        opened: list[world.PlainSqlite] = []
+        elapsed = make_timer(
             lambda: opened.extend(
-                world.Bare(folder / f"{name}.db") for name in ("single", "batches")
+                world.PlainSqlite(directory / f"{name}.db") for name in ("single", "batches")
             )
         )()
-        for one in opened:
-            one.db.close()
-        return took
+        for item in opened:
+            item.db.close()
+        return elapsed
 
-    mine, theirs = alternate(sizes.opens, ours, baseline)
+    measured, reference = measure_alternately(sizes.opens, time_open_space, time_open_sqlite)
     return Row(
-        what="opening a space in a process that has the library loaded",
-        ours=mine,
-        baseline=theirs,
-        against="opening two bare SQLite files",
+        label="opening a space with the library already loaded",
+        measured=measured,
+        baseline=reference,
+        baseline_label="opening two plain SQLite files",
     )

@@ -1,9 +1,9 @@
-"""A Zenoh session and nothing of waggle's, in a process of its own.
+"""A plain Zenoh subscriber in its own process, without any waggle code.
 
     python -m bench.speed.bare_zenoh ENDPOINT
 
-It says when it is ready, then the moment (`perf_counter`, which processes share) at which each
-message arrived, until its input ends. Nothing else is imported: its memory is a baseline, too.
+It prints `ready`, then the arrival time of each message (`perf_counter`, which processes share)
+until its input ends. It imports nothing else, because its memory use is a baseline too.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import zenoh
 
 
 def main() -> None:
-    """Hear."""
+    """Print the arrival time of each message."""
     config = zenoh.Config()
     config.insert_json5("connect/endpoints", json.dumps(sys.argv[1:]))
     config.insert_json5("scouting/multicast/enabled", "false")

@@ -1,4 +1,4 @@
-"""Beats: what one costs, and what a simulated day of them leaves in git."""
+"""Heartbeat benchmarks: the cost of one, and what a simulated day of them leaves in git."""
 
 from __future__ import annotations
 
@@ -6,96 +6,120 @@ import sys
 from pathlib import Path
 
 from bench.speed import commands, world
-from bench.speed.day import BEAT_S, DEVICES, Held, Passed, simulate
-from bench.speed.measure import Samples, alternate, say, timed
+from bench.speed.day import DEVICES, HEARTBEAT_S, RepositorySize, SimulationResult, simulate
+from bench.speed.measure import Samples, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 
 _PYTHON = (sys.executable, "-c", "import sqlite3")
 _NONE = (Goal(limit=0, of="figure"),)
 _SETTING = (
-    "{seconds:,} simulated seconds of {agents} agents on {devices} devices: each agent beats every"
-    " {beat} s, and every {sync} s each device syncs with a bare repository on this machine, with a"
-    " record of its agents' last beats that is signed and, by the others, verified. The clock is"
-    " passed in; {renewals:,} renewals and {syncs:,} syncs are real. Growth is from the first syncs"
-    " to the end, of all that refs reach, in a copy after `git gc --prune=now`. What a newer beat"
-    " replaced lies there until git's own gc: that is the last rows."
+    "{seconds:,} simulated seconds of {agents} agents on {devices} devices. Each agent sends a "
+    "heartbeat every {beat} s. Every {sync} s each device syncs with a local bare repository, "
+    "sending a signed record of its agents' latest heartbeats, which the others verify. The "
+    "clock is simulated, but the {renewals:,} renewals and {syncs:,} syncs are real. Growth "
+    "covers all reachable objects from the first syncs to the end, measured in a copy after `git "
+    "gc --prune=now`. Replaced heartbeats remain until git collects garbage, as the last rows "
+    "show."
 )
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure a beat, then a day of them."""
-    place = folder / "beating"
-    place.mkdir()
-    command = _command(sizes, place)
-    say(f"{sizes.beaters} agents beat for {sizes.day_s:,} simulated seconds")
-    passed = simulate(sizes, place)
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Measure one heartbeat, then a simulated day of them."""
+    work_dir = directory / "beating"
+    work_dir.mkdir()
+    command = _measure_command(sizes, work_dir)
+    report_progress(
+        f"{sizes.heartbeat_agents} agents send heartbeats for {sizes.day_s:,} simulated seconds"
+    )
+    simulation = simulate(sizes, work_dir)
     setting = _SETTING.format(
         seconds=sizes.day_s,
-        agents=sizes.beaters,
+        agents=sizes.heartbeat_agents,
         devices=len(DEVICES),
-        beat=BEAT_S,
+        beat=HEARTBEAT_S,
         sync=sizes.day_sync_s,
-        renewals=len(passed.renewals),
-        syncs=len(passed.syncs),
+        renewals=len(simulation.renewals),
+        syncs=len(simulation.syncs),
     )
-    return Section(title="Beats", setting=setting, rows=(command, *_costs(passed), *_held(passed)))
+    return Section(
+        title="Beats",
+        setting=setting,
+        rows=(command, *_build_cost_rows(simulation), *_build_growth_rows(simulation)),
+    )
 
 
-def _command(sizes: Sizes, place: Path) -> Row:
-    say("beating as a command")
-    where = world.repository(place / "command")
-    commands.run((commands.WAGGLE, "join"), where)
-    mine, python = alternate(
+def _measure_command(sizes: Sizes, work_dir: Path) -> Row:
+    report_progress("the heartbeat command")
+    repo_dir = world.create_repository(work_dir / "command")
+    commands.run_process((commands.WAGGLE, "join"), repo_dir)
+    measured, python = measure_alternately(
         sizes.commands,
-        timed(lambda: commands.run((commands.WAGGLE, "beat"), where)),
-        timed(lambda: commands.run(_PYTHON, where)),
+        make_timer(lambda: commands.run_process((commands.WAGGLE, "beat"), repo_dir)),
+        make_timer(lambda: commands.run_process(_PYTHON, repo_dir)),
     )
     against = '`python -c "import sqlite3"`'
-    return Row(what="`waggle beat` as a command", ours=mine, baseline=python, against=against)
-
-
-def _costs(passed: Passed) -> tuple[Row, ...]:
-    return (
-        Row(
-            what="a beat in a process that runs already",
-            ours=Samples(tuple(passed.renewals)),
-            baseline=Samples(tuple(passed.bare)),
-            against="a bare SQLite file opened, a row replaced, closed",
-        ),
-        Row(what="a sync that brings beats there and back", ours=Samples(tuple(passed.syncs))),
+    return Row(
+        label="`waggle beat` as a command",
+        measured=measured,
+        baseline=python,
+        baseline_label=against,
     )
 
 
-def _held(passed: Passed) -> list[Row]:
-    """Give what grew, which has to be nothing, and what waits to be removed."""
+def _build_cost_rows(simulation: SimulationResult) -> tuple[Row, ...]:
+    return (
+        Row(
+            label="a heartbeat in a running process",
+            measured=Samples(tuple(simulation.renewals)),
+            baseline=Samples(tuple(simulation.bare)),
+            baseline_label="opening a plain SQLite file, replacing a row and closing it",
+        ),
+        Row(
+            label="a sync that sends and receives heartbeats",
+            measured=Samples(tuple(simulation.syncs)),
+        ),
+    )
+
+
+def _build_growth_rows(simulation: SimulationResult) -> list[Row]:
+    """Return rows for growth, which must be zero, and for garbage that awaits collection."""
     grown = [
-        Row(what=f"growth of {where}: {what}", ours=_one(after - before, unit), goals=_NONE)
-        for where, ends in passed.held.items()
-        for what, unit, before, after in _reached(*ends)
+        Row(
+            label=f"growth of {location}: {label}",
+            measured=_single_sample(after - before, unit),
+            goals=_NONE,
+        )
+        for location, before_and_after in simulation.repository_sizes.items()
+        for label, unit, before, after in _list_reachable_measures(*before_and_after)
     ]
     packs = [
         Row(
-            what=f"packs of {where} in the end",
-            ours=_one(after.packed, "bytes"),
-            baseline=_one(before.packed, "bytes"),
-            against="after the first syncs",
+            label=f"packs of {location} at the end",
+            measured=_single_sample(after.packed, "bytes"),
+            baseline=_single_sample(before.packed, "bytes"),
+            baseline_label="after the first syncs",
         )
-        for where, (before, after) in passed.held.items()
+        for location, (before, after) in simulation.repository_sizes.items()
     ]
-    waiting = [
-        Row(what=f"objects of {where} before any `git gc`", ours=_one(after.before_gc, "KiB"))
-        for where, (_, after) in passed.held.items()
+    garbage = [
+        Row(
+            label=f"objects of {location} before any `git gc`",
+            measured=_single_sample(after.before_gc, "KiB"),
+        )
+        for location, (_, after) in simulation.repository_sizes.items()
     ]
-    return [*grown, *packs, *waiting]
+    return [*grown, *packs, *garbage]
 
 
-def _reached(before: Held, after: Held) -> tuple[tuple[str, str, int, int], ...]:
+def _list_reachable_measures(
+    before: RepositorySize, after: RepositorySize
+) -> tuple[tuple[str, str, int, int], ...]:
     return (
-        ("objects that refs reach", "objects", before.objects, after.objects),
-        ("their bytes", "bytes", before.content, after.content),
+        ("reachable objects", "objects", before.objects, after.objects),
+        ("their size", "bytes", before.content, after.content),
     )
 
 
-def _one(value: int, unit: str) -> Samples:
+def _single_sample(value: int, unit: str) -> Samples:
     return Samples((float(value),), unit)

@@ -1,11 +1,11 @@
-"""What is measured in processes of its own: memory, and many writers at once.
+"""Child processes for measuring memory use and concurrent writers.
 
     python -m bench.speed.child rebuild|verify REPOSITORY
-    python -m bench.speed.child append|insert PLACE CANDIDATE COUNT NUMBER
-    python -m bench.speed.child batches PLACE TASK BATCHES SIZE VOTER
+    python -m bench.speed.child append|insert PATH CANDIDATE COUNT NUMBER
+    python -m bench.speed.child batches PATH TASK BATCHES SIZE VOTER
 
-The first kind prints one JSON object. A writer says when it is ready, waits for a line on its
-standard input, writes, and says when it is done.
+The first form prints one JSON object. A writer prints `ready`, waits for a line on stdin, writes,
+and prints `done`.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from time import perf_counter
 
 from bench.speed import world
 from waggle.choice.votes import Vote
-from waggle.history.frames import Logs
-from waggle.log.line import line
-from waggle.ops.log.verify import verify
+from waggle.history.frames import SegmentReader
+from waggle.log.line import prepend_timestamp
+from waggle.ops.log.verify import verify_logs
 from waggle.space import Draft, LocalSpace
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,10 +31,10 @@ _STATUS = Path("/proc/self/status")
 _PEAK = re.compile(r"^VmHWM:\s+(\d+) kB$", re.MULTILINE)
 
 
-def start(*words: str) -> subprocess.Popen[str]:
-    """Start a child."""
+def start_child(*arguments: str) -> subprocess.Popen[str]:
+    """Start a child process."""
     return subprocess.Popen(
-        [sys.executable, "-m", "bench.speed.child", *words],
+        [sys.executable, "-m", "bench.speed.child", *arguments],
         cwd=ROOT,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -42,85 +42,85 @@ def start(*words: str) -> subprocess.Popen[str]:
     )
 
 
-def answer(process: subprocess.Popen[str]) -> str:
-    """Give the next line that a child says; raise where it died instead."""
+def read_child_line(process: subprocess.Popen[str]) -> str:
+    """Return the child's next line of output; raise if it has died."""
     assert process.stdout is not None
-    said = process.stdout.readline()
-    if not said:
-        raise RuntimeError(f"{process.args!r} ended with status {process.wait()}")
-    return said
+    output_line = process.stdout.readline()
+    if not output_line:
+        raise RuntimeError(f"{process.args!r} exited with status {process.wait()}")
+    return output_line
 
 
-def release(process: subprocess.Popen[str]) -> None:
-    """Let a writer begin."""
+def release_writer(process: subprocess.Popen[str]) -> None:
+    """Let a writer start."""
     assert process.stdin is not None
     process.stdin.write("go\n")
     process.stdin.flush()
 
 
-def finish(process: subprocess.Popen[str]) -> None:
-    """Wait for a child's end, which has to be a good one."""
+def wait_for_success(process: subprocess.Popen[str]) -> None:
+    """Wait for a child to exit; raise if it fails."""
     process.communicate()
     if process.returncode:
-        raise RuntimeError(f"{process.args!r} ended with status {process.returncode}")
+        raise RuntimeError(f"{process.args!r} exited with status {process.returncode}")
 
 
-def report(*words: str) -> dict[str, float]:
-    """Run a child to its end and give the object that it printed."""
-    process = start(*words)
-    found: dict[str, float] = json.loads(answer(process))
-    finish(process)
-    return found
+def run_for_report(*arguments: str) -> dict[str, float]:
+    """Run a child to completion and return the object that it printed."""
+    process = start_child(*arguments)
+    measurements: dict[str, float] = json.loads(read_child_line(process))
+    wait_for_success(process)
+    return measurements
 
 
-def _peak_bytes() -> int:
-    """Give the most memory that this process has had resident."""
-    # Linux lets a child inherit the ru_maxrss of whoever forked it, even across exec; VmHWM is
-    # the program's own.
-    if _STATUS.exists() and (found := _PEAK.search(_STATUS.read_text())):
-        return int(found[1]) * 1024
+def _read_peak_memory() -> int:
+    """Return this process's peak resident memory in bytes."""
+    # On Linux a child inherits its parent's ru_maxrss, even across exec. VmHWM is the program's
+    # own.
+    if _STATUS.exists() and (match := _PEAK.search(_STATUS.read_text())):
+        return int(match[1]) * 1024
     unit = 1 if sys.platform == "darwin" else 1024
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit
 
 
-def _floor(space: LocalSpace) -> float:
-    """Give the seconds that Python's json takes to read all sealed lines, already in memory."""
-    logs, name = Logs(space.objects), f"refs/waggle/main/{space.replica}"
+def _time_json_parsing(space: LocalSpace) -> float:
+    """Return the seconds that `json` takes to parse all committed lines from memory."""
+    logs, name = SegmentReader(space.objects), f"refs/waggle/main/{space.replica}"
     oid = space.objects.refs.get(name)
     assert oid is not None
-    took = 0.0
-    for frame, _ in logs.back(oid):
-        data = space.objects.file(frame, "entries.jsonl")
-        began = perf_counter()
-        for one in data.splitlines():
-            json.loads(one)
-        took += perf_counter() - began
-    return took
+    elapsed = 0.0
+    for segment, _ in logs.walk_backward(oid):
+        data = space.objects.read_file(segment, "entries.jsonl")
+        started_at = perf_counter()
+        for item in data.splitlines():
+            json.loads(item)
+        elapsed += perf_counter() - started_at
+    return elapsed
 
 
 def _rebuild(space: LocalSpace) -> int:
-    return space.rebuild()
+    return space.rebuild_view()
 
 
 def _verify(space: LocalSpace) -> int:
-    found = verify(space)
-    assert found.sound, found.problems
-    return found.entries
+    audit = verify_logs(space)
+    assert audit.sound, audit.problems
+    return audit.entries
 
 
-def _whole(work: Callable[[LocalSpace], int], folder: Path) -> None:
-    """Time work on a whole log, and what it takes in memory beyond an open space."""
-    with world.space_in(folder) as space:
+def _measure_whole_log(work: Callable[[LocalSpace], int], directory: Path) -> None:
+    """Print the time that `work` takes on a whole log, and its memory beyond an open space."""
+    with world.open_space(directory) as space:
         _ = space.objects, space.replica
-        before = _peak_bytes()
-        began = perf_counter()
+        before = _read_peak_memory()
+        started_at = perf_counter()
         entries = work(space)
-        seconds, peak = perf_counter() - began, _peak_bytes()
-        found = {"seconds": seconds, "entries": entries, "peak": peak, "before": before}
-        print(json.dumps({**found, "floor": _floor(space)}), flush=True)
+        seconds, peak = perf_counter() - started_at, _read_peak_memory()
+        measurements = {"seconds": seconds, "entries": entries, "peak": peak, "before": before}
+        print(json.dumps({**measurements, "floor": _time_json_parsing(space)}), flush=True)
 
 
-def _write(write: Callable[[int], object], count: int) -> None:
+def _write_on_signal(write: Callable[[int], object], count: int) -> None:
     print("ready", flush=True)
     sys.stdin.readline()
     for number in range(count):
@@ -128,13 +128,15 @@ def _write(write: Callable[[int], object], count: int) -> None:
     print("done", flush=True)
 
 
-def _append_batches(place: Path, task: str, batches: int, size: int, first: int) -> None:
-    """Append batches of votes on all candidates of a task, a voter each, from voter `first` on."""
+def _append_batches(path: Path, task: str, batches: int, size: int, first: int) -> None:
+    """Append one batch of votes on a task's candidates per voter, starting at voter `first`."""
     poll = world.Poll(tasks=(), candidates=(), voters=1000, families=20)
-    with world.space_in(place) as space:
+    with world.open_space(path) as space:
         _ = space.replica
-        found = space.fresh().execute("SELECT id FROM candidate WHERE task=? ORDER BY id", (task,))
-        candidates = [one for (one,) in found]
+        rows = space.refresh_view().execute(
+            "SELECT id FROM candidate WHERE task=? ORDER BY id", (task,)
+        )
+        candidates = [item for (item,) in rows]
         ready = [
             [
                 Draft(body=Vote(candidate=candidates[n % len(candidates)], score=n % 101))
@@ -142,30 +144,35 @@ def _append_batches(place: Path, task: str, batches: int, size: int, first: int)
             ]
             for _ in range(batches)
         ]
-        _write(lambda number: space.append_all(ready[number], poll.voter(first + number)), batches)
+        _write_on_signal(
+            lambda number: space.append_all(ready[number], poll.get_voter(first + number)), batches
+        )
 
 
-def main(words: list[str]) -> None:
-    """Do one job."""
-    job, place = words[0], Path(words[1])
+def main(arguments: list[str]) -> None:
+    """Run the job that `arguments` specify."""
+    job, path = arguments[0], Path(arguments[1])
     if job == "batches":
-        _append_batches(place, words[2], int(words[3]), int(words[4]), int(words[5]))
+        _append_batches(path, arguments[2], int(arguments[3]), int(arguments[4]), int(arguments[5]))
         return
     if job in {"rebuild", "verify"}:
-        _whole(_rebuild if job == "rebuild" else _verify, place)
+        _measure_whole_log(_rebuild if job == "rebuild" else _verify, path)
         return
     poll = world.Poll(tasks=(), candidates=(), voters=1000, families=20)
-    by, candidate, count = poll.voter(int(words[4])), words[2], int(words[3])
+    by, candidate, count = poll.get_voter(int(arguments[4])), arguments[2], int(arguments[3])
     votes = [Vote(candidate=candidate, score=number % 101) for number in range(count)]
     if job == "append":
-        with world.space_in(place) as space:
+        with world.open_space(path) as space:
             _ = space.replica
             drafts = [Draft(body=vote) for vote in votes]
-            _write(lambda number: space.append(drafts[number], by), count)
+            _write_on_signal(lambda number: space.append(drafts[number], by), count)
         return
-    lines = [line(1_767_225_600_000 << 16, world.pending(by, vote).encoded) for vote in votes]
-    bare = world.Bare(place)
-    _write(lambda number: bare.insert(lines[number]), count)
+    lines = [
+        prepend_timestamp(1_767_225_600_000 << 16, world.encode_vote(by, vote).encoded)
+        for vote in votes
+    ]
+    bare = world.PlainSqlite(path)
+    _write_on_signal(lambda number: bare.insert(lines[number]), count)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What syncing is measured on: clones of one project, bare remotes, and processes of their own."""
+"""Fixtures for the sync benchmarks: clones of one project, bare remotes and peer processes."""
 
 from __future__ import annotations
 
@@ -17,82 +17,86 @@ from time import perf_counter
 from typing import TYPE_CHECKING
 
 from bench.speed import world
-from bench.speed.child import ROOT, answer, finish
+from bench.speed.child import ROOT, read_child_line, wait_for_success
 from waggle.faces import machine
 from waggle.git.host import Transport
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
-from waggle.ops.device.setup import initialise
+from waggle.ops.device.setup import initialize_store
 from waggle.space import LocalSpace
-from waggle.sync.exchange import Exchange, Exchanged
-from waggle.sync.node import Node
+from waggle.sync.exchange import Exchanged, GitSync
+from waggle.sync.node import SyncDaemon
 
 if TYPE_CHECKING:
     import zenoh
 
 TIMEOUT_S = 600.0
-"""What one run of git may take at a remote."""
+"""The timeout for one git command against a remote."""
 NEVER = 2**62
-"""A number of entries that no view reaches: a node that is told of it (peers.py) says nothing."""
-MEET_S = 60.0
-"""What nodes, or two bare Zenoh sessions, may take to find one another."""
+"""An entry count that no view reaches, so a peer that waits for it (peers.py) prints nothing."""
+DISCOVERY_TIMEOUT_S = 60.0
+"""How long sync daemons, or two plain Zenoh sessions, may take to discover each other."""
 
 
-def clones(place: Path, *names: str) -> list[Path]:
-    """Make clones of one new project, each with a store and without any remote."""
-    seed = place / "-".join(("seed", *names[:1]))
+def create_clones(work_dir: Path, *names: str) -> list[Path]:
+    """Create clones of a new project, each with a store and no remote."""
+    seed = work_dir / "-".join(("seed", *names[:1]))
     seed.mkdir()
-    world.git(seed, "init", "--quiet")
-    world.git(seed, "commit", "--quiet", "--allow-empty", "--message", "begin")
-    made = []
+    world.run_git(seed, "init", "--quiet")
+    world.run_git(seed, "commit", "--quiet", "--allow-empty", "--message", "begin")
+    paths = []
     for name in names:
-        world.git(place, "clone", "--quiet", str(seed), name)
-        world.git(place / name, "remote", "remove", "origin")
-        initialise(find(str(place / name), os.environ), machine.outside())
-        made.append(place / name)
-    return made
+        world.run_git(work_dir, "clone", "--quiet", str(seed), name)
+        world.run_git(work_dir / name, "remote", "remove", "origin")
+        initialize_store(
+            find_repository(str(work_dir / name), os.environ), machine.create_runtime()
+        )
+        paths.append(work_dir / name)
+    return paths
 
 
-def hub(place: Path, name: str) -> Remote:
-    """Make a bare repository, as remotes are."""
-    world.git(place, "init", "--quiet", "--bare", name)
-    return remote(place / name)
+def create_bare_remote(work_dir: Path, name: str) -> Remote:
+    """Create a bare repository to use as a remote."""
+    world.run_git(work_dir, "init", "--quiet", "--bare", name)
+    return build_remote(work_dir / name)
 
 
-def remote(where: Path) -> Remote:
-    """Give a bare repository as a store sees it."""
-    return Remote(name="hub", where=str(where), track="hub", prefix="refs/waggle")
+def build_remote(path: Path) -> Remote:
+    """Return the `Remote` for the bare repository at `path`."""
+    return Remote(name="hub", location=str(path), cache_key="hub", prefix="refs/waggle")
 
 
-def sync(space: LocalSpace, with_remote: Remote) -> Exchanged:
-    """Sync once, which has to succeed."""
+def sync_once(space: LocalSpace, with_remote: Remote) -> Exchanged:
+    """Sync once; raise if it fails."""
     transport = Transport(space.repository.common_dir, os.environ, TIMEOUT_S)
-    (one,) = Exchange(space, transport).sync([with_remote]).remotes
-    if one.trouble is not None or one.findings:
-        raise RuntimeError(f"{one.trouble} {one.findings}")
-    return one
+    (exchanged,) = GitSync(space, transport).sync([with_remote]).remotes
+    if exchanged.trouble is not None or exchanged.findings:
+        raise RuntimeError(f"{exchanged.trouble} {exchanged.findings}")
+    return exchanged
 
 
-async def met(node: Node, others: int) -> None:
-    """Wait until a node sees so many others."""
-    await asyncio.to_thread(_meet, lambda: len(node.peer.present("main")) >= others)
+async def wait_for_peers(daemon: SyncDaemon, others: int) -> None:
+    """Wait until a sync daemon sees `others` peers."""
+    await asyncio.to_thread(
+        _wait_for_discovery, lambda: len(daemon.peer.list_connected_replicas("main")) >= others
+    )
 
 
-def _meet(have_met: Callable[[], bool]) -> None:
-    """Wait until some have met, for at most MEET_S."""
-    end = perf_counter() + MEET_S
-    while not have_met():
-        assert perf_counter() < end, "they did not meet"
+def _wait_for_discovery(is_discovered: Callable[[], bool]) -> None:
+    """Wait until `is_discovered()` holds, for at most DISCOVERY_TIMEOUT_S."""
+    deadline = perf_counter() + DISCOVERY_TIMEOUT_S
+    while not is_discovered():
+        assert perf_counter() < deadline, "the peers did not discover each other"
         time.sleep(0.01)
 
 
 @contextmanager
-def meeting() -> Iterator[None]:
-    """Let the nodes that are started meanwhile, here and in other processes, find one another."""
+def shared_discovery_dir() -> Iterator[None]:
+    """Let sync daemons started in this context, in any process, discover each other."""
     before = os.environ.get("XDG_RUNTIME_DIR")
-    # Not among what is measured: Unix sockets have short names only.
-    with tempfile.TemporaryDirectory(prefix="wgb-") as folder:
-        os.environ["XDG_RUNTIME_DIR"] = folder
+    # Outside the work directory, because Unix socket paths must be short.
+    with tempfile.TemporaryDirectory(prefix="wgb-") as directory:
+        os.environ["XDG_RUNTIME_DIR"] = directory
         try:
             yield
         finally:
@@ -103,27 +107,29 @@ def meeting() -> Iterator[None]:
 
 
 @contextmanager
-def peers(*commands: Sequence[str]) -> Iterator[list[subprocess.Popen[str]]]:
-    """Run modules of this package in processes, all at once, for as long as the context lasts.
+def run_peers(*commands: Sequence[str]) -> Iterator[list[subprocess.Popen[str]]]:
+    """Run modules of this package as concurrent processes for the duration of the context.
 
-    The first word of each command is the module's name. Each ends when its input does, and has to
-    end well; all are killed where anything fails.
+    Each command starts with a module's name. A process must exit successfully when its input ends.
+    All are killed if anything fails.
     """
     processes: list[subprocess.Popen[str]] = []
     try:
-        processes.extend(map(_peer, commands))  # those before one that fails are there to be killed
+        processes.extend(
+            map(_start_peer, commands)
+        )  # If one fails, the earlier ones are still killed.
         yield processes
         for process in processes:
-            finish(process)
+            wait_for_success(process)
     finally:
         for process in processes:
-            process.kill()  # does nothing to one that has ended
+            process.kill()  # a no-op if it has exited
             process.communicate()
 
 
-def _peer(words: Sequence[str]) -> subprocess.Popen[str]:
+def _start_peer(arguments: Sequence[str]) -> subprocess.Popen[str]:
     return subprocess.Popen(
-        [sys.executable, "-m", f"bench.speed.{words[0]}", *words[1:]],
+        [sys.executable, "-m", f"bench.speed.{arguments[0]}", *arguments[1:]],
         cwd=ROOT,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -132,8 +138,8 @@ def _peer(words: Sequence[str]) -> subprocess.Popen[str]:
 
 
 @contextmanager
-def bare_session() -> Iterator[tuple[zenoh.Publisher, subprocess.Popen[str]]]:
-    """Open a Zenoh session to a process that has one too; give a publisher, and that process."""
+def open_bare_session() -> Iterator[tuple[zenoh.Publisher, subprocess.Popen[str]]]:
+    """Connect a plain Zenoh session to another process; yield a publisher and that process."""
     import zenoh
 
     with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -141,9 +147,9 @@ def bare_session() -> Iterator[tuple[zenoh.Publisher, subprocess.Popen[str]]]:
     config = zenoh.Config()
     config.insert_json5("listen/endpoints", json.dumps([endpoint]))
     config.insert_json5("scouting/multicast/enabled", "false")
-    with zenoh.open(config) as session, peers(("bare_zenoh", endpoint)) as (process,):
+    with zenoh.open(config) as session, run_peers(("bare_zenoh", endpoint)) as (process,):
         publisher = session.declare_publisher("bench")
-        answer(process)
-        _meet(lambda: publisher.matching_status.matching)  # type: ignore[attr-defined]
+        read_child_line(process)
+        _wait_for_discovery(lambda: publisher.matching_status.matching)  # type: ignore[attr-defined]
         yield publisher, process
         publisher.undeclare()  # type: ignore[no-untyped-call]

@@ -1,8 +1,8 @@
-"""Many who want the same: effects through one ledger, tasks, and the place of one that died.
+"""Contention benchmarks: effects through one ledger, task claims, and coordinator failover.
 
-    python -m bench.speed.contending
+    python -m bench.speed.contention
 
-measures only this, and prints it.
+runs only these and prints the result.
 """
 
 from __future__ import annotations
@@ -18,88 +18,94 @@ from pathlib import Path
 from threading import Barrier
 
 import waggle
-from bench.once.effects import git, new_device, open_space
-from bench.once.servers import etcd, has_etcd
+from bench.once.effects import create_device, git, open_space
+from bench.once.servers import has_etcd, run_etcd
 from bench.speed import world
 from bench.speed.child import ROOT
-from bench.speed.happening import happening
-from bench.speed.measure import Samples, say
+from bench.speed.happening import make_effect_timer
+from bench.speed.measure import Samples, report_progress
 from bench.speed.sizes import FULL, Sizes
 from bench.speed.table import Goal, Row, Section
 
 CONTENDERS_MAX = 16
 BACKUP_S = 1
-"""How long a backup leaves a request to the first coordinator."""
+"""How long a backup waits for the primary coordinator to handle a request."""
 _SETTING = (
-    "Devices let effects happen, each one of its own after the other and all at the same time, in"
-    " one process. Each write is one of the whole ledger's, so by git they are in each other's way:"
-    " a push that is beaten is done again. Tasks are wanted by two devices at the same moment, and"
-    " these hear of each other by a sync afterwards. Two devices carry out what is asked for, and"
-    " the one that should is killed before somebody asks."
+    "All devices run their own effects concurrently, one after another, in one process. Every "
+    "write replaces the whole ledger, so with git the devices conflict, and a push that loses is "
+    "retried. For claims, two devices take the same task at the same moment and sync afterwards. "
+    "For failover, two devices can run a requested effect, and the primary is killed before the "
+    "request is made."
 )
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure on each engine that there is."""
-    say("many who want the same")
-    place = folder / "contending"
-    place.mkdir()
-    hub = place / "hub.git"
-    git(place, "init", "--quiet", "--bare", str(hub))
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Measure each available ledger backend."""
+    report_progress("contention")
+    work_dir = directory / "contending"
+    work_dir.mkdir()
+    hub = work_dir / "hub.git"
+    git(work_dir, "init", "--quiet", "--bare", str(hub))
     numbers = [number for number in sizes.sync_writers if number <= CONTENDERS_MAX]
-    rows = _contended("a git remote", place / "git", hub, "", numbers, sizes)
+    rows = _measure_contended_effects("a git remote", work_dir / "git", hub, "", numbers, sizes)
     if has_etcd():
-        with etcd(place) as address:
-            rows += _contended("etcd", place / "on-etcd", hub, address, numbers, sizes)
-    rows += [_taken_at_once(sizes, place, hub), _taken_over(sizes, place, hub)]
-    return Section(title="Many who want the same", setting=_SETTING, rows=tuple(rows))
+        with run_etcd(work_dir) as address:
+            rows += _measure_contended_effects(
+                "etcd", work_dir / "on-etcd", hub, address, numbers, sizes
+            )
+    rows += [_measure_double_claims(sizes, work_dir, hub), _measure_failover(sizes, work_dir, hub)]
+    return Section(title="Contention", setting=_SETTING, rows=tuple(rows))
 
 
-def _contended(
-    engine: str, folder: Path, hub: Path, at: str, numbers: Sequence[int], sizes: Sizes
+def _measure_contended_effects(
+    backend: str, directory: Path, hub: Path, address: str, numbers: Sequence[int], sizes: Sizes
 ) -> list[Row]:
-    devices = [new_device(folder / str(n), hub, at) for n in range(max(numbers))]
-    each = max(1, sizes.effects // 8)
-    taken = {number: _all_at_once(devices[:number], each) for number in numbers}
+    devices = [create_device(directory / str(n), hub, address) for n in range(max(numbers))]
+    effects_each = max(1, sizes.effects // 8)
+    samples = {
+        number: _run_effects_concurrently(devices[:number], effects_each) for number in numbers
+    }
     return [
         Row(
-            what=f"an effect by {engine}, {number} at the same time"
+            label=f"an effect through {backend}, {number} devices concurrently"
             if number > 1
-            else f"an effect by {engine}, alone",
-            ours=times,
-            baseline=taken[numbers[0]] if number != numbers[0] else None,
-            against=f"{numbers[0]} at the same time" if numbers[0] > 1 else "alone",
+            else f"an effect through {backend}, one device",
+            measured=times,
+            baseline=samples[numbers[0]] if number != numbers[0] else None,
+            baseline_label=f"{numbers[0]} devices concurrently" if numbers[0] > 1 else "alone",
         )
-        for number, times in taken.items()
+        for number, times in samples.items()
     ]
 
 
-def _all_at_once(devices: Sequence[Path], each: int) -> Samples:
-    """Let each device have so many effects; give how long each took."""
+def _run_effects_concurrently(devices: Sequence[Path], effects_each: int) -> Samples:
+    """Run `effects_each` effects on every device, and return their durations."""
     start = Barrier(len(devices))
 
-    def work(device: Path) -> list[float]:
+    def run_effects(device: Path) -> list[float]:
         with open_space(device) as space:
-            one = happening(space, f"{len(devices)}-{device.name}")
+            time_effect = make_effect_timer(space, f"{len(devices)}-{device.name}")
             start.wait()
-            return [one() for _ in range(each)]
+            return [time_effect() for _ in range(effects_each)]
 
     with ThreadPoolExecutor(len(devices)) as pool:
-        return Samples(tuple(value for values in pool.map(work, devices) for value in values))
+        return Samples(
+            tuple(value for values in pool.map(run_effects, devices) for value in values)
+        )
 
 
-def _taken_at_once(sizes: Sizes, folder: Path, hub: Path) -> Row:
-    """Count tasks that two devices took at the same moment, with a ledger and without."""
-    devices = [new_device(folder / f"worker-{n}", hub) for n in range(2)]
+def _measure_double_claims(sizes: Sizes, directory: Path, hub: Path) -> Row:
+    """Count tasks that two devices claim at the same moment, with and without a ledger."""
+    devices = [create_device(directory / f"worker-{n}", hub) for n in range(2)]
     count = max(1, sizes.effects // 2)
 
-    def both(*, exclusive: bool) -> Samples:
+    def count_double_claims(*, exclusive: bool) -> Samples:
         with waggle.open(str(devices[0])) as space:
             tasks = [space.task.add(f"task {n}").task.id for n in range(count)]
             space.sync()
         start = Barrier(len(devices))
 
-        def work(device: Path) -> list[bool]:
+        def claim_tasks(device: Path) -> list[bool]:
             with waggle.open(str(device)) as space:
                 space.sync()
                 start.wait()
@@ -110,63 +116,63 @@ def _taken_at_once(sizes: Sizes, folder: Path, hub: Path) -> Row:
                 return taken
 
         with ThreadPoolExecutor(len(devices)) as pool:
-            pairs = zip(*pool.map(work, devices), strict=True)
+            pairs = zip(*pool.map(claim_tasks, devices), strict=True)
             return Samples((float(sum(map(all, pairs))),), "tasks")
 
-    alone = both(exclusive=False)
+    without_ledger = count_double_claims(exclusive=False)
     return Row(
-        what=f"of {count} tasks, taken by two devices at once with `--exclusive`",
-        ours=both(exclusive=True),
-        baseline=alone,
-        against="without a ledger",
+        label=f"tasks claimed by both devices with `--exclusive`, out of {count}",
+        measured=count_double_claims(exclusive=True),
+        baseline=without_ledger,
+        baseline_label="without a ledger",
         goals=(Goal(limit=0, of="figure"),),
     )
 
 
 @contextmanager
-def _coordinator(device: Path, after: int) -> Iterator[subprocess.Popen[bytes]]:
-    """Run a device that carries out what is asked for; from when it says so."""
-    words = '["sh", "-c", "echo >> $0", "{file}"]'
-    settings = f"[note]\nrun = {words}\nfile = '.*'\napprove = false\nafter = {after}\n"
+def _run_coordinator(device: Path, after: int) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a device that handles effect requests, and yield once it is ready."""
+    command = '["sh", "-c", "echo >> $0", "{file}"]'
+    settings = f"[note]\nrun = {command}\nfile = '.*'\napprove = false\nafter = {after}\n"
     (device / ".git" / "waggle" / "effects.toml").write_text(settings)
     argv = [sys.executable, "-m", "waggle", "up"]
     with subprocess.Popen(argv, cwd=device, stdout=subprocess.PIPE) as running:
         assert running.stdout is not None
         while b"carries out" not in (row := running.stdout.readline()):
-            assert row, "it ended"
+            assert row, "it exited"
         try:
             yield running
         finally:
             running.kill()
 
 
-def _taken_over(sizes: Sizes, folder: Path, hub: Path) -> Row:
-    """Time a request that the backup carries out, for the first coordinator is dead."""
-    main, backup = (new_device(folder / name, hub) for name in ("main", "backup"))
+def _measure_failover(sizes: Sizes, directory: Path, hub: Path) -> Row:
+    """Time a request that the backup handles because the primary coordinator is dead."""
+    main, backup = (create_device(directory / name, hub) for name in ("main", "backup"))
     times = []
     with ExitStack() as stack:
-        first = stack.enter_context(_coordinator(main, 0))
-        stack.enter_context(_coordinator(backup, BACKUP_S))
+        first = stack.enter_context(_run_coordinator(main, 0))
+        stack.enter_context(_run_coordinator(backup, BACKUP_S))
         first.kill()
         first.wait()
         for number in range(max(1, sizes.effects // 8)):
-            done = folder / f"done-{number}"
+            marker = directory / f"done-{number}"
             with waggle.open(str(backup)) as space:
-                space.ask("note", [f"file={done}"], key=f"note-{number}")
-            began = time.perf_counter()
-            while not done.exists():
+                space.ask("note", [f"file={marker}"], key=f"note-{number}")
+            started_at = time.perf_counter()
+            while not marker.exists():
                 time.sleep(0.005)
-            times.append(time.perf_counter() - began)
+            times.append(time.perf_counter() - started_at)
     return Row(
-        what="what was asked for, done by the backup of a coordinator that was killed",
-        ours=Samples(tuple(times)),
+        label="a request handled by the backup after the primary was killed",
+        measured=Samples(tuple(times)),
         baseline=Samples((float(BACKUP_S),)),
-        against="what it leaves to the first",
+        baseline_label="the backup's configured delay",
     )
 
 
 if __name__ == "__main__":
     (ROOT / "build").mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as name:
-        world.isolate(Path(name))
-        print("\n".join(measure(FULL, Path(name)).lines()))
+        world.isolate_environment(Path(name))
+        print("\n".join(measure(FULL, Path(name)).format_markdown()))

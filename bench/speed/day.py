@@ -1,7 +1,8 @@
-"""A simulated time of many agents that beat, on devices that sync: what they do, and what stays.
+"""Simulates many agents sending heartbeats on syncing devices, and measures what remains in git.
 
-The clock is passed in, so a day takes as long as its work: every renewal goes through the store as
-`waggle beat` has it done, every record that is synced is signed and verified, and git is real.
+The clock is simulated, so a day takes only as long as its work. Everything else is real: each
+renewal goes through the store as in `waggle beat`, each synced record is signed and verified, and
+git does the transfer.
 """
 
 from __future__ import annotations
@@ -16,76 +17,81 @@ from functools import partial
 from pathlib import Path
 
 from bench.speed import clones, world
-from bench.speed.measure import timed
+from bench.speed.measure import make_timer
 from bench.speed.sizes import Sizes
 from waggle.faces import machine
 from waggle.git.remote import Remote
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.members import Join
-from waggle.store.beats import Beats
+from waggle.store.beats import HeartbeatStore
 
-BEAT_S = 10
+HEARTBEAT_S = 10
 DEVICES = ("one", "other")
 _LEASE_S = 3600
-_BARE = "CREATE TABLE IF NOT EXISTS beat(name TEXT PRIMARY KEY, at INTEGER) WITHOUT ROWID"
+_BASELINE_SCHEMA = (
+    "CREATE TABLE IF NOT EXISTS beat(name TEXT PRIMARY KEY, at INTEGER) WITHOUT ROWID"
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
-    """A repository at one moment."""
+class RepositorySize:
+    """The size of a repository at one moment."""
 
     objects: int
-    """How many objects its refs reach."""
+    """The number of reachable objects."""
     content: int
-    """Their bytes, as they are."""
+    """Their uncompressed size in bytes."""
     packed: int
-    """All bytes under objects/pack once nothing else is there."""
+    """The bytes under objects/pack after garbage collection."""
     before_gc: int
-    """KiB of all objects as they lay there, those that nothing reaches too."""
+    """The KiB of all objects before garbage collection, including unreachable ones."""
 
 
 @dataclass(frozen=True, slots=True)
-class Passed:
-    """What came of the time."""
+class SimulationResult:
+    """The measurements of one simulation."""
 
     renewals: list[float] = field(default_factory=list)
-    """Seconds of each."""
+    """The seconds that each renewal took."""
     bare: list[float] = field(default_factory=list)
-    """Seconds of as much by SQLite alone."""
+    """The seconds that the equivalent plain SQLite write took."""
     syncs: list[float] = field(default_factory=list)
-    """Seconds of each, pushing and fetching beats."""
-    held: dict[str, tuple[Held, Held]] = field(default_factory=dict)
-    """A store and the remote, after the first syncs and in the end."""
+    """The seconds that each sync took to push and fetch heartbeats."""
+    repository_sizes: dict[str, tuple[RepositorySize, RepositorySize]] = field(default_factory=dict)
+    """The size of a store and of the remote, after the first syncs and at the end."""
 
 
-def simulate(sizes: Sizes, place: Path) -> Passed:
-    """Let the time pass; it ends with a sync, so the time is a multiple of that between syncs."""
-    now = _Now(time.time_ns() // 1_000_000 - sizes.day_s * 1000)
-    outside = Runtime(now_ms=now, entropy=machine.outside().entropy)
-    hub, passed = clones.hub(place, "hub.git"), Passed()
-    stores = [world.repository(place / name, outside) for name in DEVICES]
-    names = [f"agent-{number:02}" for number in range(sizes.beaters // len(DEVICES))]
-    places = {"a store": stores[0], "the remote": Path(hub.where)}
+def simulate(sizes: Sizes, work_dir: Path) -> SimulationResult:
+    """Run the simulation. Its length must be a multiple of the sync interval, to end on a sync."""
+    now = _ManualClock(time.time_ns() // 1_000_000 - sizes.day_s * 1000)
+    runtime = Runtime(now_ms=now, entropy=machine.create_runtime().entropy)
+    hub, result = clones.create_bare_remote(work_dir, "hub.git"), SimulationResult()
+    stores = [world.create_repository(work_dir / name, runtime) for name in DEVICES]
+    names = [f"agent-{number:02}" for number in range(sizes.heartbeat_agents // len(DEVICES))]
+    repositories = {"a store": stores[0], "the remote": Path(hub.location)}
     with ExitStack() as stack:
-        spaces = [stack.enter_context(world.space_in(where, outside)) for where in stores]
+        spaces = [stack.enter_context(world.open_space(repo_dir, runtime)) for repo_dir in stores]
         for space in spaces:
-            _join(space, names)
-        _sync(spaces, hub, passed)
-        before = {name: look(where) for name, where in places.items()}
-        for second in range(BEAT_S, sizes.day_s + 1, BEAT_S):
-            now.ms += BEAT_S * 1000
+            _join_agents(space, names)
+        _sync_devices(spaces, hub, result)
+        before = {name: measure_repository(repo_dir) for name, repo_dir in repositories.items()}
+        for second in range(HEARTBEAT_S, sizes.day_s + 1, HEARTBEAT_S):
+            now.ms += HEARTBEAT_S * 1000
             for space in spaces:
-                _beat(space, names, passed, place / "bare.db")
+                _send_heartbeats(space, names, result, work_dir / "bare.db")
             if second % sizes.day_sync_s == 0:
-                _sync(spaces, hub, passed)
-        _all_heard(spaces[0], len(names), now.ms)
-        passed.held.update((name, (before[name], look(where))) for name, where in places.items())
-    return passed
+                _sync_devices(spaces, hub, result)
+        _assert_all_received(spaces[0], len(names), now.ms)
+        result.repository_sizes.update(
+            (name, (before[name], measure_repository(repo_dir)))
+            for name, repo_dir in repositories.items()
+        )
+    return result
 
 
-class _Now:
-    """A clock that goes on only when it is told to."""
+class _ManualClock:
+    """A clock that advances only when it is set."""
 
     def __init__(self, ms: int) -> None:
         self.ms = ms
@@ -94,51 +100,55 @@ class _Now:
         return self.ms
 
 
-def _join(space: LocalSpace, names: Sequence[str]) -> None:
-    beats, now_ms = Beats(space.store_dir, space.name), space.outside.now_ms()
+def _join_agents(space: LocalSpace, names: Sequence[str]) -> None:
+    heartbeats, now_ms = HeartbeatStore(space.store_dir, space.name), space.runtime.now_ms()
     for name in names:
         space.append(Draft(body=Join(lease=_LEASE_S)), Agent(name=name))
-        beats.renew(space.replica, name, now_ms, lease=_LEASE_S)
+        heartbeats.renew_membership(space.replica, name, now_ms, lease=_LEASE_S)
 
 
-def _sync(spaces: Sequence[LocalSpace], hub: Remote, passed: Passed) -> None:
-    """Let each device sync, and the first one again: it is to hear of the last one's beats, too."""
+def _sync_devices(spaces: Sequence[LocalSpace], hub: Remote, result: SimulationResult) -> None:
+    """Sync each device, then the first again so that it receives the last one's heartbeats."""
     for space in (*spaces, spaces[0]):
-        passed.syncs.append(timed(partial(clones.sync, space, hub))())
+        result.syncs.append(make_timer(partial(clones.sync_once, space, hub))())
 
 
-def _beat(space: LocalSpace, names: Sequence[str], passed: Passed, bare: Path) -> None:
-    """Let all agents of a device beat, and SQLite alone once."""
-    beats, replica = Beats(space.store_dir, space.name), space.replica
-    now_ms = space.outside.now_ms()
+def _send_heartbeats(
+    space: LocalSpace, names: Sequence[str], result: SimulationResult, bare: Path
+) -> None:
+    """Send a heartbeat for each agent of a device, and time one plain SQLite write."""
+    heartbeats, replica = HeartbeatStore(space.store_dir, space.name), space.replica
+    now_ms = space.runtime.now_ms()
     for name in names:
-        passed.renewals.append(timed(partial(beats.renew, replica, name, now_ms))())
-    passed.bare.append(timed(partial(_insert, bare, names[0], now_ms))())
+        result.renewals.append(
+            make_timer(partial(heartbeats.renew_membership, replica, name, now_ms))()
+        )
+    result.bare.append(make_timer(partial(_write_baseline_row, bare, names[0], now_ms))())
 
 
-def _insert(path: Path, name: str, now_ms: int) -> None:
+def _write_baseline_row(path: Path, name: str, now_ms: int) -> None:
     with closing(sqlite3.connect(path, isolation_level=None)) as db:
         db.execute("PRAGMA synchronous=OFF")
-        db.execute(_BARE)
+        db.execute(_BASELINE_SCHEMA)
         db.execute("INSERT OR REPLACE INTO beat VALUES(?,?)", (name, now_ms))
 
 
-def _all_heard(space: LocalSpace, each: int, now_ms: int) -> None:
-    heard = Beats(space.store_dir, space.name).heard()
-    assert len(heard) == len(DEVICES) * each, "an agent was not heard"
-    assert all(one.beat.at == now_ms for one in heard), "a beat did not arrive"
+def _assert_all_received(space: LocalSpace, agents_per_device: int, now_ms: int) -> None:
+    received = HeartbeatStore(space.store_dir, space.name).list_heartbeats()
+    assert len(received) == len(DEVICES) * agents_per_device, "an agent's heartbeats are missing"
+    assert all(record.beat.at == now_ms for record in received), "a heartbeat did not arrive"
 
 
-def look(where: Path) -> Held:
-    """Look at a repository in a copy, from which git removes what nothing reaches."""
-    copy = where.with_name(f"{where.name}-copy")
-    shutil.copytree(where, copy)
-    rows = world.git(copy, "count-objects", "-v").splitlines()
+def measure_repository(repo_dir: Path) -> RepositorySize:
+    """Measure a repository's size in a copy, from which git prunes unreachable objects."""
+    copy = repo_dir.with_name(f"{repo_dir.name}-copy")
+    shutil.copytree(repo_dir, copy)
+    rows = world.run_git(copy, "count-objects", "-v").splitlines()
     counts = {name: int(count) for name, count in (row.split(": ") for row in rows)}
-    world.git(copy, "gc", "--quiet", "--prune=now")
+    world.run_git(copy, "gc", "--quiet", "--prune=now")
     listing = ("cat-file", "--batch-all-objects", "--batch-check=%(objectsize)")
-    sizes = [int(size) for size in world.git(copy, *listing).splitlines()]
+    sizes = [int(size) for size in world.run_git(copy, *listing).splitlines()]
     (packs,) = copy.rglob("objects/pack")
     packed = sum(path.stat().st_size for path in packs.iterdir())
     shutil.rmtree(copy)
-    return Held(len(sizes), sum(sizes), packed, counts["size"] + counts["size-pack"])
+    return RepositorySize(len(sizes), sum(sizes), packed, counts["size"] + counts["size-pack"])

@@ -1,4 +1,4 @@
-"""Much at once by git: many new entries, a new device, a remote with very many logs."""
+"""Bulk sync benchmarks: many new entries, a new device, and a remote with very many logs."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from itertools import count
 from pathlib import Path
 
 from bench.speed import clones, world
-from bench.speed.crowd import crowd
-from bench.speed.ladder import Step
-from bench.speed.measure import Work, alternate, say, timed
+from bench.speed.crowd import write_replica_logs
+from bench.speed.ladder import VoteLog
+from bench.speed.measure import Timer, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Row
 from waggle.git.program import EMPTY_TREE
@@ -22,156 +22,182 @@ from waggle.state.tasks import TaskAdd
 _ALL = "+refs/waggle/main/*:refs/waggle/main/*"
 
 
-def measure(sizes: Sizes, steps: Sequence[Step], place: Path) -> tuple[Row, ...]:
-    """Measure; `steps` are logs of which new devices fetch some."""
+def measure(sizes: Sizes, steps: Sequence[VoteLog], work_dir: Path) -> tuple[Row, ...]:
+    """Run the bulk sync benchmarks. New devices fetch some of the logs in `steps`."""
     by_votes = {step.votes: step for step in steps}
     return (
-        _batch(sizes, place),
-        *(_device(by_votes[votes], times, place) for votes, times in sizes.devices),
-        *_many_logs(sizes, place),
+        _measure_batch_sync(sizes, work_dir),
+        *(_measure_new_device(by_votes[votes], times, work_dir) for votes, times in sizes.devices),
+        *_measure_many_logs(sizes, work_dir),
     )
 
 
-def _batch(sizes: Sizes, place: Path) -> Row:
-    """Carry many new entries from one store to another."""
-    say(f"syncing {sizes.batch:,} new entries")
-    hub, plain = (clones.hub(place, f"{name}.git") for name in ("batch", "plain"))
-    folders = [world.repository(place / name) for name in ("much", "all", "there", "here")]
-    with world.space_in(folders[0]) as writer, world.space_in(folders[1]) as reader:
+def _measure_batch_sync(sizes: Sizes, work_dir: Path) -> Row:
+    """Measure the transfer of many new entries from one store to another."""
+    report_progress(f"syncing {sizes.batch:,} new entries")
+    hub, plain = (clones.create_bare_remote(work_dir, f"{name}.git") for name in ("batch", "plain"))
+    directories = [
+        world.create_repository(work_dir / name) for name in ("much", "all", "there", "here")
+    ]
+    with world.open_space(directories[0]) as writer, world.open_space(directories[1]) as reader:
 
-        def ours() -> float:
+        def time_waggle() -> float:
             drafts = [Draft(body=TaskAdd(title=f"task {n}")) for n in range(sizes.batch)]
             last = writer.append_all(drafts, world.ANN)[-1]
-            return timed(lambda: _carry(writer, reader, hub, last.seq))()
+            return make_timer(lambda: _transfer_with_waggle(writer, reader, hub, last.seq))()
 
-        def baseline() -> float:
-            _, lines = zip(*_newest(writer, sizes.batch), strict=True)
-            (folders[2] / "lines").write_bytes(b"\n".join(lines))
-            return timed(lambda: _commit(folders[2], folders[3], plain))()
+        def time_git() -> float:
+            _, lines = zip(*_read_newest_lines(writer, sizes.batch), strict=True)
+            (directories[2] / "lines").write_bytes(b"\n".join(lines))
+            return make_timer(lambda: _transfer_with_git(directories[2], directories[3], plain))()
 
-        mine, theirs = alternate(sizes.git_syncs, ours, baseline)
+        measured, reference = measure_alternately(sizes.git_syncs, time_waggle, time_git)
     return Row(
-        what=f"{sizes.batch:,} new entries: sealed, pushed, fetched, verified and folded",
-        ours=mine,
-        baseline=theirs,
-        against="the same lines by `git add`, `commit`, `push` and `fetch`",
+        label=f"{sizes.batch:,} new entries: committed, pushed, fetched, verified and folded",
+        measured=measured,
+        baseline=reference,
+        baseline_label="the same lines through `git add`, `commit`, `push` and `fetch`",
     )
 
 
-def _newest(space: LocalSpace, many: int) -> list[tuple[int, bytes]]:
-    return [(link.seq, link.line) for link in space.counted().newest(space.replica, many)]
+def _read_newest_lines(space: LocalSpace, limit: int) -> list[tuple[int, bytes]]:
+    return [
+        (link.seq, link.line)
+        for link in space.get_accepted_entries().read_latest(space.replica, limit)
+    ]
 
 
-def _carry(writer: LocalSpace, reader: LocalSpace, hub: Remote, seq: int) -> None:
-    clones.sync(writer, hub)
-    clones.sync(reader, hub)
-    reader.fresh()
-    assert reader.view.admitted()[writer.replica].seq == seq
+def _transfer_with_waggle(writer: LocalSpace, reader: LocalSpace, hub: Remote, seq: int) -> None:
+    clones.sync_once(writer, hub)
+    clones.sync_once(reader, hub)
+    reader.refresh_view()
+    assert reader.view.get_accepted_heads()[writer.replica].seq == seq
 
 
-def _commit(there: Path, here: Path, hub: Remote) -> None:
-    world.git(there, "add", "lines")
-    world.git(there, "commit", "--quiet", "--message", "lines")
-    world.git(there, "push", "--quiet", hub.where, "HEAD:refs/heads/log")
-    world.git(here, "fetch", "--quiet", hub.where, "+refs/heads/log:refs/remotes/log")
+def _transfer_with_git(source: Path, destination: Path, hub: Remote) -> None:
+    world.run_git(source, "add", "lines")
+    world.run_git(source, "commit", "--quiet", "--message", "lines")
+    world.run_git(source, "push", "--quiet", hub.location, "HEAD:refs/heads/log")
+    world.run_git(destination, "fetch", "--quiet", hub.location, "+refs/heads/log:refs/remotes/log")
 
 
-def _device(step: Step, times: int, place: Path) -> Row:
-    """Let a new device fetch a whole log."""
-    say(f"a new device that fetches {step.votes:,} votes")
-    hub = clones.hub(place, f"device-{step.votes}.git")
-    with world.space_in(step.folder) as space:
-        clones.sync(space, hub)
+def _measure_new_device(step: VoteLog, times: int, work_dir: Path) -> Row:
+    """Measure a new device fetching a whole log."""
+    report_progress(f"a new device that fetches {step.votes:,} votes")
+    hub = clones.create_bare_remote(work_dir, f"device-{step.votes}.git")
+    with world.open_space(step.directory) as space:
+        clones.sync_once(space, hub)
 
-    def ours() -> float:
-        folder = world.repository(place / "device")
+    def time_waggle() -> float:
+        directory = world.create_repository(work_dir / "device")
 
-        def whole() -> None:
-            with world.space_in(folder) as device:
-                clones.sync(device, hub)
-                (votes,) = device.fresh().execute("SELECT count(*) FROM vote").fetchone()
+        def fetch_and_fold() -> None:
+            with world.open_space(directory) as device:
+                clones.sync_once(device, hub)
+                (votes,) = device.refresh_view().execute("SELECT count(*) FROM vote").fetchone()
                 assert votes == step.votes, "a vote is missing"
 
-        took = timed(whole)()
-        shutil.rmtree(folder)
-        return took
+        elapsed = make_timer(fetch_and_fold)()
+        shutil.rmtree(directory)
+        return elapsed
 
-    def baseline() -> float:
-        # Over the wire, as fetching is: otherwise git only links the files of a neighbour.
-        words = ("clone", "--quiet", "--mirror", "--no-local", hub.where, "mirror.git")
-        took = timed(lambda: world.git(place, *words))()
-        shutil.rmtree(place / "mirror.git")
-        return took
+    def time_git() -> float:
+        # Use git's transport, as a fetch does. A local clone would only hard-link the files.
+        arguments = ("clone", "--quiet", "--mirror", "--no-local", hub.location, "mirror.git")
+        elapsed = make_timer(lambda: world.run_git(work_dir, *arguments))()
+        shutil.rmtree(work_dir / "mirror.git")
+        return elapsed
 
-    mine, theirs = alternate(times, ours, baseline)
+    measured, reference = measure_alternately(times, time_waggle, time_git)
     return Row(
-        what=f"a new device: {step.entries:,} entries fetched, verified and folded",
-        ours=mine,
-        baseline=theirs,
-        against="`git clone --mirror` of the same, which verifies no signature and folds nothing",
+        label=f"a new device: {step.entries:,} entries fetched, verified and folded",
+        measured=measured,
+        baseline=reference,
+        baseline_label=(
+            "`git clone --mirror` of the same, which verifies no signature and folds nothing"
+        ),
     )
 
 
-def _many_logs(sizes: Sizes, place: Path) -> tuple[Row, ...]:
-    """Sync with a remote that holds very many logs, most of which never change."""
-    say(f"a remote with {sizes.replicas:,} logs")
-    hub, numbers = clones.hub(place, "crowd.git"), count()
-    others = crowd(Path(hub.where), sizes.replicas)
-    folders = [world.repository(place / name) for name in ("one-of-many", "another")]
-    mirror = place / "crowd-mirror.git"
-    world.git(place, "init", "--quiet", "--bare", mirror.name)
-    fetch = timed(lambda: world.git(mirror, "fetch", "--quiet", "--prune", hub.where, _ALL))
-    with world.space_in(folders[0]) as writer, world.space_in(folders[1]) as reader:
-        first, plain = alternate(1, lambda: _first(reader, hub, others), fetch)
-        clones.sync(writer, hub)
+def _measure_many_logs(sizes: Sizes, work_dir: Path) -> tuple[Row, ...]:
+    """Measure syncs with a remote that holds very many logs, most of which never change."""
+    report_progress(f"a remote with {sizes.replicas:,} logs")
+    hub, numbers = clones.create_bare_remote(work_dir, "crowd.git"), count()
+    others = write_replica_logs(Path(hub.location), sizes.replicas)
+    directories = [world.create_repository(work_dir / name) for name in ("one-of-many", "another")]
+    mirror = work_dir / "crowd-mirror.git"
+    world.run_git(work_dir, "init", "--quiet", "--bare", mirror.name)
+    fetch = make_timer(
+        lambda: world.run_git(mirror, "fetch", "--quiet", "--prune", hub.location, _ALL)
+    )
+    with world.open_space(directories[0]) as writer, world.open_space(directories[1]) as reader:
+        first, plain = measure_alternately(1, lambda: _time_first_sync(reader, hub, others), fetch)
+        clones.sync_once(writer, hub)
 
         def append() -> int:
             task = Draft(body=TaskAdd(title=f"one more, {next(numbers)}"))
             return writer.append(task, world.ANN).seq
 
-        def receive() -> float:
+        def time_receive() -> float:
             seq = append()
-            clones.sync(writer, hub)
-            took = timed(lambda: _read(reader, hub))()
-            assert reader.view.admitted()[writer.replica].seq == seq
-            return took
+            clones.sync_once(writer, hub)
+            elapsed = make_timer(lambda: _sync_and_fold(reader, hub))()
+            assert reader.view.get_accepted_heads()[writer.replica].seq == seq
+            return elapsed
 
-        def send() -> float:
+        def time_send() -> float:
             append()
-            return timed(lambda: clones.sync(writer, hub))()
+            return make_timer(lambda: clones.sync_once(writer, hub))()
 
-        idle, idle_git = alternate(sizes.git_syncs, timed(lambda: _read(reader, hub)), fetch)
-        got, got_git = alternate(sizes.git_syncs, receive, fetch)
-        sent, sent_git = alternate(sizes.git_syncs, send, _sender(mirror, hub, fetch))
+        idle, idle_git = measure_alternately(
+            sizes.git_syncs, make_timer(lambda: _sync_and_fold(reader, hub)), fetch
+        )
+        got, got_git = measure_alternately(sizes.git_syncs, time_receive, fetch)
+        sent, sent_git = measure_alternately(
+            sizes.git_syncs, time_send, _make_git_send_timer(mirror, hub, fetch)
+        )
     against = "`git fetch` of the same refs"
-    of = f"a remote with {others:,} logs"
+    label = f"a remote with {others:,} logs"
     return (
-        Row(what=f"{of}: the first sync", ours=first, baseline=plain, against=against),
-        Row(what=f"{of}: nothing new", ours=idle, baseline=idle_git, against=against),
-        Row(what=f"{of}: one new entry received", ours=got, baseline=got_git, against=against),
-        Row(what=f"{of}: one new entry sent", ours=sent, baseline=sent_git,
-            against="`git fetch` of the same refs and `git push` of a commit"),
-    )  # fmt: skip
+        Row(
+            label=f"{label}: the first sync", measured=first, baseline=plain, baseline_label=against
+        ),
+        Row(
+            label=f"{label}: nothing new", measured=idle, baseline=idle_git, baseline_label=against
+        ),
+        Row(
+            label=f"{label}: one new entry received",
+            measured=got,
+            baseline=got_git,
+            baseline_label=against,
+        ),
+        Row(
+            label=f"{label}: one new entry sent",
+            measured=sent,
+            baseline=sent_git,
+            baseline_label="`git fetch` of the same refs and `git push` of a commit",
+        ),
+    )
 
 
-def _first(reader: LocalSpace, hub: Remote, others: int) -> float:
-    took = timed(lambda: _read(reader, hub))()
-    assert len(reader.view.admitted()) == others, "a log is missing"
-    return took
+def _time_first_sync(reader: LocalSpace, hub: Remote, others: int) -> float:
+    elapsed = make_timer(lambda: _sync_and_fold(reader, hub))()
+    assert len(reader.view.get_accepted_heads()) == others, "a log is missing"
+    return elapsed
 
 
-def _read(reader: LocalSpace, hub: Remote) -> None:
-    clones.sync(reader, hub)
-    reader.fresh()
+def _sync_and_fold(reader: LocalSpace, hub: Remote) -> None:
+    clones.sync_once(reader, hub)
+    reader.refresh_view()
 
 
-def _sender(mirror: Path, hub: Remote, fetch: Work) -> Work:
-    """Give what fetches everything and pushes a new commit of its own, by git alone."""
+def _make_git_send_timer(mirror: Path, hub: Remote, fetch: Timer) -> Timer:
+    """Return a function that times fetching everything and pushing a commit with plain git."""
 
-    def work() -> float:
-        fetch()  # what waggle pushed before this turn is no news to it either
-        commit = world.git(mirror, "commit-tree", EMPTY_TREE, "-m", os.urandom(8).hex())
-        words = ("push", "--quiet", hub.where, f"+{commit}:refs/heads/sent")
-        return fetch() + timed(lambda: world.git(mirror, *words))()
+    def time_git() -> float:
+        fetch()  # Catch up first, as waggle has before its own turn.
+        commit = world.run_git(mirror, "commit-tree", EMPTY_TREE, "-m", os.urandom(8).hex())
+        arguments = ("push", "--quiet", hub.location, f"+{commit}:refs/heads/sent")
+        return fetch() + make_timer(lambda: world.run_git(mirror, *arguments))()
 
-    return work
+    return time_git

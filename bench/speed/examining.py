@@ -1,4 +1,4 @@
-"""What an exam takes beyond the bare tests: laying out, the box, the report, the controls."""
+"""The overhead of a test run: checkout, sandbox, reporting and canary tests."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ import sys
 from pathlib import Path
 
 from bench.speed import world
-from bench.speed.commands import WAGGLE, run
-from bench.speed.measure import Samples, alternate, say, timed
+from bench.speed.commands import WAGGLE, run_process
+from bench.speed.measure import Samples, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 
-PART = 0.1
-"""So much longer than the tests may an exam take, besides the goal."""
+ALLOWED_SLOWDOWN = 0.1
+"""The fraction by which a test run may exceed the plain tests, in addition to the goal."""
 _TESTS = """import time, pytest
 from work import double
 
@@ -24,41 +24,46 @@ def test_double(n):
 """
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure exams of a candidate whose base has sat before."""
-    say("exams")
-    where = world.repository(folder / "exams")
-    count = 20 * sizes.exams
-    (where / "work.py").write_text("def double(n):\n    return n\n")
-    (where / "test_work.py").write_text(_TESTS.format(count=count))
-    world.git(where, "add", ".")
-    world.git(where, "commit", "--quiet", "-m", "begin")
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Measure test runs of a candidate whose baseline has already run."""
+    report_progress("exams")
+    repo_dir = world.create_repository(directory / "exams")
+    count = 20 * sizes.test_runs
+    (repo_dir / "work.py").write_text("def double(n):\n    return n\n")
+    (repo_dir / "test_work.py").write_text(_TESTS.format(count=count))
+    world.run_git(repo_dir, "add", ".")
+    world.run_git(repo_dir, "commit", "--quiet", "-m", "begin")
     command = f"{sys.executable} -m pytest -q -p no:cacheprovider"
-    added = json.loads(run((WAGGLE, "task", "add", "double", "--json"), where).stdout)
+    added = json.loads(run_process((WAGGLE, "task", "add", "double", "--json"), repo_dir).stdout)
     task = added["task"]["id"]
-    (where / "work.py").write_text("def double(n):\n    return 2 * n\n")
-    published = run((WAGGLE, "publish", task, "--as", "ann", "--json"), where).stdout
+    (repo_dir / "work.py").write_text("def double(n):\n    return 2 * n\n")
+    published = run_process((WAGGLE, "publish", task, "--as", "ann", "--json"), repo_dir).stdout
     check = (WAGGLE, "check", json.loads(published)["candidate"]["id"], "--test", command)
-    run(check, where)  # the base sits once
-    ours, bare = alternate(
-        sizes.exams,
-        timed(lambda: run(check, where)),
-        timed(lambda: run(command.split(), where)),
+    run_process(check, repo_dir)  # Run the baseline once.
+    measured, bare = measure_alternately(
+        sizes.test_runs,
+        make_timer(lambda: run_process(check, repo_dir)),
+        make_timer(lambda: run_process(command.split(), repo_dir)),
     )
-    beyond = Samples(
+    overhead = Samples(
         tuple(
-            max(0, one - (1 + PART) * other)
-            for one, other in zip(ours.values, bare.values, strict=True)
+            max(0, with_waggle - (1 + ALLOWED_SLOWDOWN) * without_waggle)
+            for with_waggle, without_waggle in zip(measured.values, bare.values, strict=True)
         ),
-        ours.unit,
+        measured.unit,
     )
     rows = (
-        Row(what="`waggle check`", ours=ours, baseline=bare, against="the bare tests"),
         Row(
-            what=f"… beyond the tests and {PART:.0%} of them",
-            ours=beyond,
+            label="`waggle check`",
+            measured=measured,
+            baseline=bare,
+            baseline_label="the tests alone",
+        ),
+        Row(
+            label=f"… minus the tests and {ALLOWED_SLOWDOWN:.0%} of their time",
+            measured=overhead,
             goals=(Goal(limit=1, of="figure"),),
         ),
     )
-    setting = f"A project with {count} tests of pytest, each of which sleeps for 10 ms."
+    setting = f"A project with {count} pytest tests, each of which sleeps for 10 ms."
     return Section(title="Exams", setting=setting, rows=rows)

@@ -1,4 +1,4 @@
-"""What the figures were measured on: no figure means anything without it."""
+"""Describes the machine and software that the figures were measured on."""
 
 from __future__ import annotations
 
@@ -12,38 +12,38 @@ import pygit2
 
 from bench.speed import world
 from bench.speed.child import ROOT
-from waggle.ops.device.setup import medium
+from waggle.ops.device.setup import get_filesystem_type
 
 
-def _processor() -> str:
-    """Give the processor's name where the system tells it."""
+def _read_processor_name() -> str:
+    """Return the processor's name, if the system reports it."""
     try:
         rows = Path("/proc/cpuinfo").read_text().splitlines()
     except FileNotFoundError:
         return platform.processor() or platform.machine()
-    named = [row.partition(":")[2].strip() for row in rows if row.startswith("model name")]
-    return named[0] if named else platform.machine()
+    names = [row.partition(":")[2].strip() for row in rows if row.startswith("model name")]
+    return names[0] if names else platform.machine()
 
 
-def commit() -> str:
-    """Give the commit that was measured, and whether its sources were changed since."""
-    oid = world.git(ROOT, "rev-parse", "--short=12", "HEAD")
-    changed = world.git(ROOT, "status", "--porcelain", "--", "src", "bench", "pyproject.toml")
-    return f"{oid} with changes that are not committed" if changed else oid
+def describe_commit() -> str:
+    """Return the measured commit, noting any uncommitted changes to the sources."""
+    oid = world.run_git(ROOT, "rev-parse", "--short=12", "HEAD")
+    changed = world.run_git(ROOT, "status", "--porcelain", "--", "src", "bench", "pyproject.toml")
+    return f"{oid} with uncommitted changes" if changed else oid
 
 
-def lines(work: Path, load: float) -> list[str]:
-    """Give the facts as a list; `load` is what the machine had to do before the run began."""
+def format_machine_info(work_dir: Path, load: float) -> list[str]:
+    """Return the details as a Markdown list. `load` is the load average before the run."""
     facts = {
         "date": f"{datetime.now(UTC):%Y-%m-%d}",
-        "commit": commit(),
-        "processor": f"{_processor()}, {os.cpu_count()} cores",
-        "load before the run": f"{load:.2f} (mean of a minute; on a quiet machine near 0)",
+        "commit": describe_commit(),
+        "processor": f"{_read_processor_name()}, {os.cpu_count()} cores",
+        "load before the run": f"{load:.2f} (one-minute average; near 0 on an idle machine)",
         "kernel": f"{platform.system()} {platform.release()}",
-        "file system": medium(str(work)),
+        "file system": get_filesystem_type(str(work_dir)),
         "Python": platform.python_version(),
         "SQLite": sqlite3.sqlite_version,
-        "git": world.git(work, "version").removeprefix("git version "),
+        "git": world.run_git(work_dir, "version").removeprefix("git version "),
         "libgit2": pygit2.LIBGIT2_VERSION,
     }
     return [f"- {name}: {value}" for name, value in facts.items()]

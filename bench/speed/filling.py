@@ -1,7 +1,7 @@
-"""Views of many entries that stand in no log, and reads of them that are to cost alike.
+"""Builds large views without a log, and compares reads that should cost the same at any size.
 
-Appending and sealing a million entries would take several times as long, and no read of the view
-looks at the log.
+Appending and committing a million entries would take several times as long, and reads of the view
+never touch the log.
 """
 
 from __future__ import annotations
@@ -14,60 +14,69 @@ from itertools import islice
 from pathlib import Path
 
 from bench.speed import world
-from bench.speed.measure import Work, alternate, timed
+from bench.speed.measure import Timer, make_timer, measure_alternately
 from bench.speed.table import Goal, Row
 from waggle.log.entry import Body, Entry
 from waggle.state.folds import FOLDS
 from waggle.view.view import View
 
 BATCH = 4096
-"""Entries that are folded at once, as when a log is read."""
-BEGAN_MS = 1_767_225_600_000
-"""When the first entry was written; each comes a millisecond after the one before."""
+"""The number of entries folded per transaction, as when a log is read."""
+START_MS = 1_767_225_600_000
+"""The time of the first entry. Each later one is a millisecond after the previous."""
 _REPLICA = "ab" * 16
 _VOCABULARY = 5000
 
 
-def phrase(rng: random.Random, words: int) -> str:
-    """Give some words, each one out of 5,000."""
-    return " ".join(f"w{rng.randrange(_VOCABULARY)}" for _ in range(words))
+def make_phrase(rng: random.Random, length: int) -> str:
+    """Return `length` random words from a vocabulary of 5,000."""
+    return " ".join(f"w{rng.randrange(_VOCABULARY)}" for _ in range(length))
 
 
-def id_of(number: int) -> str:
-    """Give the id of an entry by its number, from 0 on: in no order, as real ones."""
+def make_entry_id(number: int) -> str:
+    """Return the id of entry `number` (from 0). Like real ids, these are unordered."""
     return blake2b(number.to_bytes(8, "big"), digest_size=32).hexdigest()
 
 
-def stamp(number: int) -> int:
-    """Give the stamp of an entry by its number."""
-    return (BEGAN_MS + number) << 16
+def make_timestamp(number: int) -> int:
+    """Return the timestamp of entry `number`."""
+    return (START_MS + number) << 16
 
 
-def filled(folder: Path, bodies: Iterable[Body]) -> tuple[View, float]:
-    """Fold bodies into a new view; give it, and the seconds that the folding alone took."""
-    view, took = View(str(folder), "main", FOLDS, frozenset()), 0.0
+def build_view(directory: Path, bodies: Iterable[Body]) -> tuple[View, float]:
+    """Fold `bodies` into a new view; return it and the seconds spent on folding alone."""
+    view, elapsed = View(str(directory), "main", FOLDS, frozenset()), 0.0
     entries = (
-        Entry(id=id_of(n), replica=_REPLICA, seq=n + 1, at=stamp(n), by=world.ANN, body=body)
+        Entry(
+            id=make_entry_id(n),
+            replica=_REPLICA,
+            seq=n + 1,
+            at=make_timestamp(n),
+            by=world.ANN,
+            body=body,
+        )
         for n, body in enumerate(bodies)
     )
     while batch := list(islice(entries, BATCH)):
         with view.transaction():
-            took += timed(partial(view.fold, batch))()
-    return view, took
+            elapsed += make_timer(partial(view.fold_entries, batch))()
+    return view, elapsed
 
 
-def compare(what: str, repetitions: int, works: Mapping[int, Work], most: float | None) -> Row:
-    """Let a read of a view of many entries take turns with the same read of one of few.
+def compare_sizes(
+    label: str, repetitions: int, reads: Mapping[int, Timer], max_ratio: float | None
+) -> Row:
+    """Measure the same read alternately on the largest and the smallest view.
 
-    `what` has braces where the number of entries goes, and `works` the read by that number; `most`
-    is how many times as much the first may cost, where there is a goal.
+    `label` has a placeholder for the number of entries, and `reads` maps each size to its read.
+    `max_ratio` is the goal for the ratio of their costs, if there is one.
     """
-    few, many = min(works), max(works)
-    mine, theirs = alternate(repetitions, works[many], works[few])
+    smallest, largest = min(reads), max(reads)
+    measured, reference = measure_alternately(repetitions, reads[largest], reads[smallest])
     return Row(
-        what=what.format(f"{many:,}"),
-        ours=mine,
-        baseline=theirs,
-        against=f"the same of {few:,}",
-        goals=() if most is None else (Goal(limit=most),),
+        label=label.format(f"{largest:,}"),
+        measured=measured,
+        baseline=reference,
+        baseline_label=f"the same with {smallest:,}",
+        goals=() if max_ratio is None else (Goal(limit=max_ratio),),
     )

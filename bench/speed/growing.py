@@ -1,4 +1,4 @@
-"""What grows with a repository: processor time at a usual size, and at ten times that."""
+"""How CPU time grows with a repository: at a typical size, and at ten times that."""
 
 from __future__ import annotations
 
@@ -10,105 +10,113 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from bench.speed import world
-from bench.speed.commands import WAGGLE, run
-from bench.speed.measure import Samples, say
+from bench.speed.commands import WAGGLE, run_process
+from bench.speed.measure import Samples, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 
 _SETTING = (
-    "Processor time of whole commands, their git included. What reads costs the same however much"
-    " there is; everything else at most ten times as much for ten times the size."
+    "CPU time of whole commands, including git. Reads should cost the same at any size. "
+    "Everything else should cost at most ten times as much at ten times the size."
 )
 Prepare = Callable[[Path, int], Sequence[str | Path]]
-"""Makes a repository of a size; gives the command to be measured there."""
+"""Fills a repository to a given size, and returns the command to measure in it."""
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
+def measure(sizes: Sizes, directory: Path) -> Section:
     """Measure each command at both sizes."""
-    works: tuple[tuple[str, Prepare, float], ...] = (
-        ("`waggle prime`, {} open tasks", _tasks("prime"), 2.0),
-        ("`waggle status`, {} open tasks", _tasks("status"), 2.0),
-        ("`waggle import`, a queue of {} lines", _queue, 10.0),
-        ("`waggle publish`, {} tags", _tags, 2.0),
-        ("`waggle publish`, a lock file of {} lines", _lock, 10.0),
-        ("a race of two, {} files", _files, 10.0),
+    cases: tuple[tuple[str, Prepare, float], ...] = (
+        ("`waggle prime`, {} open tasks", _prepare_task_command("prime"), 2.0),
+        ("`waggle status`, {} open tasks", _prepare_task_command("status"), 2.0),
+        ("`waggle import`, a queue of {} lines", _prepare_import, 10.0),
+        ("`waggle publish`, {} tags", _prepare_tags, 2.0),
+        ("`waggle publish`, a lock file of {} lines", _prepare_lock_file, 10.0),
+        ("a race of two agents, {} files", _prepare_race, 10.0),
     )
     rows = []
-    for number, (what, prepare, limit) in enumerate(works):
+    for number, (label, prepare, limit) in enumerate(cases):
         small, large = (
-            _spent(prepare, folder / f"growing-{number}-{size}", size)
-            for size in (sizes.grown, 10 * sizes.grown)
+            _measure_cpu_time(prepare, directory / f"growing-{number}-{size}", size)
+            for size in (sizes.base_size, 10 * sizes.base_size)
         )
-        named = what.format(f"{10 * sizes.grown:,}")
-        against = f"of {sizes.grown:,}"
+        full_label = label.format(f"{10 * sizes.base_size:,}")
+        against = f"with {sizes.base_size:,}"
         rows.append(
-            Row(what=named, ours=large, baseline=small, against=against, goals=(Goal(limit=limit),))
+            Row(
+                label=full_label,
+                measured=large,
+                baseline=small,
+                baseline_label=against,
+                goals=(Goal(limit=limit),),
+            )
         )
     return Section(title="Ten times the size", setting=_SETTING, rows=tuple(rows))
 
 
-def _spent(prepare: Prepare, where: Path, size: int) -> Samples:
-    say(f"{where.name}")
-    world.repository(where)
-    (where / "calc.py").write_text("def add(a, b):\n    return a - b\n")
-    world.git(where, "add", ".")
-    world.git(where, "commit", "--quiet", "-m", "begin")
-    words = prepare(where, size)
+def _measure_cpu_time(prepare: Prepare, repo_dir: Path, size: int) -> Samples:
+    report_progress(f"{repo_dir.name}")
+    world.create_repository(repo_dir)
+    (repo_dir / "calc.py").write_text("def add(a, b):\n    return a - b\n")
+    world.run_git(repo_dir, "add", ".")
+    world.run_git(repo_dir, "commit", "--quiet", "-m", "begin")
+    argv = prepare(repo_dir, size)
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    run(words, where, WAGGLE_READABLE=str(where.parent))
+    run_process(argv, repo_dir, WAGGLE_READABLE=str(repo_dir.parent))
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    took = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-    return Samples((took,))
+    cpu_seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    return Samples((cpu_seconds,))
 
 
-def _import(where: Path, lines: int) -> None:
-    queue = where.parent / f"{where.name}.md"
+def _import_tasks(repo_dir: Path, lines: int) -> None:
+    queue = repo_dir.parent / f"{repo_dir.name}.md"
     queue.write_text("".join(f"- [ ] task number {number}\n" for number in range(lines)))
-    run((WAGGLE, "import", queue), where)
+    run_process((WAGGLE, "import", queue), repo_dir)
 
 
-def _tasks(command: str) -> Prepare:
-    def prepare(where: Path, size: int) -> Sequence[str | Path]:
-        _import(where, size)
-        run((WAGGLE, command), where)  # what is new is folded once
+def _prepare_task_command(command: str) -> Prepare:
+    def prepare(repo_dir: Path, size: int) -> Sequence[str | Path]:
+        _import_tasks(repo_dir, size)
+        run_process((WAGGLE, command), repo_dir)  # Fold the new entries first.
         return WAGGLE, command
 
     return prepare
 
 
-def _queue(where: Path, size: int) -> Sequence[str | Path]:
-    queue = where.parent / f"{where.name}.md"
+def _prepare_import(repo_dir: Path, size: int) -> Sequence[str | Path]:
+    queue = repo_dir.parent / f"{repo_dir.name}.md"
     queue.write_text("".join(f"- [ ] task number {number}\n" for number in range(size)))
     return WAGGLE, "import", queue
 
 
-def _tags(where: Path, size: int) -> Sequence[str | Path]:
-    head = world.git(where, "rev-parse", "HEAD").strip()
+def _prepare_tags(repo_dir: Path, size: int) -> Sequence[str | Path]:
+    head = world.run_git(repo_dir, "rev-parse", "HEAD").strip()
     refs = "".join(f"create refs/tags/v{number} {head}\n" for number in range(size))
-    run(("git", "update-ref", "--stdin"), where, stdin=refs)
-    return _published(where)
+    run_process(("git", "update-ref", "--stdin"), repo_dir, stdin=refs)
+    return _prepare_publish(repo_dir)
 
 
-def _lock(where: Path, size: int) -> Sequence[str | Path]:
+def _prepare_lock_file(repo_dir: Path, size: int) -> Sequence[str | Path]:
     entry = '  {{"name": "package-{0}", "integrity": "sha512-{0:064x}{0:022x}=="}}'
     rows = [entry.format(number) for number in range(size)]
-    (where / "package-lock.json").write_text("[\n" + ",\n".join(rows) + "\n]\n")
-    return _published(where)
+    (repo_dir / "package-lock.json").write_text("[\n" + ",\n".join(rows) + "\n]\n")
+    return _prepare_publish(repo_dir)
 
 
-def _published(where: Path) -> Sequence[str | Path]:
-    task = json.loads(run((WAGGLE, "task", "add", "x", "--json"), where).stdout)["task"]["id"]
-    (where / "calc.py").write_text("def add(a, b):\n    return a + b\n")
+def _prepare_publish(repo_dir: Path) -> Sequence[str | Path]:
+    task = json.loads(run_process((WAGGLE, "task", "add", "x", "--json"), repo_dir).stdout)["task"][
+        "id"
+    ]
+    (repo_dir / "calc.py").write_text("def add(a, b):\n    return a + b\n")
     return WAGGLE, "publish", task
 
 
-def _files(where: Path, size: int) -> Sequence[str | Path]:
+def _prepare_race(repo_dir: Path, size: int) -> Sequence[str | Path]:
     for number in range(size):
-        place = where / f"part{number % 100}" / f"file{number}.txt"
-        place.parent.mkdir(exist_ok=True)
-        place.write_text(f"{number}\n")
-    world.git(where, "add", ".")
-    world.git(where, "commit", "--quiet", "-m", "many")
+        path = repo_dir / f"part{number % 100}" / f"file{number}.txt"
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(f"{number}\n")
+    world.run_git(repo_dir, "add", ".")
+    world.run_git(repo_dir, "commit", "--quiet", "-m", "many")
     agent = f"{sys.executable} -c \"open('calc.py', 'a').write('# {{}}' + chr(10))\""
     return (
         WAGGLE, "race", "x", "--agent", agent.format("a"), "--agent", agent.format("b"),

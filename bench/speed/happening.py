@@ -1,8 +1,8 @@
-"""Effects that happen once: what the two writes to a ledger cost, and asking for one again.
+"""Run-once effects: the cost of their two ledger writes, and of repeating a completed one.
 
-    python -m bench.speed.happening
+    python -m bench.speed.once_effects
 
-measures only this, and prints it.
+runs only these benchmarks and prints the result.
 """
 
 from __future__ import annotations
@@ -18,125 +18,147 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from bench.once.effects import new_device, open_space
-from bench.once.servers import etcd, has_etcd
+from bench.once.effects import create_device, open_space
+from bench.once.servers import has_etcd, run_etcd
 from bench.speed import commands, world
 from bench.speed.child import ROOT
-from bench.speed.measure import Work, alternate, say, timed
+from bench.speed.measure import Timer, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import FULL, Sizes
 from bench.speed.table import Goal, Row, Section
 from waggle.git.program import EMPTY_TREE
 from waggle.ledger import effects, opening
-from waggle.ledger.once import EffectFolder, OnceRequest, digest
+from waggle.ledger.once import EffectDirectory, OnceRequest, compute_command_digest
 from waggle.space import LocalSpace
 from waggle.state.effects import EffectOutcome
 
 _DONE = EffectOutcome(state="done", ended_ms=1, exit=0, out="done\n")
 _SETTING = (
-    "An effect is written to the ledger when it begins and when it has ended; between these, it is"
-    " noted on this disk that it was launched, and how it ended, and its outcome is appended to the"
-    " log. What it does takes no time here. The git remote is a bare repository on this machine,"
-    " and etcd is one member on it. The baselines do none of the rest, and take turns with it."
+    "An effect is written to the ledger when it starts and when it ends. In between, its launch "
+    "and result are recorded on the local disk, and its outcome is appended to the log. The "
+    "effect itself takes no time here. The git remote is a local bare repository, and etcd is a "
+    "single local member. The baselines do only the remote writes, and are measured alternately "
+    "with waggle."
 )
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure on git, on etcd where it is installed, and as commands."""
-    say("effects that happen once")
-    place = folder / "happening"
-    place.mkdir()
-    hub = place / "hub.git"
-    world.git(place, "init", "--quiet", "--bare", hub.name)
-    device = new_device(place / "device", hub)
-    rows = [_on_git(sizes, device)]
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Measure effects with git, with etcd if it is installed, and through the CLI."""
+    report_progress("run-once effects")
+    work_dir = directory / "happening"
+    work_dir.mkdir()
+    hub = work_dir / "hub.git"
+    world.run_git(work_dir, "init", "--quiet", "--bare", hub.name)
+    device = create_device(work_dir / "device", hub)
+    rows = [_measure_git_ledger(sizes, device)]
     if has_etcd():
-        with etcd(place / "etcd") as address:
-            rows.append(_on_etcd(sizes, new_device(place / "other", hub, address), address))
-    rows.append(_again(sizes, device))
-    return Section(title="What happens once", setting=_SETTING, rows=tuple(rows))
+        with run_etcd(work_dir / "etcd") as address:
+            rows.append(
+                _measure_etcd_ledger(
+                    sizes, create_device(work_dir / "other", hub, address), address
+                )
+            )
+    rows.append(_measure_repeat(sizes, device))
+    return Section(title="Run-once effects", setting=_SETTING, rows=tuple(rows))
 
 
-def happening(space: LocalSpace, name: str = "effect") -> Work:
-    """Give what lets a new effect happen, each time."""
-    ledger, numbers = opening.find(space), count()
+def make_effect_timer(space: LocalSpace, name: str = "effect") -> Timer:
+    """Return a function that runs and times a new effect on each call."""
+    ledger, numbers = opening.open_ledger(space), count()
 
-    def work() -> None:
+    def run_effect() -> None:
         key = f"{name}-{next(numbers)}"
-        with EffectFolder(space, ledger, key).held() as place:
-            effect = place.begin(OnceRequest(key=key, what=digest(key), by=world.ANN))
-            place.launch(effect)
-            after, note = place.finish(effect, _DONE, world.ANN)
+        with EffectDirectory(space, ledger, key).acquire() as effect_dir:
+            effect = effect_dir.begin(
+                OnceRequest(key=key, command_digest=compute_command_digest(key), by=world.ANN)
+            )
+            effect_dir.mark_launched(effect)
+            after, note = effect_dir.finish(effect, _DONE, world.ANN)
             assert (after.state, note) == ("done", "")
 
-    return timed(work)
+    return make_timer(run_effect)
 
 
-def _on_git(sizes: Sizes, device: Path) -> Row:
-    def push() -> float:
-        new = os.urandom(8).hex()  # the same commit again would not be pushed
-        last = world.git(device, "commit-tree", EMPTY_TREE, "-p", "HEAD", "-m", new)
-        words = ("push", "--quiet", "origin", f"+{last}:refs/heads/bare")
-        return timed(lambda: world.git(device, *words))()
+def _measure_git_ledger(sizes: Sizes, device: Path) -> Row:
+    def time_push() -> float:
+        new = os.urandom(8).hex()  # An identical commit would not be pushed again.
+        last = world.run_git(device, "commit-tree", EMPTY_TREE, "-p", "HEAD", "-m", new)
+        argv = ("push", "--quiet", "origin", f"+{last}:refs/heads/bare")
+        return make_timer(lambda: world.run_git(device, *argv))()
 
     with open_space(device) as space:
-        mine, bare = alternate(sizes.effects, happening(space), push)
+        measured, bare = measure_alternately(sizes.effects, make_effect_timer(space), time_push)
     return Row(
-        what="an effect, by a git remote",
-        ours=mine,
+        label="an effect through a git remote",
+        measured=measured,
         baseline=bare,
-        against="one `git push` of an empty commit",
+        baseline_label="one `git push` of an empty commit",
         goals=(Goal(limit=2.5),),
     )
 
 
-def _on_etcd(sizes: Sizes, device: Path, address: str) -> Row:
+def _measure_etcd_ledger(sizes: Sizes, device: Path, address: str) -> Row:
     with open_space(device) as space:
-        mine, bare = alternate(sizes.effects, happening(space), _bare_writes(address))
+        measured, bare = measure_alternately(
+            sizes.effects, make_effect_timer(space), _make_etcd_baseline(address)
+        )
     return Row(
-        what="an effect, by etcd",
-        ours=mine,
+        label="an effect through etcd",
+        measured=measured,
         baseline=bare,
-        against="two transactions of a bare client",
+        baseline_label="two transactions of a plain client",
         goals=(Goal(limit=1.5),),
     )
 
 
-def _bare_writes(address: str) -> Work:
-    """Give what writes a new key and changes it, by the gateway that the ledger uses."""
-    line, numbers = http.client.HTTPConnection(urlsplit(address).netloc), count()
-    value = b64encode(effects.written(effects.begun(None, what="x" * 32, run="x" * 16,
-        runner="x" * 32, by="x" * 36, now_ms=1, limit_s=0))).decode()  # fmt: skip
+def _make_etcd_baseline(address: str) -> Timer:
+    """Return a function that times creating and updating a key through the ledger's gateway."""
+    connection, numbers = http.client.HTTPConnection(urlsplit(address).netloc), count()
+    value = b64encode(
+        effects.encode_effect(
+            effects.begin_attempt(
+                None,
+                command_digest="x" * 32,
+                run="x" * 16,
+                runner="x" * 32,
+                by="x" * 36,
+                now_ms=1,
+                limit_s=0,
+            )
+        )
+    ).decode()
 
-    def change(key: str, compare: dict[str, str]) -> None:
+    def run_transaction(key: str, compare: dict[str, str]) -> None:
         put = {"request_put": {"key": key, "value": value}}
-        asked = msgspec.json.encode({"compare": [{"key": key, **compare}], "success": [put]})
-        line.request("POST", "/v3/kv/txn", asked)
-        assert b'"succeeded":true' in line.getresponse().read()
+        request_body = msgspec.json.encode({"compare": [{"key": key, **compare}], "success": [put]})
+        connection.request("POST", "/v3/kv/txn", request_body)
+        assert b'"succeeded":true' in connection.getresponse().read()
 
-    def work() -> None:
+    def create_and_update() -> None:
         key = b64encode(b"bare-%d" % next(numbers)).decode()
-        change(key, {"target": "CREATE", "create_revision": "0"})
-        change(key, {"target": "VALUE", "value": value})
+        run_transaction(key, {"target": "CREATE", "create_revision": "0"})
+        run_transaction(key, {"target": "VALUE", "value": value})
 
-    return timed(work)
+    return make_timer(create_and_update)
 
 
-def _again(sizes: Sizes, device: Path) -> Row:
-    """Ask for an effect that is done, as a command."""
+def _measure_repeat(sizes: Sizes, device: Path) -> Row:
+    """Measure `waggle once` for an effect that is already done."""
     once = (commands.WAGGLE, "once", "greeting", "--", "echo", "hello")
-    known = (commands.WAGGLE, "fact", "get", "greeting")
-    commands.run((commands.WAGGLE, "fact", "add", "greeting", "is", "hello"), device)
+    fact_get = (commands.WAGGLE, "fact", "get", "greeting")
+    commands.run_process((commands.WAGGLE, "fact", "add", "greeting", "is", "hello"), device)
 
-    def said(words: tuple[str | Path, ...]) -> Callable[[], object]:
-        return lambda: _expect_hello(commands.run(words, device).stdout)
+    def make_runner(argv: tuple[str | Path, ...]) -> Callable[[], object]:
+        return lambda: _expect_hello(commands.run_process(argv, device).stdout)
 
-    said(once)()
-    mine, fact = alternate(sizes.commands, timed(said(once)), timed(said(known)))
+    make_runner(once)()
+    measured, fact = measure_alternately(
+        sizes.commands, make_timer(make_runner(once)), make_timer(make_runner(fact_get))
+    )
     return Row(
-        what="`waggle once` of what is done: its recorded output",
-        ours=mine,
+        label="`waggle once` for a completed effect, which prints its recorded output",
+        measured=measured,
         baseline=fact,
-        against="`waggle fact get`",
+        baseline_label="`waggle fact get`",
     )
 
 
@@ -147,5 +169,5 @@ def _expect_hello(text: str) -> None:
 if __name__ == "__main__":
     (ROOT / "build").mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as name:
-        world.isolate(Path(name))
-        print("\n".join(measure(FULL, Path(name)).lines()))
+        world.isolate_environment(Path(name))
+        print("\n".join(measure(FULL, Path(name)).format_markdown()))

@@ -1,4 +1,4 @@
-"""Each kind of entry that agents share: durable, folded and readable, in batches and one by one."""
+"""The cost of appending and folding each kind of shared entry, in batches and singly."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from bench.speed import world
-from bench.speed.filling import phrase
-from bench.speed.measure import Samples, say, timed
+from bench.speed.filling import make_phrase
+from bench.speed.measure import Samples, make_timer, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Row, Section
-from waggle.base.clock import SEAL_ENTRIES
+from waggle.base.clock import AUTO_COMMIT_ENTRIES
 from waggle.log.entry import Body
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
@@ -22,167 +22,187 @@ from waggle.state.task_kinds import TaskAdd, TaskEdit, TaskRemove
 
 _LEASE_S = 1800
 _SETTING = (
-    "One agent writes, on a store in a new repository: adds tasks, edits them, claims them, and so"
-    " on down the table, so that every entry has something to act on; what was written is sealed"
-    " now and then, which is not counted. A batch is appended in one transaction and folded in"
-    " another; so is a single entry, which others can read then. The baseline is a table of its own"
-    " in the same folder (SQLite, WAL, synchronous=FULL, no index), into which the very bytes that"
-    " the journal holds are inserted. Both take turns."
+    "One agent writes to a store in a new repository. It adds tasks, edits them, claims them and "
+    "so on down the table, so that every entry has something to act on. Periodic commits are not "
+    "counted. A batch, like a single entry, is appended in one transaction and folded in "
+    "another, after which others can read it. The baseline inserts the journal's exact bytes "
+    "into a plain table in the same directory (SQLite, WAL, synchronous=FULL, no index). The two "
+    "are measured alternately."
 )
 
 
 @dataclass(slots=True)
 class _Round:
-    """So many entries of each kind, one kind after the other."""
+    """One round, which writes `count` entries of each kind in turn."""
 
     count: int
     rng: random.Random
     ids: dict[str, list[str]] = field(default_factory=dict)
-    """What was written in this round so far, by kind."""
+    """The ids written so far in this round, by kind."""
 
-    def words(self) -> str:
-        """Give a title or a value."""
-        return phrase(self.rng, 6)
+    def make_text(self) -> str:
+        """Return a random title or value."""
+        return make_phrase(self.rng, 6)
 
-    def of(self, kind: type[Body]) -> list[str]:
-        """Give the ids of what was written of a kind."""
+    def get_ids(self, kind: type[Body]) -> list[str]:
+        """Return the ids of the entries of `kind` written in this round."""
         return self.ids[kind.KIND]
 
 
-def _adds(now: _Round) -> list[Body]:
-    return [TaskAdd(title=now.words(), labels=("ui",)) for _ in range(now.count)]
+def _build_task_adds(current_round: _Round) -> list[Body]:
+    return [
+        TaskAdd(title=current_round.make_text(), labels=("ui",)) for _ in range(current_round.count)
+    ]
 
 
-def _edits(now: _Round) -> list[Body]:
-    return [TaskEdit(task=one, over=(one,), title=now.words()) for one in now.of(TaskAdd)]
+def _build_task_edits(current_round: _Round) -> list[Body]:
+    return [
+        TaskEdit(task=item, over=(item,), title=current_round.make_text())
+        for item in current_round.get_ids(TaskAdd)
+    ]
 
 
-def _claims(now: _Round) -> list[Body]:
-    return [TaskClaim(task=one, lease_s=_LEASE_S) for one in now.of(TaskAdd)]
+def _build_claims(current_round: _Round) -> list[Body]:
+    return [TaskClaim(task=item, lease_s=_LEASE_S) for item in current_round.get_ids(TaskAdd)]
 
 
-def _renews(now: _Round) -> list[Body]:
-    return [TaskRenew(claim=one, lease_s=_LEASE_S) for one in now.of(TaskClaim)]
+def _build_renewals(current_round: _Round) -> list[Body]:
+    return [TaskRenew(claim=item, lease_s=_LEASE_S) for item in current_round.get_ids(TaskClaim)]
 
 
-def _releases(now: _Round) -> list[Body]:
-    return [TaskRelease(claims=(one,)) for one in now.of(TaskClaim)]
+def _build_releases(current_round: _Round) -> list[Body]:
+    return [TaskRelease(claims=(item,)) for item in current_round.get_ids(TaskClaim)]
 
 
-def _removes(now: _Round) -> list[Body]:
-    pairs = zip(now.of(TaskAdd), now.of(TaskEdit), strict=True)
+def _build_removals(current_round: _Round) -> list[Body]:
+    pairs = zip(current_round.get_ids(TaskAdd), current_round.get_ids(TaskEdit), strict=True)
     return [TaskRemove(task=task, over=(edit,)) for task, edit in pairs]
 
 
-def _facts(now: _Round) -> list[Body]:
+def _build_facts(current_round: _Round) -> list[Body]:
     return [
-        FactAssert(entity=f"service-{n}", attribute="host", value=now.words(), source="README.md")
-        for n in range(now.count)
+        FactAssert(
+            entity=f"service-{n}",
+            attribute="host",
+            value=current_round.make_text(),
+            source="README.md",
+        )
+        for n in range(current_round.count)
     ]
 
 
-def _retracts(now: _Round) -> list[Body]:
+def _build_retractions(current_round: _Round) -> list[Body]:
     return [
-        FactRetract(entity=f"service-{n}", attribute="host", supersedes=(one,))
-        for n, one in enumerate(now.of(FactAssert))
+        FactRetract(entity=f"service-{n}", attribute="host", supersedes=(item,))
+        for n, item in enumerate(current_round.get_ids(FactAssert))
     ]
 
 
-def _joins(now: _Round) -> list[Body]:
-    return [Join(roles=("build",), lease=_LEASE_S) for _ in range(now.count)]
+def _build_joins(current_round: _Round) -> list[Body]:
+    return [Join(roles=("build",), lease=_LEASE_S) for _ in range(current_round.count)]
 
 
-def _leaves(now: _Round) -> list[Body]:
-    return [Leave(reason=now.words()) for _ in range(now.count)]
+def _build_leaves(current_round: _Round) -> list[Body]:
+    return [Leave(reason=current_round.make_text()) for _ in range(current_round.count)]
 
 
-_MAKERS: dict[type[Body], Callable[[_Round], list[Body]]] = {
-    TaskAdd: _adds,
-    TaskEdit: _edits,
-    TaskClaim: _claims,
-    TaskRenew: _renews,
-    TaskRelease: _releases,
-    TaskRemove: _removes,
-    FactAssert: _facts,
-    FactRetract: _retracts,
-    Join: _joins,
-    Leave: _leaves,
+_BODY_BUILDERS: dict[type[Body], Callable[[_Round], list[Body]]] = {
+    TaskAdd: _build_task_adds,
+    TaskEdit: _build_task_edits,
+    TaskClaim: _build_claims,
+    TaskRenew: _build_renewals,
+    TaskRelease: _build_releases,
+    TaskRemove: _build_removals,
+    FactAssert: _build_facts,
+    FactRetract: _build_retractions,
+    Join: _build_joins,
+    Leave: _build_leaves,
 }
-"""What a round writes, in this order."""
+"""The kinds that a round writes, in order."""
 
 
 @dataclass(slots=True)
-class _Taken:
-    """Seconds for one kind: appended and folded, and the same bytes inserted."""
+class _Timings:
+    """The seconds to append and fold one kind, and to insert the same bytes."""
 
-    ours: list[float] = field(default_factory=list)
+    appends: list[float] = field(default_factory=list)
     inserts: list[float] = field(default_factory=list)
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
+def measure(sizes: Sizes, directory: Path) -> Section:
     """Measure every kind."""
-    say("each kind of shared state")
-    world.repository(folder / "kinds")
-    bare = world.Bare(folder / "kinds.db")
-    with world.space_in(folder / "kinds") as space:
-        batches = _rounds(space, bare, sizes.shared_rounds, sizes.batch)
-        singles = _rounds(space, bare, sizes.shared_singles, 1)
+    report_progress("each kind of shared entry")
+    world.create_repository(directory / "kinds")
+    bare = world.PlainSqlite(directory / "kinds.db")
+    with world.open_space(directory / "kinds") as space:
+        batches = _run_rounds(space, bare, sizes.shared_rounds, sizes.batch)
+        singles = _run_rounds(space, bare, sizes.shared_singles, 1)
     bare.db.close()
-    rows = (*_batch_rows(batches, sizes.batch), *_single_rows(singles))
+    rows = (*_build_batch_rows(batches, sizes.batch), *_build_single_rows(singles))
     return Section(title="Shared state", setting=_SETTING, rows=rows)
 
 
-def _rounds(space: LocalSpace, bare: world.Bare, rounds: int, count: int) -> dict[str, _Taken]:
-    """Write so many rounds; give what each kind took."""
-    taken = {kind.KIND: _Taken() for kind in _MAKERS}
-    rng, before = random.Random(count), space.journal.head("main")[0]
+def _run_rounds(
+    space: LocalSpace, bare: world.PlainSqlite, rounds: int, count: int
+) -> dict[str, _Timings]:
+    """Write `rounds` rounds and return the timings for each kind."""
+    timings = {kind.KIND: _Timings() for kind in _BODY_BUILDERS}
+    rng, before = random.Random(count), space.journal.get_head("main")[0]
     for _ in range(rounds):
-        now = _Round(count, rng)
-        for kind, make in _MAKERS.items():
-            drafts = [Draft(body=body) for body in make(now)]
-            _write(space, bare, drafts, now.ids.setdefault(kind.KIND, []), taken[kind.KIND])
-    written = space.journal.head("main")[0] - before
-    assert written == rounds * count * len(_MAKERS), "an entry is missing"
-    return taken
+        current_round = _Round(count, rng)
+        for kind, make in _BODY_BUILDERS.items():
+            drafts = [Draft(body=body) for body in make(current_round)]
+            _time_write(
+                space, bare, drafts, current_round.ids.setdefault(kind.KIND, []), timings[kind.KIND]
+            )
+    written = space.journal.get_head("main")[0] - before
+    assert written == rounds * count * len(_BODY_BUILDERS), "an entry is missing"
+    return timings
 
 
-def _write(
-    space: LocalSpace, bare: world.Bare, drafts: list[Draft], ids: list[str], taken: _Taken
+def _time_write(
+    space: LocalSpace,
+    bare: world.PlainSqlite,
+    drafts: list[Draft],
+    ids: list[str],
+    timings: _Timings,
 ) -> None:
-    def ours() -> None:
-        ids.extend(one.id for one in space.append_all(drafts, world.ANN))
-        space.fresh()  # folds
+    def append_and_fold() -> None:
+        ids.extend(item.id for item in space.append_all(drafts, world.ANN))
+        space.refresh_view()  # folds
 
-    before = space.journal.head("main")[0]
-    if before + len(drafts) - space.journal.sealed("main") >= SEAL_ENTRIES:
-        space.seal()  # it would fall due while time is taken
-    taken.ours.append(timed(ours)())
-    assert space.view.admitted()[space.replica].seq == before + len(drafts), "not all is folded"
-    lines = [line for _, _, line in space.journal.read("main", before)]
-    assert len(lines) == len(drafts), "other bytes are compared"
-    # As the journal does it: one entry, too, is a transaction.
-    taken.inserts.append(timed(lambda: bare.insert_all(lines))())
+    before = space.journal.get_head("main")[0]
+    if before + len(drafts) - space.journal.get_committed_seq("main") >= AUTO_COMMIT_ENTRIES:
+        space.commit_journal()  # Otherwise the commit would fall inside the timing.
+    timings.appends.append(make_timer(append_and_fold)())
+    assert space.view.get_accepted_heads()[space.replica].seq == before + len(drafts), (
+        "not all entries were folded"
+    )
+    lines = [line for _, _, line in space.journal.read_entries("main", before)]
+    assert len(lines) == len(drafts), "the baseline would insert different bytes"
+    # Like the journal, use a transaction even for one entry.
+    timings.inserts.append(make_timer(lambda: bare.insert_all(lines))())
 
 
-def _batch_rows(taken: dict[str, _Taken], count: int) -> list[Row]:
+def _build_batch_rows(timings: dict[str, _Timings], count: int) -> list[Row]:
     return [
         Row(
-            what=f"batches of {count:,} `{kind}`",
-            ours=Samples(tuple(one.ours)).rate(count),
-            baseline=Samples(tuple(one.inserts)).rate(count),
-            against="bare inserts in one transaction",
+            label=f"batches of {count:,} `{kind}`",
+            measured=Samples(tuple(item.appends)).to_rate(count),
+            baseline=Samples(tuple(item.inserts)).to_rate(count),
+            baseline_label="plain inserts in one transaction",
         )
-        for kind, one in taken.items()
+        for kind, item in timings.items()
     ]
 
 
-def _single_rows(taken: dict[str, _Taken]) -> list[Row]:
+def _build_single_rows(timings: dict[str, _Timings]) -> list[Row]:
     return [
         Row(
-            what=f"one `{kind}`",
-            ours=Samples(tuple(one.ours)),
-            baseline=Samples(tuple(one.inserts)),
-            against="one bare insert",
+            label=f"one `{kind}`",
+            measured=Samples(tuple(item.appends)),
+            baseline=Samples(tuple(item.inserts)),
+            baseline_label="one plain insert",
         )
-        for kind, one in taken.items()
+        for kind, item in timings.items()
     ]

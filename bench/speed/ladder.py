@@ -1,4 +1,4 @@
-"""Logs of a rising number of votes, each in a repository of its own, all sealed."""
+"""Builds committed logs with increasing numbers of votes, each in its own repository."""
 
 from __future__ import annotations
 
@@ -7,41 +7,43 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bench.speed import world
-from bench.speed.measure import say
+from bench.speed.measure import report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.world import Poll
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Step:
-    """One log: how many votes it holds, how many entries in all, on what, and where."""
+class VoteLog:
+    """One log: its numbers of votes and entries, its poll and its directory."""
 
     votes: int
     entries: int
     poll: Poll
-    folder: Path
+    directory: Path
 
 
-def build(sizes: Sizes, folder: Path) -> list[Step]:
-    """Write the logs. No voter votes twice on a candidate, so every vote is there to be counted."""
-    return [_step(sizes, votes, folder / f"votes-{votes}") for votes in sizes.ladder]
+def build_vote_logs(sizes: Sizes, directory: Path) -> list[VoteLog]:
+    """Write the logs. No voter votes twice on a candidate, so every vote counts."""
+    return [
+        _build_vote_log(sizes, votes, directory / f"votes-{votes}") for votes in sizes.vote_counts
+    ]
 
 
-def _step(sizes: Sizes, votes: int, folder: Path) -> Step:
-    say(f"writing and sealing {votes:,} votes")
+def _build_vote_log(sizes: Sizes, votes: int, directory: Path) -> VoteLog:
+    report_progress(f"writing and committing {votes:,} votes")
     per_task = sizes.voters * sizes.candidates
     tasks = -(-votes // per_task)
-    world.repository(folder)
-    with world.space_in(folder) as space:
-        poll = world.propose(space, tasks, sizes.candidates, sizes.voters, sizes.families)
-        left = votes
-        for cast in poll.rounds(random.Random(votes)):
-            space.write(cast[:left])
-            left -= min(left, len(cast))
-            if not left:
+    world.create_repository(directory)
+    with world.open_space(directory) as space:
+        poll = world.create_poll(space, tasks, sizes.candidates, sizes.voters, sizes.families)
+        remaining = votes
+        for cast in poll.iter_rounds(random.Random(votes)):
+            space.write(cast[:remaining])
+            remaining -= min(remaining, len(cast))
+            if not remaining:
                 break
-        assert not left, "there are fewer pairs of voters and candidates than votes"
-        space.seal()
-        entries = space.journal.head("main")[0]
-        assert space.journal.sealed("main") == entries
-    return Step(votes=votes, entries=entries, poll=poll, folder=folder)
+        assert not remaining, "there are fewer pairs of voters and candidates than votes"
+        space.commit_journal()
+        entries = space.journal.get_head("main")[0]
+        assert space.journal.get_committed_seq("main") == entries
+    return VoteLog(votes=votes, entries=entries, poll=poll, directory=directory)

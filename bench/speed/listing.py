@@ -1,4 +1,4 @@
-"""The task set: the ready list of few and of many open tasks."""
+"""Task queries: the ready list with few and with many open tasks."""
 
 from __future__ import annotations
 
@@ -6,81 +6,91 @@ import random
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from bench.speed.filling import BEGAN_MS, compare, filled, id_of, phrase, stamp
-from bench.speed.measure import Samples, Work, say, timed
+from bench.speed.filling import (
+    START_MS,
+    build_view,
+    compare_sizes,
+    make_entry_id,
+    make_phrase,
+    make_timestamp,
+)
+from bench.speed.measure import Samples, Timer, make_timer, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Row, Section
-from waggle.state.similar import similar
+from waggle.state.similar import find_similar_tasks
 from waggle.state.task_kinds import TaskAdd
-from waggle.state.task_lists import ready
+from waggle.state.task_lists import list_ready_tasks
 from waggle.view.view import View
 
-_SHOWN = 20
+_LIST_LENGTH = 20
 _LABEL = "ui"
-_WORDS = 6
-_FLAT = 2.0
-"""How many times as much a list of the most tasks may cost as one of the fewest."""
+_TITLE_LENGTH = 6
+_MAX_COST_RATIO = 2.0
+"""How many times slower a list may be with the most tasks than with the fewest."""
 _SETTING = (
-    "All tasks are open; one in ten waits for another, one in five has the label that is asked for,"
-    " and priorities and titles are drawn by chance. A list has {shown} tasks. Both sizes take"
-    " turns. The ready list is to cost what it shows, however many tasks there are; that of a label"
-    " gathers the tasks which have it, and titles are compared with those that share rare words, up"
-    " to a limit."
+    "All tasks are open. One in ten depends on another, one in five has the requested label, and "
+    "priorities and titles are random. A list has {shown} tasks. The two sizes are measured "
+    "alternately. The cost of the ready list should depend only on its length, not on the number "
+    "of tasks. Filtering by label collects all tasks with that label. A title is compared with a "
+    "limited number of titles that share its rare words."
 )
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
+def measure(sizes: Sizes, directory: Path) -> Section:
     """Measure every read on the views of all sizes."""
     views, folds = dict[int, View](), list[Row]()
     for count in sizes.open_tasks:
-        say(f"folding {count:,} open tasks")
-        place = folder / f"tasks-{count}"
-        view, took = filled(place, _tasks(count))
-        (found,) = view.db.execute("SELECT count(*) FROM task WHERE state = 'open'").fetchone()
-        assert found == count, "a task is missing"
+        report_progress(f"folding {count:,} open tasks")
+        view_dir = directory / f"tasks-{count}"
+        view, elapsed = build_view(view_dir, _generate_tasks(count))
+        (stored,) = view.db.execute("SELECT count(*) FROM task WHERE state = 'open'").fetchone()
+        assert stored == count, "a task is missing"
         views[count] = view
-        rate = Samples((took,)).rate(count)
-        folds.append(Row(what=f"folding {count:,} `task.add`", ours=rate))
-    asked = (
-        ("the ready list of {} open tasks", _ready(views, ()), _FLAT),
-        ("the ready list of a label, {} open tasks", _ready(views, (_LABEL,)), None),
-        ("titles like a new one's, {} open tasks", _similar(views), None),
+        rate = Samples((elapsed,)).to_rate(count)
+        folds.append(Row(label=f"folding {count:,} `task.add`", measured=rate))
+    cases = (
+        ("the ready list, {} open tasks", _make_ready_timers(views, ()), _MAX_COST_RATIO),
+        ("the ready list for a label, {} open tasks", _make_ready_timers(views, (_LABEL,)), None),
+        ("finding similar titles, {} open tasks", _make_similarity_timers(views), None),
     )
-    rows = [compare(what, sizes.shared_reads, works, most) for what, works, most in asked]
+    rows = [
+        compare_sizes(label, sizes.shared_reads, reads, max_ratio)
+        for label, reads, max_ratio in cases
+    ]
     for view in views.values():
         view.close()
-    setting = _SETTING.format(shown=_SHOWN)
-    return Section(title="The task set", setting=setting, rows=(*rows, *folds))
+    setting = _SETTING.format(shown=_LIST_LENGTH)
+    return Section(title="Tasks", setting=setting, rows=(*rows, *folds))
 
 
-def _tasks(count: int) -> Iterator[TaskAdd]:
+def _generate_tasks(count: int) -> Iterator[TaskAdd]:
     rng = random.Random(count)
     for number in range(count):
-        waits = number and rng.random() < 0.1
+        has_dependency = number and rng.random() < 0.1
         yield TaskAdd(
-            title=phrase(rng, _WORDS),
+            title=make_phrase(rng, _TITLE_LENGTH),
             priority=rng.randrange(10),
             labels=(_LABEL,) if rng.random() < 0.2 else (),
-            depends=(id_of(rng.randrange(number)),) if waits else (),
+            depends=(make_entry_id(rng.randrange(number)),) if has_dependency else (),
         )
 
 
-def _ready(views: Mapping[int, View], labels: Sequence[str]) -> dict[int, Work]:
-    def reader(view: View) -> Work:
-        assert len(ready(view.db, BEGAN_MS, _SHOWN, labels)) > 0
-        return timed(lambda: ready(view.db, BEGAN_MS, _SHOWN, labels))
+def _make_ready_timers(views: Mapping[int, View], labels: Sequence[str]) -> dict[int, Timer]:
+    def reader(view: View) -> Timer:
+        assert len(list_ready_tasks(view.db, START_MS, _LIST_LENGTH, labels)) > 0
+        return make_timer(lambda: list_ready_tasks(view.db, START_MS, _LIST_LENGTH, labels))
 
     return {count: reader(view) for count, view in views.items()}
 
 
-def _similar(views: Mapping[int, View]) -> dict[int, Work]:
-    rng, before = random.Random(1), (stamp(max(views)), "")
+def _make_similarity_timers(views: Mapping[int, View]) -> dict[int, Timer]:
+    rng, before = random.Random(1), (make_timestamp(max(views)), "")
 
-    def reader(view: View) -> Work:
-        def read() -> float:
-            title = phrase(rng, _WORDS)
-            return timed(lambda: similar(view.db, title, before))()
+    def reader(view: View) -> Timer:
+        def time_query() -> float:
+            title = make_phrase(rng, _TITLE_LENGTH)
+            return make_timer(lambda: find_similar_tasks(view.db, title, before))()
 
-        return read
+        return time_query
 
     return {count: reader(view) for count, view in views.items()}

@@ -1,4 +1,4 @@
-"""The live path: from an append here to the view of another process, against the bare parts."""
+"""Gossip latency: from an append to another process's view, compared with the plain parts."""
 
 from __future__ import annotations
 
@@ -15,108 +15,143 @@ from time import perf_counter
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from bench.speed import clones, world
-from bench.speed.child import answer
-from bench.speed.measure import Samples, Work, alternate, say, timed
+from bench.speed.child import read_child_line
+from bench.speed.measure import Samples, Timer, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row
 from waggle.choice.votes import Vote
 from waggle.git.program import EMPTY_TREE
 from waggle.git.remote import Remote
 from waggle.log.entry import Agent
-from waggle.log.line import line
+from waggle.log.line import prepend_timestamp
 from waggle.space import Draft, LocalSpace
-from waggle.sync.node import open_node
+from waggle.sync.node import create_daemon
 
-_AGAINST = "a bare durable insert, then a bare Zenoh message to another process"
-_GIT = "`git commit-tree`, `git push` there and `git fetch` here"
+_PLAIN_BASELINE = "a plain durable insert, then a plain Zenoh message to another process"
+_GIT_BASELINE = "`git commit-tree` and `git push` on the sender, `git fetch` on the receiver"
 
 
-def measure(sizes: Sizes, place: Path) -> tuple[Row, ...]:
-    """Measure it live and by git."""
-    say("the live path")
-    pair = _Pair(sizes, place)
-    with clones.meeting():
-        library, bare = asyncio.run(_beside_node(sizes.live, pair))
-        command, bare_too = _beside_process(sizes.live, pair)
-    synced, plain = _by_git(sizes.git_syncs, pair)
-    both = (Goal(limit=2), Goal(limit=1e-3, of="figure"))
+def measure(sizes: Sizes, work_dir: Path) -> tuple[Row, ...]:
+    """Measure the latency through gossip and through git."""
+    report_progress("gossip")
+    pair = _ClonePair(sizes, work_dir)
+    with clones.shared_discovery_dir():
+        library, bare = asyncio.run(_measure_in_daemon_process(sizes.gossip_entries, pair))
+        command, bare_too = _measure_with_separate_daemon(sizes.gossip_entries, pair)
+    synced, plain = _measure_git_sync(sizes.git_syncs, pair)
+    goals = (Goal(limit=2), Goal(limit=1e-3, of="figure"))
     return (
-        Row(what="a vote, from its append where the node runs to the view of another process",
-            ours=library, baseline=bare, against=_AGAINST, goals=both),
-        Row(what="the same, 99th percentile", ours=library.p99, baseline=bare.p99,
-            against=_AGAINST),
-        Row(what="of the first, signing a message and verifying it, with nothing around",
-            ours=_signed(sizes.live)),
-        Row(what="from its append in a process beside the node", ours=command, baseline=bare_too,
-            against=_AGAINST),
-        Row(what="the first, beside git", ours=library, baseline=plain, against=_GIT),
-        Row(what="the same without the live path: both sync", ours=synced, baseline=plain,
-            against=_GIT),
-    )  # fmt: skip
+        Row(
+            label=(
+                "a vote, from its append in the sync daemon's process to the view of another "
+                "process"
+            ),
+            measured=library,
+            baseline=bare,
+            baseline_label=_PLAIN_BASELINE,
+            goals=goals,
+        ),
+        Row(
+            label="the same, 99th percentile",
+            measured=library.p99,
+            baseline=bare.p99,
+            baseline_label=_PLAIN_BASELINE,
+        ),
+        Row(
+            label="signing and verifying a message alone, which is part of the first row",
+            measured=_measure_signing(sizes.gossip_entries),
+        ),
+        Row(
+            label="from its append in a process other than the sync daemon's",
+            measured=command,
+            baseline=bare_too,
+            baseline_label=_PLAIN_BASELINE,
+        ),
+        Row(
+            label="the first row, compared with git",
+            measured=library,
+            baseline=plain,
+            baseline_label=_GIT_BASELINE,
+        ),
+        Row(
+            label="the same without gossip, with both sides syncing",
+            measured=synced,
+            baseline=plain,
+            baseline_label=_GIT_BASELINE,
+        ),
+    )
 
 
-def _signed(number: int) -> Samples:
-    """Sign a message and verify it: nothing counts without."""
+def _measure_signing(number: int) -> Samples:
+    """Measure signing and verifying a message, which every accepted entry needs."""
     key, message = Ed25519PrivateKey.generate(), bytes(400)
     public = key.public_key()
-    (samples,) = alternate(number, timed(lambda: public.verify(key.sign(message), message)))
+    (samples,) = measure_alternately(
+        number, make_timer(lambda: public.verify(key.sign(message), message))
+    )
     return samples
 
 
-class _Pair:
-    """Two clones that both hold a poll, and the votes that one sends to the other."""
+class _ClonePair:
+    """Two clones that share a poll, and the votes that one sends to the other."""
 
-    def __init__(self, sizes: Sizes, place: Path) -> None:
-        self.place = place
-        self.hub = clones.hub(place, "pair.git")
-        self.sender, self.hearer = clones.clones(place, "sender", "hearer")
-        with world.space_in(self.sender) as writer, world.space_in(self.hearer) as reader:
-            self._poll = world.propose(writer, 1, sizes.candidates, sizes.voters, sizes.families)
-            clones.sync(writer, self.hub)
-            clones.sync(reader, self.hub)
+    def __init__(self, sizes: Sizes, work_dir: Path) -> None:
+        self.work_dir = work_dir
+        self.hub = clones.create_bare_remote(work_dir, "pair.git")
+        self.sender, self.receiver = clones.create_clones(work_dir, "sender", "hearer")
+        with world.open_space(self.sender) as writer, world.open_space(self.receiver) as reader:
+            self._poll = world.create_poll(
+                writer, 1, sizes.candidates, sizes.voters, sizes.families
+            )
+            clones.sync_once(writer, self.hub)
+            clones.sync_once(reader, self.hub)
         self.sent = 1 + sizes.candidates
-        """Entries of the sender's log."""
+        """The number of entries in the sender's log."""
 
-    def vote(self) -> tuple[Vote, Agent]:
-        """Give the vote that comes next."""
+    def make_vote(self) -> tuple[Vote, Agent]:
+        """Return the next vote and its voter."""
         number = self.sent
         (candidates,) = self._poll.candidates
         chosen = candidates[(number // self._poll.voters + number) % len(candidates)]
-        return Vote(candidate=chosen, score=100), self._poll.voter(number % self._poll.voters)
+        return Vote(candidate=chosen, score=100), self._poll.get_voter(number % self._poll.voters)
 
     def send(self, space: LocalSpace) -> float:
-        """Append the next vote; give the moment before."""
-        vote, by = self.vote()
+        """Append the next vote and return the time just before."""
+        vote, by = self.make_vote()
         self.sent += 1
-        began = perf_counter()
+        started_at = perf_counter()
         space.append(Draft(body=vote), by)
-        return began
+        return started_at
 
 
-async def _beside_node(number: int, pair: _Pair) -> tuple[Samples, Samples]:
-    """Append where the node runs, as a program does that uses the library."""
-    ours, theirs = list[float](), list[float]()
-    node = open_node(
-        lambda _: world.space_in(pair.sender), ["main"], str(pair.sender), os.environ, offline=True
+async def _measure_in_daemon_process(number: int, pair: _ClonePair) -> tuple[Samples, Samples]:
+    """Measure appends in the sync daemon's process, as by a program that uses the library."""
+    latencies, reference = list[float](), list[float]()
+    daemon = create_daemon(
+        lambda _: world.open_space(pair.sender),
+        ["main"],
+        str(pair.sender),
+        os.environ,
+        offline=True,
     )
     first = str(pair.sent + 1)
     with (
-        clones.peers(("peers", "node", str(pair.hearer), "1", first, "1")) as (hearer,),
-        _bare(pair, "beside-node.db") as bare,
-        world.space_in(pair.sender) as space,
+        clones.run_peers(("peers", "node", str(pair.receiver), "1", first, "1")) as (receiver,),
+        _open_plain_baseline(pair, "beside-node.db") as bare,
+        world.open_space(pair.sender) as space,
     ):
-        async with node.running():
-            await asyncio.to_thread(answer, hearer)
-            await clones.met(node, 1)
+        async with daemon.serve():
+            await asyncio.to_thread(read_child_line, receiver)
+            await clones.wait_for_peers(daemon, 1)
             for _ in range(number):
-                began = pair.send(space)
-                ours.append(float(await _heard(hearer)) - began)
-                theirs.append(bare())
-    return Samples(tuple(ours)), Samples(tuple(theirs))
+                started_at = pair.send(space)
+                latencies.append(float(await _read_line_async(receiver)) - started_at)
+                reference.append(bare())
+    return Samples(tuple(latencies)), Samples(tuple(reference))
 
 
-async def _heard(process: subprocess.Popen[str]) -> str:
-    """Wait for a process's answer on the loop: a thread for it would take the node's time."""
+async def _read_line_async(process: subprocess.Popen[str]) -> str:
+    """Read a process's next line on the event loop. A thread would slow down the daemon."""
     assert process.stdout is not None
     loop, ready = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(process.stdout, ready.set)
@@ -124,80 +159,87 @@ async def _heard(process: subprocess.Popen[str]) -> str:
         await ready.wait()
     finally:
         loop.remove_reader(process.stdout)
-    return answer(process)
+    return read_child_line(process)
 
 
-def _beside_process(number: int, pair: _Pair) -> tuple[Samples, Samples]:
-    """Append while the node runs in a process of its own, as commands do."""
+def _measure_with_separate_daemon(number: int, pair: _ClonePair) -> tuple[Samples, Samples]:
+    """Measure appends while the sync daemon runs in its own process, as with commands."""
     first = str(pair.sent + 1)
     with (
-        clones.peers(
+        clones.run_peers(
             ("peers", "node", str(pair.sender), "1", str(clones.NEVER), "1"),
-            ("peers", "node", str(pair.hearer), "1", first, "1"),
-        ) as (node, hearer),
-        _bare(pair, "beside-process.db") as bare,
-        world.space_in(pair.sender) as space,
+            ("peers", "node", str(pair.receiver), "1", first, "1"),
+        ) as (daemon, receiver),
+        _open_plain_baseline(pair, "beside-process.db") as bare,
+        world.open_space(pair.sender) as space,
     ):
-        answer(node)
-        answer(hearer)
+        read_child_line(daemon)
+        read_child_line(receiver)
 
-        def ours() -> float:
-            began = pair.send(space)
-            return float(answer(hearer)) - began
+        def time_delivery() -> float:
+            started_at = pair.send(space)
+            return float(read_child_line(receiver)) - started_at
 
-        mine, theirs = alternate(number, ours, bare)
-    return mine, theirs
+        measured, reference = measure_alternately(number, time_delivery, bare)
+    return measured, reference
 
 
 @contextmanager
-def _bare(pair: _Pair, name: str) -> Iterator[Work]:
-    """Give the bare parts: insert as many bytes durably, then say them to another process."""
-    vote, by = pair.vote()
-    same = line(time.time_ns(), world.pending(by, vote).encoded)
-    table = world.Bare(pair.place / name)
-    with clones.bare_session() as (publisher, process):
+def _open_plain_baseline(pair: _ClonePair, name: str) -> Iterator[Timer]:
+    """Yield a timer that inserts the same bytes durably and sends them to another process."""
+    vote, by = pair.make_vote()
+    payload = prepend_timestamp(time.time_ns(), world.encode_vote(by, vote).encoded)
+    table = world.PlainSqlite(pair.work_dir / name)
+    with clones.open_bare_session() as (publisher, process):
 
-        def once() -> float:
-            began = perf_counter()
-            table.insert(same)
-            publisher.put(same)
-            return float(answer(process)) - began
+        def time_delivery() -> float:
+            started_at = perf_counter()
+            table.insert(payload)
+            publisher.put(payload)
+            return float(read_child_line(process)) - started_at
 
-        yield once
+        yield time_delivery
     table.db.close()
 
 
-def _by_git(number: int, pair: _Pair) -> tuple[Samples, ...]:
-    """Sync on both sides; and git alone, with a commit instead of an entry."""
-    with world.space_in(pair.sender) as writer, world.space_in(pair.hearer) as reader:
+def _measure_git_sync(number: int, pair: _ClonePair) -> tuple[Samples, ...]:
+    """Measure a sync on both sides, and plain git with a commit instead of an entry."""
+    with world.open_space(pair.sender) as writer, world.open_space(pair.receiver) as reader:
 
-        def ours() -> None:
+        def send_and_sync() -> None:
             pair.send(writer)
-            clones.sync(writer, pair.hub)
-            clones.sync(reader, pair.hub)
-            reader.fresh()
-            assert reader.view.admitted()[writer.replica].seq == pair.sent
+            clones.sync_once(writer, pair.hub)
+            clones.sync_once(reader, pair.hub)
+            reader.refresh_view()
+            assert reader.view.get_accepted_heads()[writer.replica].seq == pair.sent
 
-        plain = _Plain(pair.sender, pair.hearer, pair.hub)
-        for once in (ours, plain.carry):
-            once()  # what was said live before comes along with the first
-        return alternate(number, timed(ours), timed(plain.carry))
+        plain = _PlainGitTransfer(pair.sender, pair.receiver, pair.hub)
+        for transfer in (send_and_sync, plain.transfer):
+            transfer()  # The first sync also carries everything that was gossiped before.
+        return measure_alternately(number, make_timer(send_and_sync), make_timer(plain.transfer))
 
 
-class _Plain:
-    """Carries empty commits from one repository to another, by git alone."""
+class _PlainGitTransfer:
+    """Transfers empty commits from one repository to another with plain git."""
 
-    def __init__(self, sender: Path, hearer: Path, hub: Remote) -> None:
+    def __init__(self, sender: Path, receiver: Path, hub: Remote) -> None:
         self._sender = sender
-        self._hearer = hearer
-        self._hub = hub.where
-        self._tip = world.git(sender, "rev-parse", "HEAD")
+        self._receiver = receiver
+        self._hub = hub.location
+        self._tip = world.run_git(sender, "rev-parse", "HEAD")
         self._numbers = count(1)
 
-    def carry(self) -> None:
-        """Carry one more."""
-        words = ("commit-tree", EMPTY_TREE, "-p", self._tip, "-m", f"line {next(self._numbers)}")
-        self._tip = world.git(self._sender, *words)
-        world.git(self._sender, "push", "--quiet", self._hub, f"{self._tip}:refs/heads/plain")
+    def transfer(self) -> None:
+        """Transfer one more commit."""
+        arguments = (
+            "commit-tree",
+            EMPTY_TREE,
+            "-p",
+            self._tip,
+            "-m",
+            f"line {next(self._numbers)}",
+        )
+        self._tip = world.run_git(self._sender, *arguments)
+        world.run_git(self._sender, "push", "--quiet", self._hub, f"{self._tip}:refs/heads/plain")
         spec = "+refs/heads/plain:refs/remotes/plain"
-        world.git(self._hearer, "fetch", "--quiet", self._hub, spec)
+        world.run_git(self._receiver, "fetch", "--quiet", self._hub, spec)

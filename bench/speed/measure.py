@@ -1,4 +1,4 @@
-"""Timing: what is compared takes turns (A B A B), because machines are noisy and drift."""
+"""Timing helpers. Compared operations alternate (A B A B), because machines are noisy and drift."""
 
 from __future__ import annotations
 
@@ -8,32 +8,32 @@ from dataclasses import dataclass
 from statistics import median, quantiles
 from time import perf_counter
 
-_SECONDS = ((1.0, "s"), (1e-3, "ms"), (1e-6, "µs"), (1e-9, "ns"))
+_TIME_UNITS = ((1.0, "s"), (1e-3, "ms"), (1e-6, "µs"), (1e-9, "ns"))
 
 
-def _three_digits(value: float) -> str:
+def _format_three_digits(value: float) -> str:
     if value == 0:
         return "0"
     digits = 0 if abs(value) >= 100 else 1 if abs(value) >= 10 else 2
     return f"{value:,.{digits}f}"
 
 
-def _scaled(value: float, unit: str) -> tuple[float, str]:
-    """Give the factor and the name of the unit in which a value reads best."""
+def _choose_unit(value: float, unit: str) -> tuple[float, str]:
+    """Return the scale and name of the most readable unit for `value`."""
     if unit != "s":
         return 1.0, unit
-    return next(((scale, name) for scale, name in _SECONDS if value >= scale), _SECONDS[-1])
+    return next(((scale, name) for scale, name in _TIME_UNITS if value >= scale), _TIME_UNITS[-1])
 
 
-def spoken(value: float, unit: str) -> str:
-    """Give a value in a unit that reads well: seconds become ms, µs or ns."""
-    scale, name = _scaled(value, unit)
-    return f"{_three_digits(value / scale)} {name}"
+def format_quantity(value: float, unit: str) -> str:
+    """Format a value in a readable unit. Seconds may become ms, µs or ns."""
+    scale, name = _choose_unit(value, unit)
+    return f"{_format_three_digits(value / scale)} {name}"
 
 
 @dataclass(frozen=True, slots=True)
 class Samples:
-    """What repeated measuring gave, in one unit; seconds unless said otherwise."""
+    """The results of repeated measurements in one unit, by default seconds."""
 
     values: tuple[float, ...]
     unit: str = "s"
@@ -44,62 +44,64 @@ class Samples:
 
     @property
     def n(self) -> int:
-        """How many repetitions."""
+        """The number of repetitions."""
         return len(self.values)
 
     @property
     def median(self) -> float:
-        """The figure that counts."""
+        """The median, which is the reported figure."""
         return median(self.values)
 
     @property
     def p99(self) -> Samples:
-        """What 99 of 100 repetitions did not exceed."""
+        """The 99th percentile, as a single sample."""
         if self.n == 1:
             return self
         return Samples((quantiles(self.values, n=100, method="inclusive")[98],), self.unit)
 
-    def each(self, change: Callable[[float], float], unit: str) -> Samples:
-        """Give the same repetitions in another unit."""
-        return Samples(tuple(change(value) for value in self.values), unit)
+    def convert(self, function: Callable[[float], float], unit: str) -> Samples:
+        """Return the same samples converted to another unit."""
+        return Samples(tuple(function(value) for value in self.values), unit)
 
-    def per(self, count: int) -> Samples:
-        """Give seconds for `count` things as seconds for one."""
-        return self.each(lambda seconds: seconds / count, self.unit)
+    def per_item(self, count: int) -> Samples:
+        """Convert seconds for `count` items into seconds per item."""
+        return self.convert(lambda seconds: seconds / count, self.unit)
 
-    def rate(self, count: int, what: str = "entries/s") -> Samples:
-        """Give seconds for `count` things as things in a second."""
-        return self.each(lambda seconds: count / seconds, what)
+    def to_rate(self, count: int, unit: str = "entries/s") -> Samples:
+        """Convert seconds for `count` items into items per second."""
+        return self.convert(lambda seconds: count / seconds, unit)
 
     def __str__(self) -> str:
         if self.n == 1:
-            return spoken(self.median, self.unit)
-        scale, name = _scaled(self.median, self.unit)
-        low, high = (_three_digits(end / scale) for end in (min(self.values), max(self.values)))
-        return f"{_three_digits(self.median / scale)} {name} ({low} to {high})"
+            return format_quantity(self.median, self.unit)
+        scale, name = _choose_unit(self.median, self.unit)
+        low, high = (
+            _format_three_digits(end / scale) for end in (min(self.values), max(self.values))
+        )
+        return f"{_format_three_digits(self.median / scale)} {name} ({low} to {high})"
 
 
-Work = Callable[[], float]
-"""Does one repetition and gives the seconds that count; what is not counted it does before."""
+Timer = Callable[[], float]
+"""Performs one repetition and returns the seconds that count, excluding any preparation."""
 
 
-def timed(work: Callable[[], object]) -> Work:
-    """Count the whole of `work`."""
+def make_timer(work: Callable[[], object]) -> Timer:
+    """Return a timer that measures all of `work`."""
 
     def run() -> float:
-        began = perf_counter()
+        started_at = perf_counter()
         work()
-        return perf_counter() - began
+        return perf_counter() - started_at
 
     return run
 
 
-def alternate(repetitions: int, *works: Work) -> tuple[Samples, ...]:
-    """Let the works take turns so many times; give what each took."""
-    rounds = [[work() for work in works] for _ in range(repetitions)]
+def measure_alternately(repetitions: int, *timers: Timer) -> tuple[Samples, ...]:
+    """Run the timers in turn `repetitions` times, and return each one's samples."""
+    rounds = [[timer() for timer in timers] for _ in range(repetitions)]
     return tuple(Samples(tuple(column)) for column in zip(*rounds, strict=True))
 
 
-def say(text: str) -> None:
-    """Tell whoever waits what is being done."""
+def report_progress(text: str) -> None:
+    """Print a progress message to stderr."""
     print(text, file=sys.stderr, flush=True)

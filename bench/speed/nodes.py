@@ -1,4 +1,4 @@
-"""Nodes: what an idle one costs, and a flood of entries that many hear."""
+"""Sync daemon benchmarks: the cost of an idle one, and a flood of entries to many receivers."""
 
 from __future__ import annotations
 
@@ -12,86 +12,106 @@ from pathlib import Path
 from time import perf_counter
 
 from bench.speed import clones, world
-from bench.speed.child import answer
+from bench.speed.child import read_child_line
 from bench.speed.commands import WAGGLE
-from bench.speed.measure import Samples, say, timed
+from bench.speed.measure import Samples, make_timer, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Row
 from waggle.space import Draft
 from waggle.state.tasks import TaskAdd
 
 _PROC = Path("/proc")
-_UP_S = 30.0
+_SHUTDOWN_TIMEOUT_S = 30.0
 
 
-def measure(sizes: Sizes, place: Path) -> tuple[Row, ...]:
-    """Measure both."""
-    floods = [row for number, size in sizes.floods for row in _flood(sizes, place, number, size)]
-    return (*_idle(sizes, place), *floods)
+def measure(sizes: Sizes, work_dir: Path) -> tuple[Row, ...]:
+    """Measure an idle daemon and the floods."""
+    floods = [
+        row
+        for number, size in sizes.floods
+        for row in _measure_flood(sizes, work_dir, number, size)
+    ]
+    return (*_measure_idle(sizes, work_dir), *floods)
 
 
 # --- idle -----------------------------------------------------------------------------------
 
 
-def _idle(sizes: Sizes, place: Path) -> tuple[Row, ...]:
-    """Look at a node that another one sees, and that syncs with a remote, while nothing happens."""
+def _measure_idle(sizes: Sizes, work_dir: Path) -> tuple[Row, ...]:
+    """Measure an idle sync daemon that has one peer and syncs with a remote."""
     if not (_PROC / "self" / "stat").exists():
-        say("an idle node is not measured: this system has no /proc")
+        report_progress("skipping the idle sync daemon: this system has no /proc")
         return ()
-    say("an idle node")
-    hub = clones.hub(place, "idle.git")
-    folders = clones.clones(place, "idle", "idle-too")
+    report_progress("an idle sync daemon")
+    hub = clones.create_bare_remote(work_dir, "idle.git")
+    directories = clones.create_clones(work_dir, "idle", "idle-too")
     with (
-        clones.meeting(),
-        _up(folders[0], hub.where) as node,
-        _up(folders[1], hub.where),
-        clones.bare_session() as (_, process),
+        clones.shared_discovery_dir(),
+        _run_daemon(directories[0], hub.location) as daemon_pid,
+        _run_daemon(directories[1], hub.location),
+        clones.open_bare_session() as (_, process),
     ):
-        pids = (node, process.pid)
-        looks = [_load(pids, sizes.idle_s) for _ in range(sizes.idles)]
-        mine, theirs = (Samples(column, "%") for column in zip(*looks, strict=True))
-        memory, bare = (Samples((_resident(pid),), "MiB") for pid in pids)
-    against = "a Python process with a bare Zenoh session"
+        pids = (daemon_pid, process.pid)
+        loads = [_measure_cpu_load(pids, sizes.idle_s) for _ in range(sizes.idles)]
+        measured, reference = (Samples(column, "%") for column in zip(*loads, strict=True))
+        memory, bare = (Samples((_read_resident_mib(pid),), "MiB") for pid in pids)
+    against = "a Python process with a plain Zenoh session"
     return (
-        Row(what="an idle `waggle up` beside another and a remote: of one core's time, with its"
-            " git", ours=mine, baseline=theirs, against=against),
-        Row(what="the same: memory (resident set)", ours=memory, baseline=bare, against=against),
-    )  # fmt: skip
+        Row(
+            label=(
+                "an idle `waggle up` with one peer and a remote: share of one core, including git"
+            ),
+            measured=measured,
+            baseline=reference,
+            baseline_label=against,
+        ),
+        Row(
+            label="the same: memory (resident set)",
+            measured=memory,
+            baseline=bare,
+            baseline_label=against,
+        ),
+    )
 
 
 @contextmanager
-def _up(folder: Path, remote: str) -> Iterator[int]:
-    """Run a node as users do; give its process."""
+def _run_daemon(directory: Path, remote: str) -> Iterator[int]:
+    """Run `waggle up` as a user would, and yield its process id."""
     with subprocess.Popen(
-        (WAGGLE, "up", remote), cwd=folder, stdout=subprocess.PIPE, text=True
+        (WAGGLE, "up", remote), cwd=directory, stdout=subprocess.PIPE, text=True
     ) as process:
         try:
             assert process.stdout is not None
-            assert " open " in process.stdout.readline(), "the node did not open"
+            assert " open " in process.stdout.readline(), "the sync daemon did not start"
             yield process.pid
             process.send_signal(signal.SIGTERM)
-            assert process.wait(_UP_S) == 0, "the node did not end well"
+            assert process.wait(_SHUTDOWN_TIMEOUT_S) == 0, (
+                "the sync daemon did not exit successfully"
+            )
         finally:
             process.kill()
 
 
-def _load(pids: Sequence[int], seconds: float) -> tuple[float, ...]:
-    """Give how much of a core each process and its children take for so long, in percent."""
-    before = [_cpu_s(pid) for pid in pids]
-    took = timed(lambda: time.sleep(seconds))()
-    return tuple(100 * (_cpu_s(pid) - was) / took for pid, was in zip(pids, before, strict=True))
+def _measure_cpu_load(pids: Sequence[int], seconds: float) -> tuple[float, ...]:
+    """Return the percentage of a core that each process and its children use over `seconds`."""
+    before = [_read_cpu_seconds(pid) for pid in pids]
+    elapsed = make_timer(lambda: time.sleep(seconds))()
+    return tuple(
+        100 * (_read_cpu_seconds(pid) - cpu_before) / elapsed
+        for pid, cpu_before in zip(pids, before, strict=True)
+    )
 
 
-def _cpu_s(pid: int) -> float:
-    """Give the seconds that a process, and the children that it waited for, have computed."""
-    # proc(5): the name, in brackets, may hold anything; fields 14 to 17 are utime, stime, cutime
-    # and cstime in clock ticks.
+def _read_cpu_seconds(pid: int) -> float:
+    """Return the CPU time of a process and of the children that it has waited for."""
+    # See proc(5): the name in parentheses may contain anything, and fields 14 to 17 are utime,
+    # stime, cutime and cstime in clock ticks.
     fields = (_PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
     return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
-def _resident(pid: int) -> float:
-    """Give the MiB that a process has in memory."""
+def _read_resident_mib(pid: int) -> float:
+    """Return a process's resident memory in MiB."""
     rows = (_PROC / str(pid) / "status").read_text().splitlines()
     (kib,) = (int(row.split()[1]) for row in rows if row.startswith("VmRSS:"))
     return kib / 1024
@@ -100,55 +120,65 @@ def _resident(pid: int) -> float:
 # --- a flood --------------------------------------------------------------------------------
 
 
-def _flood(sizes: Sizes, place: Path, number: int, size: int) -> tuple[Row, ...]:
-    """Append as fast as it goes while many nodes listen, until the last of them has it all."""
-    say(f"{number:,} entries by {size}, to {sizes.receivers} receivers")
+def _measure_flood(sizes: Sizes, work_dir: Path, number: int, size: int) -> tuple[Row, ...]:
+    """Append at full speed while many daemons listen, until the last has every entry."""
+    report_progress(f"{number:,} entries in batches of {size}, to {sizes.receivers} receivers")
     names = [f"flood-{size}-{n}" for n in range(sizes.receivers + 2)]
-    sender, alone, *receivers = clones.clones(place, *names)
-    silent = _append(alone, number, size)
-    marks = [(sender, clones.NEVER), *((folder, number) for folder in receivers)]
+    sender, alone, *receivers = clones.create_clones(work_dir, *names)
+    alone_s = _time_appends(alone, number, size)
+    marks = [(sender, clones.NEVER), *((directory, number) for directory in receivers)]
     commands = [
-        ("peers", "node", str(folder), str(sizes.receivers), str(mark), "1")
-        for folder, mark in marks
+        ("peers", "node", str(directory), str(sizes.receivers), str(mark), "1")
+        for directory, mark in marks
     ]
-    with clones.meeting(), clones.peers(*commands) as processes:
+    with clones.shared_discovery_dir(), clones.run_peers(*commands) as processes:
         for process in processes:
-            answer(process)  # all of them see one another
-        began = perf_counter()
-        said = _append(sender, number, size)
-        moments = [float(answer(process)) for process in processes[1:]]
-    heads = {_held(folder, sender) for folder in (sender, *receivers)}
-    ((seq, _),) = heads  # all of them hold the same
+            read_child_line(process)  # All daemons have discovered each other.
+        started_at = perf_counter()
+        append_s = _time_appends(sender, number, size)
+        arrival_times = [float(read_child_line(process)) for process in processes[1:]]
+    heads = {_read_sender_head(directory, sender) for directory in (sender, *receivers)}
+    ((seq, _),) = heads  # All clones must have the same head.
     assert seq == number, "an entry is missing"
-    what = f"{number:,} entries appended by {size} while {sizes.receivers} nodes listen"
-    against = "the same while nobody listens, and no node runs"
-    base = Samples((silent,)).rate(number)
+    label = (
+        f"{number:,} entries in batches of {size}, with {sizes.receivers} sync daemons listening"
+    )
+    against = "the same without any sync daemon"
+    base = Samples((alone_s,)).to_rate(number)
     return (
-        Row(what=f"{what}: appended", ours=Samples((said,)).rate(number), baseline=base,
-            against=against),
-        Row(what=f"{what}: in the views of all of them, nothing lost",
-            ours=Samples((max(moments) - began,)).rate(number), baseline=base, against=against),
-    )  # fmt: skip
+        Row(
+            label=f"{label}: appended",
+            measured=Samples((append_s,)).to_rate(number),
+            baseline=base,
+            baseline_label=against,
+        ),
+        Row(
+            label=f"{label}: in all of their views, with none lost",
+            measured=Samples((max(arrival_times) - started_at,)).to_rate(number),
+            baseline=base,
+            baseline_label=against,
+        ),
+    )
 
 
-def _append(folder: Path, number: int, size: int) -> float:
-    """Append so many entries, so many at once; give the seconds that it took."""
-    with world.space_in(folder) as space:
+def _time_appends(directory: Path, number: int, size: int) -> float:
+    """Append `number` entries in batches of `size`, and return the seconds taken."""
+    with world.open_space(directory) as space:
 
-        def work() -> None:
+        def append_batches() -> None:
             for first in range(0, number, size):
                 numbers = range(first, min(first + size, number))
                 drafts = [Draft(body=TaskAdd(title=f"task {n} {'x' * 100}")) for n in numbers]
                 space.append_all(drafts, world.ANN)
 
-        return timed(work)()
+        return make_timer(append_batches)()
 
 
-def _held(folder: Path, sender: Path) -> tuple[int, str]:
-    """Give how far a clone's view has the log of the sender, and its running hash there."""
-    with world.space_in(sender) as space:
+def _read_sender_head(directory: Path, sender: Path) -> tuple[int, str]:
+    """Return the seq and running hash of the sender's log in a clone's view."""
+    with world.open_space(sender) as space:
         replica = space.replica
-    with world.space_in(folder) as space:
-        space.fresh()
-        head = space.view.admitted()[replica]
+    with world.open_space(directory) as space:
+        space.refresh_view()
+        head = space.view.get_accepted_heads()[replica]
     return head.seq, head.id

@@ -1,4 +1,4 @@
-"""Packed size: what a vote costs in a repository that git has packed."""
+"""The size of a vote in a packed git repository."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from time import time_ns
 
 from bench.speed import world
-from bench.speed.measure import Samples, say
+from bench.speed.measure import Samples, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 from waggle.choice.votes import Vote
@@ -16,67 +16,72 @@ from waggle.faces import machine
 from waggle.space import Draft, Runtime
 
 _PAUSE_MS_MAX = 5000
-"""Between two votes: clocks that stood still would pack better than real ones."""
+"""The longest gap between votes. A constant clock would compress better than a real one."""
 _SETTING = (
-    "Votes are appended one by one by voters in no order, some seconds apart, on the candidates of"
-    " one task; after `git gc` all files under `objects/pack` count, indexes too. The baseline is"
-    " all lines in one piece, compressed by zlib at its best."
+    "Random voters append votes on one task's candidates, one at a time and a few seconds apart. "
+    "After `git gc`, all files under `objects/pack` are counted, including indexes. The baseline "
+    "is all lines concatenated and compressed by zlib at its highest level."
 )
 
 
 class _Clock:
-    """A clock that moves by chance, and ends before the present."""
+    """A clock that advances randomly and stays in the past."""
 
     def __init__(self, votes: int, rng: random.Random) -> None:
         self.now = time_ns() // 1_000_000 - votes * _PAUSE_MS_MAX
         self._rng = rng
 
-    def pass_some(self) -> None:
-        """Let some seconds go by."""
+    def advance(self) -> None:
+        """Advance the clock by a few seconds."""
         self.now += self._rng.randrange(_PAUSE_MS_MAX)
 
     def __call__(self) -> int:
         return self.now
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure every size of frame."""
-    rows = tuple(_row(sizes, frame, folder / f"frames-{frame}") for frame in sizes.frames)
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Measure each segment size."""
+    rows = tuple(
+        _measure_segment_size(sizes, segment_size, directory / f"frames-{segment_size}")
+        for segment_size in sizes.segment_sizes
+    )
     return Section(title="Packed size", setting=_SETTING, rows=rows)
 
 
-def _row(sizes: Sizes, frame: int, folder: Path) -> Row:
-    say(f"packing frames of {frame:,}")
-    rng = random.Random(frame)
+def _measure_segment_size(sizes: Sizes, segment_size: int, directory: Path) -> Row:
+    report_progress(f"packing segments of {segment_size:,}")
+    rng = random.Random(segment_size)
     clock = _Clock(sizes.pack_votes, rng)
-    outside = Runtime(now_ms=clock, entropy=machine.outside().entropy)
-    world.repository(folder, outside)
-    with world.space_in(folder, outside) as space:
-        poll = world.propose(space, 1, sizes.candidates, sizes.voters, sizes.families)
-        space.seal()
-        frames = 0
+    runtime = Runtime(now_ms=clock, entropy=machine.create_runtime().entropy)
+    world.create_repository(directory, runtime)
+    with world.open_space(directory, runtime) as space:
+        poll = world.create_poll(space, 1, sizes.candidates, sizes.voters, sizes.families)
+        space.commit_journal()
+        segments = 0
         lines: list[bytes] = []
         for number in range(1, sizes.pack_votes + 1):
-            clock.pass_some()
-            vote = Vote(candidate=rng.choice(poll.candidates[0]), score=world.score(rng))
-            space.append(Draft(body=vote), poll.voter(rng.randrange(poll.voters)))
-            if number % frame == 0:
-                (sealed,) = space.seal()
-                assert sealed.last - sealed.first + 1 == frame
-                rows = space.journal.read("main", sealed.first - 1, frame)
+            clock.advance()
+            vote = Vote(candidate=rng.choice(poll.candidates[0]), score=world.pick_score(rng))
+            space.append(Draft(body=vote), poll.get_voter(rng.randrange(poll.voters)))
+            if number % segment_size == 0:
+                (segment,) = space.commit_journal()
+                assert segment.last - segment.first + 1 == segment_size
+                rows = space.journal.read_entries("main", segment.first - 1, segment_size)
                 lines += [line for _, _, line in rows]
-                frames += 1
+                segments += 1
     assert len(lines) == sizes.pack_votes
-    world.git(folder, "gc", "--quiet", "--prune=now")
-    loose = world.git(folder, "count-objects").split(" ", 1)[0]
+    world.run_git(directory, "gc", "--quiet", "--prune=now")
+    loose = world.run_git(directory, "count-objects").split(" ", 1)[0]
     assert loose == "0", "something was not packed"
-    packed = sum(path.stat().st_size for path in (folder / ".git/objects/pack").iterdir())
-    whole = b"\n".join(lines)
+    packed = sum(path.stat().st_size for path in (directory / ".git/objects/pack").iterdir())
+    concatenated = b"\n".join(lines)
     return Row(
-        what=f"a vote in frames of {frame:,} ({frames:,} frames; a line has"
-        f" {len(whole) / len(lines):.0f} bytes)",
-        ours=Samples((packed / len(lines),), "bytes"),
-        baseline=Samples((len(zlib.compress(whole, 9)) / len(lines),), "bytes"),
-        against="zlib",
+        label=(
+            f"a vote in segments of {segment_size:,} ({segments:,} segments; a line has "
+            f"{len(concatenated) / len(lines):.0f} bytes)"
+        ),
+        measured=Samples((packed / len(lines),), "bytes"),
+        baseline=Samples((len(zlib.compress(concatenated, 9)) / len(lines),), "bytes"),
+        baseline_label="zlib",
         goals=(Goal(limit=60, of="figure"),),
     )

@@ -1,12 +1,12 @@
-"""What the syncing benchmarks run in processes of their own.
+"""The child processes of the sync benchmarks.
 
-    python -m bench.speed.peers node FOLDER OTHERS FIRST STEP
-    python -m bench.speed.peers own FOLDER HUB COUNT
-    python -m bench.speed.peers shared FOLDER HUB COUNT LIMIT_S PAUSE_MS PAUSE_MS_MAX
+    python -m bench.speed.peers node DIRECTORY OTHERS FIRST STEP
+    python -m bench.speed.peers own DIRECTORY HUB COUNT
+    python -m bench.speed.peers shared DIRECTORY HUB COUNT LIMIT_S PAUSE_MS PAUSE_MS_MAX
 
-A node says when it is ready, then the moment (`perf_counter`, which processes share) at which its
-view holds FIRST, FIRST + STEP, ... entries, until its input ends. Writers say when they are ready,
-wait for a line, and print one JSON object when they are done.
+A sync daemon prints `ready`, then the time (`perf_counter`, which processes share) at which its
+view has FIRST, FIRST + STEP, ... entries, until its input ends. A writer prints `ready`, waits for
+a line, and prints one JSON object when it is done.
 """
 
 from __future__ import annotations
@@ -27,137 +27,146 @@ from waggle.git.program import EMPTY_TREE
 from waggle.git.remote import Remote
 from waggle.space import Draft
 from waggle.state.tasks import TaskAdd
-from waggle.sync.conversation import NodeEvent
-from waggle.sync.exchange import Exchange
-from waggle.sync.node import open_node
+from waggle.sync.conversation import DaemonEvent
+from waggle.sync.exchange import GitSync
+from waggle.sync.node import create_daemon
 
 REF = "refs/heads/log"
-"""What all writers of the shared way push to."""
-LIFE_S = 600
-"""How long a node runs at most; it ends with an error then."""
+"""The ref to which all shared-branch writers push."""
+MAX_LIFETIME_S = 600
+"""The longest that a sync daemon runs before it exits with an error."""
 
 
-def say(*words: object) -> None:
-    """Print one line at once."""
-    print(*words, flush=True)
+def print_line(*values: object) -> None:
+    """Print one line and flush it."""
+    print(*values, flush=True)
 
 
-async def node(folder: str, others: int, first: int, step: int) -> None:
-    """Run a node; say when so many others are there, and whenever its view has grown so far."""
+async def run_daemon(directory: str, others: int, first: int, step: int) -> None:
+    """Run a sync daemon; report when `others` peers are present and when it reaches each mark."""
     mark = first
 
-    def tell(happened: NodeEvent) -> None:
+    def on_event(event: DaemonEvent) -> None:
         nonlocal mark
-        if happened.what == "heard":
+        if event.kind == "heard":
             now = time.perf_counter()
-            admitted = running.conversations["main"].space.view.admitted()
+            admitted = running.sessions["main"].space.view.get_accepted_heads()
             while sum(head.seq for head in admitted.values()) >= mark:
-                say(now)
+                print_line(now)
                 mark += step
 
-    made = open_node(
-        lambda _: world.space_in(Path(folder)), ["main"], folder, os.environ,
-        offline=True, tell=tell,
+    daemon = create_daemon(
+        lambda _: world.open_space(Path(directory)), ["main"], directory, os.environ,
+        offline=True, report=on_event,
     )  # fmt: skip
-    async with made.running() as running:
-        await clones.met(running, others)
-        say("ready")
+    async with daemon.serve() as running:
+        await clones.wait_for_peers(running, others)
+        print_line("ready")
         ended = asyncio.Event()
         asyncio.get_running_loop().add_reader(sys.stdin, ended.set)
-        async with asyncio.timeout(LIFE_S):  # whoever waits for a mark that never comes is told so
+        async with asyncio.timeout(MAX_LIFETIME_S):  # Fail rather than wait forever for a mark.
             await ended.wait()
 
 
-class _Counting(Transport):
-    """A transport that counts what remotes refuse."""
+class _CountingTransport(Transport):
+    """A transport that counts rejected pushes."""
 
     refused = 0
 
     def push(
-        self, remote: Remote, refs: Mapping[str, str], over: Mapping[str, str] | None = None
+        self,
+        remote: Remote,
+        refs: Mapping[str, str],
+        expected_oids: Mapping[str, str] | None = None,
     ) -> PushResult:
         """Push, and count the refs that did not move."""
-        pushed = super().push(remote, refs, over)
-        self.refused += sum(one.trouble is not None for one in pushed.refs.values())
-        if pushed.trouble is not None:
-            raise RuntimeError(pushed.trouble.text)
+        pushed = super().push(remote, refs, expected_oids)
+        self.refused += sum(ref_result.failure is not None for ref_result in pushed.refs.values())
+        if pushed.failure is not None:
+            raise RuntimeError(pushed.failure.text)
         return pushed
 
 
-def own(folder: str, hub: str, count: int) -> None:
-    """Append and sync until the entry is on the remote, again and again, by waggle."""
-    remote, took = clones.remote(Path(hub)), []
-    with world.space_in(Path(folder)) as space:
-        transport = _Counting(space.repository.common_dir, os.environ, clones.TIMEOUT_S)
+def write_own_log(directory: str, hub: str, count: int) -> None:
+    """Repeatedly append an entry with waggle and sync until the remote has it."""
+    remote, durations = clones.build_remote(Path(hub)), []
+    with world.open_space(Path(directory)) as space:
+        transport = _CountingTransport(space.repository.common_dir, os.environ, clones.TIMEOUT_S)
         _ = space.objects
-        say("ready")
+        print_line("ready")
         sys.stdin.readline()
         for number in range(count):
-            began = time.perf_counter()
+            started_at = time.perf_counter()
             written = space.append(Draft(body=TaskAdd(title=f"task {number}")), world.ANN)
-            while Exchange(space, transport).sync([remote]).remotes[0].own < written.seq:
+            while GitSync(space, transport).sync([remote]).remotes[0].own < written.seq:
                 if not transport.refused:
-                    raise RuntimeError("the entry is not on the remote, and nobody refused it")
-            took.append(time.perf_counter() - began)
-    say(json.dumps({"took": took, "refused": transport.refused, "left": 0.0}))
+                    raise RuntimeError(
+                        "the entry is not on the remote, although no push was rejected"
+                    )
+            durations.append(time.perf_counter() - started_at)
+    print_line(json.dumps({"took": durations, "refused": transport.refused, "left": 0.0}))
 
 
-def shared(folder: str, hub: str, count: int, limit_s: int, pause: tuple[int, int]) -> None:
-    """Add to one ref that others add to as well: fetch, commit, push, and again when refused.
+def write_shared_branch(
+    directory: str, hub: str, count: int, limit_s: int, pause: tuple[int, int]
+) -> None:
+    """Add to a ref that others also push to: fetch, commit, push, and retry if rejected.
 
-    `pause` is what the first pause is drawn from, and the most, in ms; 0 is none.
+    `pause` holds the initial and the maximum backoff in ms. 0 disables the backoff.
     """
     pause_ms, pause_ms_max = pause
-    chance, took, refused, left = random.Random(folder), list[float](), 0, 0.0
-    say("ready")
+    rng, durations, refused, unfinished_s = random.Random(directory), list[float](), 0, 0.0
+    print_line("ready")
     sys.stdin.readline()
-    end = time.perf_counter() + limit_s
+    deadline = time.perf_counter() + limit_s
     for number in range(count):
-        began, tries = time.perf_counter(), 0
-        while not (done := _commit_and_push(folder, hub, f"{folder} {number}")):
+        started_at, tries = time.perf_counter(), 0
+        while not (pushed := _commit_and_push(directory, hub, f"{directory} {number}")):
             refused += 1
-            if time.perf_counter() >= end:
+            if time.perf_counter() >= deadline:
                 break
             if pause_ms:
-                most = min(pause_ms << min(tries, 16), pause_ms_max)
-                time.sleep(chance.uniform(0, most) / 1000)
+                backoff_ms = min(pause_ms << min(tries, 16), pause_ms_max)
+                time.sleep(rng.uniform(0, backoff_ms) / 1000)
             tries += 1
-        if not done:
-            left = time.perf_counter() - began
+        if not pushed:
+            unfinished_s = time.perf_counter() - started_at
             break
-        took.append(time.perf_counter() - began)
-    say(json.dumps({"took": took, "refused": refused, "left": left}))
+        durations.append(time.perf_counter() - started_at)
+    print_line(json.dumps({"took": durations, "refused": refused, "left": unfinished_s}))
 
 
-def _commit_and_push(folder: str, hub: str, text: str) -> bool:
-    """Put a commit on top of the shared ref; tell whether it was taken, raise on other trouble.
+def _commit_and_push(directory: str, hub: str, text: str) -> bool:
+    """Push a commit on top of the shared ref; return whether it was accepted, or raise.
 
-    The entry stands in the commit's message, which is the cheapest way there is; no two are the
-    same, or two writers would make one commit.
+    The entry is the commit message, which is the cheapest option. Messages are unique, because two
+    writers would otherwise create the same commit.
     """
-    where = Path(folder)
-    world.git(where, "fetch", "--quiet", hub, f"+{REF}:{REF}")
-    commit = world.git(where, "commit-tree", EMPTY_TREE, "-p", REF, "-m", text)
-    words = ["git", "push", "--porcelain", hub, f"{commit}:{REF}"]
-    done = subprocess.run(
-        words, cwd=where, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+    repo_dir = Path(directory)
+    world.run_git(repo_dir, "fetch", "--quiet", hub, f"+{REF}:{REF}")
+    commit = world.run_git(repo_dir, "commit-tree", EMPTY_TREE, "-p", REF, "-m", text)
+    argv = ["git", "push", "--porcelain", hub, f"{commit}:{REF}"]
+    process = subprocess.run(
+        argv, cwd=repo_dir, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
     )
-    if done.returncode and f"!\t{commit}:{REF}\t" not in done.stdout:
-        raise RuntimeError(f"{words} ended with status {done.returncode}: {done.stderr}")
-    return done.returncode == 0
+    if process.returncode and f"!\t{commit}:{REF}\t" not in process.stdout:
+        raise RuntimeError(f"{argv} exited with status {process.returncode}: {process.stderr}")
+    return process.returncode == 0
 
 
 def main() -> None:
-    """Do what the words say."""
+    """Run the role that the arguments specify."""
     match sys.argv[1:]:
-        case ["node", folder, others, first, step]:
-            asyncio.run(node(folder, int(others), int(first), int(step)))
-        case ["own", folder, hub, count]:
-            own(folder, hub, int(count))
-        case ["shared", folder, hub, count, limit_s, pause_ms, most_ms]:
-            shared(folder, hub, int(count), int(limit_s), (int(pause_ms), int(most_ms)))
-        case words:
-            sys.exit(f"unknown: {words}")
+        case ["node", directory, others, first, step]:
+            asyncio.run(run_daemon(directory, int(others), int(first), int(step)))
+        case ["own", directory, hub, count]:
+            write_own_log(directory, hub, int(count))
+        case ["shared", directory, hub, count, limit_s, pause_ms, most_ms]:
+            write_shared_branch(
+                directory, hub, int(count), int(limit_s), (int(pause_ms), int(most_ms))
+            )
+        case arguments:
+            sys.exit(f"unknown arguments: {arguments}")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The two plots of the document, as SVG."""
+"""Draws the report's two plots as SVG."""
 
 from __future__ import annotations
 
@@ -12,29 +12,29 @@ from bench.speed.measure import Samples
 from bench.speed.table import Row
 
 
-def draw(
+def draw_plot(
     path: Path, counts: Sequence[int], rows: Sequence[Row], *, scale: float, axes: tuple[str, str]
 ) -> None:
-    """Draw medians, with the range of all repetitions, over a number of things, both in logs.
+    """Plot medians and their ranges against `counts`, on logarithmic axes.
 
-    `axes` names both axes; times are shown as multiples of `scale` seconds.
+    `axes` holds the two axis labels. Times are shown as multiples of `scale` seconds.
     """
-    # Without a date and with ids that do not change, equal figures give equal files.
+    # Omit the date and fix the ids, so that equal figures give identical files.
     with mpl.rc_context({"svg.hashsalt": "waggle", "svg.fonttype": "none"}):
         figure = Figure(figsize=(6.4, 3.6), layout="constrained")
         plot = figure.add_subplot()
         lines: list[tuple[str, list[Samples], str]] = [
-            ("waggle", [row.ours for row in rows], "o-"),
+            ("waggle", [row.measured for row in rows], "o-"),
             (
-                rows[0].against.replace("`", ""),
+                rows[0].baseline_label.replace("`", ""),
                 [row.baseline for row in rows if row.baseline],
                 "s--",
             ),
         ]
         for label, samples, style in lines:
-            medians = [one.median / scale for one in samples]
-            below = [(one.median - min(one.values)) / scale for one in samples]
-            above = [(max(one.values) - one.median) / scale for one in samples]
+            medians = [series.median / scale for series in samples]
+            below = [(series.median - min(series.values)) / scale for series in samples]
+            above = [(max(series.values) - series.median) / scale for series in samples]
             plot.errorbar(counts, medians, (below, above), fmt=style, capsize=3, label=label)
         plot.set(xscale="log", yscale="log", xlabel=axes[0], ylabel=axes[1])
         plot.grid(visible=True, alpha=0.3)

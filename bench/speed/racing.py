@@ -1,4 +1,4 @@
-"""A whole race beside what it cannot do without: its agents, and the tests of each result."""
+"""A whole race compared with its unavoidable work: the agents and the tests of each candidate."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 from bench.speed import world
-from bench.speed.commands import WAGGLE, run
-from bench.speed.measure import Samples, say, timed
+from bench.speed.commands import WAGGLE, run_process
+from bench.speed.measure import Samples, make_timer, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
 
@@ -40,42 +40,46 @@ open("work.py", "w").write(text.replace("raise NotImplementedError", "return " +
 """
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Let agents race that bring different results, all of which pass."""
-    say("a race")
-    where = world.repository(folder / "race")
-    (where / "work.py").write_text(_WORK)
-    (where / "test_half.py").write_text(
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Measure a race whose agents produce different candidates that all pass."""
+    report_progress("a race")
+    repo_dir = world.create_repository(directory / "race")
+    (repo_dir / "work.py").write_text(_WORK)
+    (repo_dir / "test_half.py").write_text(
         "from work import half\n\n\ndef test_half():\n    assert half(2) == 1\n"
     )
     for number in range(sizes.test_files):
-        (where / f"test_part{number}.py").write_text(_TESTS.format(number))
-    agent = folder / "agent.py"
+        (repo_dir / f"test_part{number}.py").write_text(_TESTS.format(number))
+    agent = directory / "agent.py"
     agent.write_text(_AGENT.format(seconds=sizes.agent_s))
-    world.git(where, "add", ".")
-    world.git(where, "commit", "--quiet", "-m", "begin")
+    world.run_git(repo_dir, "add", ".")
+    world.run_git(repo_dir, "commit", "--quiet", "-m", "begin")
     test = f"{shlex.quote(sys.executable)} -m pytest -q -p no:cacheprovider"
-    suite = Samples((timed(lambda: run(shlex.split(test), where, status=1))(),))
+    suite = Samples((make_timer(lambda: run_process(shlex.split(test), repo_dir, status=1))(),))
     halves = ("n // 2", "n >> 1", "int(n / 2)", "(n - n % 2) // 2")[:AGENTS]
-    words = [
+    agent_options = [
         word
         for number, half in enumerate(halves)
         for word in ("--agent", shlex.join([f"a{number}={sys.executable}", str(agent), half]))
     ]
-    race: list[str | Path] = [WAGGLE, "race", "half of it", *words, "--test", test]
-    ours = Samples((timed(lambda: run(race, where, WAGGLE_READABLE=str(folder)))(),))
-    at_once = min(AGENTS, os.cpu_count() or 1)
-    needed = suite.each(lambda one: sizes.agent_s + one + one * AGENTS / at_once, "s")
+    race: list[str | Path] = [WAGGLE, "race", "half of it", *agent_options, "--test", test]
+    measured = Samples(
+        (make_timer(lambda: run_process(race, repo_dir, WAGGLE_READABLE=str(directory)))(),)
+    )
+    parallelism = min(AGENTS, os.cpu_count() or 1)
+    minimum = suite.convert(
+        lambda suite_s: sizes.agent_s + suite_s + suite_s * AGENTS / parallelism, "s"
+    )
     row = Row(
-        what=f"a race of {AGENTS} agents",
-        ours=ours,
-        baseline=needed,
-        against="the agents, the tests once on the base and on each result",
+        label=f"a race of {AGENTS} agents",
+        measured=measured,
+        baseline=minimum,
+        baseline_label="the agents, plus the tests once on the base and once per candidate",
         goals=(Goal(limit=1.5),),
     )
     setting = (
-        f"{15 * sizes.test_files + 1} tests of pytest, which take {suite.median:.0f} s by"
-        f" themselves, and agents that take {sizes.agent_s:g} s. As many results are tested at once"
-        f" as there are cores: {at_once}."
+        f"{15 * sizes.test_files + 1} pytest tests that take {suite.median:.0f} s on their own, "
+        f"and agents that take {sizes.agent_s:g} s. One candidate per core is tested "
+        f"concurrently: {parallelism}."
     )
     return Section(title="Races", setting=setting, rows=(row,))

@@ -1,4 +1,4 @@
-"""Facts: looking up, going back in time, and searching among few and among very many."""
+"""Fact queries: lookups, historical reads and searches among few and very many facts."""
 
 from __future__ import annotations
 
@@ -8,35 +8,44 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.speed.filling import compare, filled, id_of, phrase, stamp
-from bench.speed.measure import Samples, Work, alternate, say, timed
+from bench.speed.filling import (
+    build_view,
+    compare_sizes,
+    make_entry_id,
+    make_phrase,
+    make_timestamp,
+)
+from bench.speed.measure import Samples, Timer, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Row, Section
-from waggle.state.facts import FACTS, FactAssert, expression, search
+from waggle.state.facts import FACTS, FactAssert, build_match_expression, search_facts
 from waggle.view.view import View
 
 _ATTRIBUTES = ("host", "note", "owner", "port", "state")
 _FACTS_EACH = 5
-"""How many facts an attribute of an entity gets, in the mean."""
-_KNOWING = 0.9
-"""How many of the facts that follow another supersede it; the others are in conflict with it."""
-_WORDS = 6
-_SHOWN = 20
-_MOST = 3.0
-"""How many times as much a look-up among the most facts may cost as one among the fewest: trees are
-deeper, and do not fit into SQLite's cache any more."""
+"""The average number of facts per attribute of an entity."""
+_SUPERSEDE_RATE = 0.9
+"""The fraction of facts that supersede the previous one. The rest conflict with it."""
+_VALUE_LENGTH = 6
+_RESULT_LIMIT = 20
+_MAX_COST_RATIO = 3.0
+"""How many times slower a lookup may be with the most facts than with the fewest.
+
+The B-trees are deeper and no longer fit into SQLite's cache.
+"""
 _SETTING = (
-    "Facts of {attributes} attributes of many entities, {each} of each in the mean; nine of ten"
-    " supersede the one before, the others are in conflict with it. Values have {words} words out"
-    " of 5,000. Every read asks for another entity or word, and both sizes take turns: a look-up"
-    " is to cost what it gives, however many facts there are. A search costs what its words match,"
-    " for all of that is ranked; its baseline is the full-text index alone, which counts matches."
+    "Facts about {attributes} attributes of many entities, {each} per attribute on average. Nine "
+    "in ten supersede the previous fact, and the rest conflict with it. Each value has {words} "
+    "words from a vocabulary of 5,000. Every read uses a different entity or word, and the two "
+    "sizes are measured alternately. The cost of a lookup should depend only on its result, not "
+    "on the number of facts. The cost of a search depends on the number of matches, because all "
+    "of them are ranked. Its baseline is a count of the matches in the full-text index."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class _Store:
-    """A view of facts, and what is asked of it."""
+    """A view of facts, and a random generator for queries."""
 
     view: View
     count: int
@@ -44,117 +53,123 @@ class _Store:
 
     @property
     def db(self) -> sqlite3.Connection:
-        """The tables."""
+        """The view's database."""
         return self.view.db
 
-    def entity(self) -> str:
-        """Give one by chance."""
-        return _entity(self.rng.randrange(_entities(self.count)))
+    def pick_entity(self) -> str:
+        """Return a random entity."""
+        return _name_entity(self.rng.randrange(_count_entities(self.count)))
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
+def measure(sizes: Sizes, directory: Path) -> Section:
     """Measure every read on the views of all sizes."""
     stores, folds = dict[int, _Store](), list[Row]()
     for count in sizes.facts:
-        say(f"folding {count:,} facts")
-        view, took = filled(folder / f"facts-{count}", _facts(count))
-        (found,) = view.db.execute("SELECT count(*) FROM fact").fetchone()
-        assert found == count, "a fact is missing"
+        report_progress(f"folding {count:,} facts")
+        view, elapsed = build_view(directory / f"facts-{count}", _generate_facts(count))
+        (stored,) = view.db.execute("SELECT count(*) FROM fact").fetchone()
+        assert stored == count, "a fact is missing"
         stores[count] = _Store(view, count, random.Random(count))
-        rate = Samples((took,)).rate(count)
-        folds.append(Row(what=f"folding {count:,} `fact.assert`", ours=rate))
-    say("reading facts")
+        rate = Samples((elapsed,)).to_rate(count)
+        folds.append(Row(label=f"folding {count:,} `fact.assert`", measured=rate))
+    report_progress("reading facts")
     rows = [
-        compare(
-            f"{what}, {{}} facts",
+        compare_sizes(
+            f"{label}, {{}} facts",
             sizes.shared_reads,
-            {count: _reader(store, read) for count, store in stores.items()},
-            _MOST,
+            {count: _make_read_timer(store, read) for count, store in stores.items()},
+            _MAX_COST_RATIO,
         )
-        for what, read in _READS.items()
+        for label, read in _READS.items()
     ]
-    rows += _searches(sizes, stores[max(stores)])
+    rows += _measure_searches(sizes, stores[max(stores)])
     for store in stores.values():
         store.view.close()
-    setting = _SETTING.format(attributes=len(_ATTRIBUTES), each=_FACTS_EACH, words=_WORDS)
+    setting = _SETTING.format(attributes=len(_ATTRIBUTES), each=_FACTS_EACH, words=_VALUE_LENGTH)
     return Section(title="Facts", setting=setting, rows=(*rows, *folds))
 
 
-def _entities(count: int) -> int:
+def _count_entities(count: int) -> int:
     return max(1, count // (_FACTS_EACH * len(_ATTRIBUTES)))
 
 
-def _entity(number: int) -> str:
+def _name_entity(number: int) -> str:
     return f"service-{number}"
 
 
-def _facts(count: int) -> Iterator[FactAssert]:
-    rng, entities = random.Random(count), _entities(count)
+def _generate_facts(count: int) -> Iterator[FactAssert]:
+    rng, entities = random.Random(count), _count_entities(count)
     latest: list[int | None] = [None] * (entities * len(_ATTRIBUTES))
     """The number of the newest fact of each register."""
     for number in range(count):
         register = rng.randrange(len(latest))
         entity, attribute = divmod(register, len(_ATTRIBUTES))
         before, latest[register] = latest[register], number
-        knows = before is not None and rng.random() < _KNOWING
+        supersedes_previous = before is not None and rng.random() < _SUPERSEDE_RATE
         yield FactAssert(
-            entity=_entity(entity),
+            entity=_name_entity(entity),
             attribute=_ATTRIBUTES[attribute],
-            value=phrase(rng, _WORDS),
+            value=make_phrase(rng, _VALUE_LENGTH),
             source="README.md",
-            supersedes=(id_of(before),) if knows and before is not None else (),
+            supersedes=(make_entry_id(before),)
+            if supersedes_previous and before is not None
+            else (),
         )
 
 
 _Read = Callable[[_Store, str], object]
-"""Reads what is asked of an entity."""
+"""A query about one entity."""
 _READS: dict[str, _Read] = {
-    "an attribute of an entity": lambda store, entity: FACTS.of(store.db, entity, _ATTRIBUTES[0]),
-    "all attributes of an entity": lambda store, entity: FACTS.of(store.db, entity),
-    "all attributes as of half-way": lambda store, entity: FACTS.of(
-        store.db, entity, None, stamp(store.count // 2)
+    "an attribute of an entity": lambda store, entity: FACTS.read_registers(
+        store.db, entity, _ATTRIBUTES[0]
     ),
-    "the history of an entity": lambda store, entity: FACTS.history(store.db, entity, limit=_SHOWN),
-    "conflicts": lambda store, _entity: FACTS.conflicts(store.db, _SHOWN),
+    "all attributes of an entity": lambda store, entity: FACTS.read_registers(store.db, entity),
+    "all attributes as of the halfway point": lambda store, entity: FACTS.read_registers(
+        store.db, entity, None, make_timestamp(store.count // 2)
+    ),
+    "the history of an entity": lambda store, entity: FACTS.list_history(
+        store.db, entity, limit=_RESULT_LIMIT
+    ),
+    "conflicts": lambda store, _entity: FACTS.list_conflicts(store.db, _RESULT_LIMIT),
 }
 
 
-def _reader(store: _Store, read: _Read) -> Work:
-    def work() -> float:
-        entity = store.entity()
-        return timed(lambda: read(store, entity))()
+def _make_read_timer(store: _Store, read: _Read) -> Timer:
+    def time_read() -> float:
+        entity = store.pick_entity()
+        return make_timer(lambda: read(store, entity))()
 
-    return work
+    return time_read
 
 
-def _searches(sizes: Sizes, store: _Store) -> Iterator[Row]:
-    """Search among the most facts for what is rare and for what is not."""
-    asked: dict[str, Callable[[], str]] = {
-        "a word": lambda: phrase(store.rng, 1),
-        "two words": lambda: phrase(store.rng, 2),
-        "an entity and an attribute": lambda: f"{store.entity()} {_ATTRIBUTES[0]}",
+def _measure_searches(sizes: Sizes, store: _Store) -> Iterator[Row]:
+    """Measure searches for rare and common terms in the largest view."""
+    queries: dict[str, Callable[[], str]] = {
+        "a word": lambda: make_phrase(store.rng, 1),
+        "two words": lambda: make_phrase(store.rng, 2),
+        "an entity and an attribute": lambda: f"{store.pick_entity()} {_ATTRIBUTES[0]}",
     }
-    for what, words in asked.items():
-        works = _search(store, words)
-        mine, theirs = alternate(sizes.shared_reads, *works)
+    for label, make_query in queries.items():
+        timers = _make_search_timers(store, make_query)
+        measured, reference = measure_alternately(sizes.shared_reads, *timers)
         yield Row(
-            what=f"a search for {what}, {store.count:,} facts",
-            ours=mine,
-            baseline=theirs,
-            against="the index alone, which counts",
+            label=f"a search for {label}, {store.count:,} facts",
+            measured=measured,
+            baseline=reference,
+            baseline_label="a count from the index alone",
         )
 
 
-def _search(store: _Store, words: Callable[[], str]) -> tuple[Work, Work]:
-    asked: list[str] = []
+def _make_search_timers(store: _Store, make_query: Callable[[], str]) -> tuple[Timer, Timer]:
+    queries: list[str] = []
 
-    def ours() -> float:
-        asked.append(words())
-        return timed(lambda: search(store.db, asked[-1], _SHOWN))()
+    def time_search() -> float:
+        queries.append(make_query())
+        return make_timer(lambda: search_facts(store.db, queries[-1], _RESULT_LIMIT))()
 
-    def baseline() -> float:
+    def time_index_count() -> float:
         query = "SELECT count(*) FROM fact_index WHERE fact_index MATCH ?"
-        words = (expression(asked[-1]),)
-        return timed(lambda: store.db.execute(query, words).fetchone())()
+        make_query = (build_match_expression(queries[-1]),)
+        return make_timer(lambda: store.db.execute(query, make_query).fetchone())()
 
-    return ours, baseline
+    return time_search, time_index_count

@@ -1,4 +1,4 @@
-"""Agents by MCP: starting the server, calling it, and what it costs an agent to know of it."""
+"""MCP benchmarks: starting the server, calling tools, and the token cost for an agent."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from mcp import ClientSession, StdioServerParameters
 from mcp.client.stdio import stdio_client
 
 from bench.speed import commands, settling, world
-from bench.speed.measure import Samples, alternate, say, timed
+from bench.speed.measure import Samples, make_timer, measure_alternately, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
-from waggle.faces.protocol import offer
+from waggle.faces.protocol import load_schema_cache
 from waggle.faces.tools import TOOLS_TOKENS_MAX
 from waggle.ops.overview.prime import TOKENS_MAX
 
@@ -27,129 +27,136 @@ _TOKENIZER = "o200k_base"
 _IMPORT = (sys.executable, "-c", "import mcp")
 _PYTHON = (sys.executable, "-c", "import sqlite3")
 _SETTING = (
-    "`waggle mcp` as a process of its own, called over standard input and output by the official"
-    " SDK's client. A start ends when the client has shaken hands; a call holds the client's and"
-    " the server's work, and for a vote a durable insert. The store has a few hundred entries:"
-    " tasks, claims, candidates, facts, conflicts, members. Tokens are those of `{tokenizer}`, of"
-    " the whole list of tools as clients get it, and of what `waggle prime` prints there."
+    "`waggle mcp` runs as its own process, and the official SDK's client calls it over stdio. A "
+    "start ends when the handshake is complete. A call includes the work of both client and "
+    "server, and for a vote a durable insert. The store has a few hundred entries: tasks, "
+    "claims, candidates, facts, conflicts and members. Tokens are counted with `{tokenizer}`, "
+    "for the whole tool list as clients receive it and for the output of `waggle prime` in that "
+    "store."
 )
 
 
-def measure(sizes: Sizes, folder: Path) -> Section:
-    """Measure all of it."""
-    say("serving MCP")
-    where = world.repository(folder / "serving")
-    with world.space_in(where) as space:
-        candidate = settling.settle(space)
+def measure(sizes: Sizes, directory: Path) -> Section:
+    """Run all MCP benchmarks."""
+    report_progress("the MCP server")
+    repo_dir = world.create_repository(directory / "serving")
+    with world.open_space(repo_dir) as space:
+        candidate = settling.populate_store(space)
     rows = (
-        _starts(sizes, where),
-        *asyncio.run(_calls(sizes, where, candidate)),
-        _tools(),
-        *_prime(sizes, where),
+        _measure_startup(sizes, repo_dir),
+        *asyncio.run(_measure_calls(sizes, repo_dir, candidate)),
+        _measure_tool_list(),
+        *_measure_prime(sizes, repo_dir),
     )
     setting = _SETTING.format(tokenizer=_TOKENIZER)
-    return Section(title="Agents by MCP", setting=setting, rows=rows)
+    return Section(title="The MCP server", setting=setting, rows=rows)
 
 
 @asynccontextmanager
-async def _session(where: Path) -> AsyncIterator[ClientSession]:
-    """Start a server in a repository and shake hands with it; end it with the context."""
+async def _open_session(repo_dir: Path) -> AsyncIterator[ClientSession]:
+    """Start a server in a repository, complete the handshake and yield the session."""
     server = StdioServerParameters(
-        command=sys.executable, args=["-m", "waggle", "mcp"], cwd=where, env=dict(os.environ)
+        command=sys.executable, args=["-m", "waggle", "mcp"], cwd=repo_dir, env=dict(os.environ)
     )
     async with stdio_client(server) as (source, sink), ClientSession(source, sink) as session:
         await session.initialize()
         yield session
 
 
-async def _start(where: Path) -> float:
-    began = perf_counter()
-    async with _session(where):
-        return perf_counter() - began
+async def _time_startup(repo_dir: Path) -> float:
+    started_at = perf_counter()
+    async with _open_session(repo_dir):
+        return perf_counter() - started_at
 
 
-def _starts(sizes: Sizes, where: Path) -> Row:
-    mine, theirs = alternate(
+def _measure_startup(sizes: Sizes, repo_dir: Path) -> Row:
+    measured, reference = measure_alternately(
         sizes.server_starts,
-        lambda: asyncio.run(_start(where)),
-        timed(lambda: commands.run(_IMPORT, where)),
+        lambda: asyncio.run(_time_startup(repo_dir)),
+        make_timer(lambda: commands.run_process(_IMPORT, repo_dir)),
     )
     return Row(
-        what="`waggle mcp`, from its start until it has shaken hands",
-        ours=mine,
-        baseline=theirs,
-        against='`python -c "import mcp"`',
+        label="`waggle mcp`, from its start to the end of the handshake",
+        measured=measured,
+        baseline=reference,
+        baseline_label='`python -c "import mcp"`',
     )
 
 
-async def _calls(sizes: Sizes, where: Path, candidate: str) -> list[Row]:
-    """Let calls of tools take turns with a ping, over one session."""
-    async with _session(where) as session:
+async def _measure_calls(sizes: Sizes, repo_dir: Path, candidate: str) -> list[Row]:
+    """Measure tool calls alternately with a ping, in one session."""
+    async with _open_session(repo_dir) as session:
 
-        async def call(tool: str, arguments: dict[str, object]) -> None:
+        async def call_tool(tool: str, arguments: dict[str, object]) -> None:
             answer = await session.call_tool(tool, arguments)
             assert not answer.is_error, answer
 
         async def ping(_number: int) -> None:
             await session.send_ping()
 
-        async def fact(number: int) -> None:
-            await call("fact_get", {"entity": settling.entity(number)})
+        async def get_fact(number: int) -> None:
+            await call_tool("fact_get", {"entity": settling.name_entity(number)})
 
         async def vote(number: int) -> None:
-            await call("vote", {"candidate": candidate, "score": number % 101})
+            await call_tool("vote", {"candidate": candidate, "score": number % 101})
 
-        await session.list_tools()  # a client asks for it first, and checks answers by it
+        await session.list_tools()  # Clients list the tools first, to validate results.
         columns: tuple[list[float], ...] = ([], [], [])
         for number in range(sizes.server_calls):
-            for column, work in zip(columns, (ping, fact, vote), strict=True):
-                column.append(await _took(work, number))
+            for column, work in zip(columns, (ping, get_fact, vote), strict=True):
+                column.append(await _time_call(work, number))
     pings, facts, votes = (Samples(tuple(column)) for column in columns)
     return [
-        Row(what=f"a call of `{tool}`", ours=mine, baseline=pings, against="a ping")
-        for tool, mine in (("fact_get", facts), ("vote", votes))
+        Row(label=f"a call of `{tool}`", measured=measured, baseline=pings, baseline_label="a ping")
+        for tool, measured in (("fact_get", facts), ("vote", votes))
     ]
 
 
-async def _took(work: Callable[[int], Awaitable[None]], number: int) -> float:
-    began = perf_counter()
+async def _time_call(work: Callable[[int], Awaitable[None]], number: int) -> float:
+    started_at = perf_counter()
     await work(number)
-    return perf_counter() - began
+    return perf_counter() - started_at
 
 
-def _tokens(text: str) -> Samples:
+def _count_tokens(text: str) -> Samples:
     count = len(bpe_openai.get_encoding(_TOKENIZER).encode(text))
     return Samples((float(count),), "tokens")
 
 
-def _tools() -> Row:
-    listed = offer()["tools"]
+def _measure_tool_list() -> Row:
+    listed = load_schema_cache()["tools"]
     text = json.dumps(listed, separators=(",", ":"), ensure_ascii=False)
     return Row(
-        what=f"the list of {len(listed)} tools",
-        ours=_tokens(text),
+        label=f"the list of {len(listed)} tools",
+        measured=_count_tokens(text),
         goals=(Goal(limit=TOOLS_TOKENS_MAX, of="figure"),),
     )
 
 
-def _prime(sizes: Sizes, where: Path) -> tuple[Row, ...]:
+def _measure_prime(sizes: Sizes, repo_dir: Path) -> tuple[Row, ...]:
     goals = (Goal(limit=TOKENS_MAX, of="figure"),)
 
-    def prime(*options: str) -> str:
-        words: tuple[str | Path, ...] = (commands.WAGGLE, "prime", *options)
-        return commands.run(words, where, WAGGLE_AGENT=settling.NEWCOMER.name).stdout
+    def run_prime(*options: str) -> str:
+        argv: tuple[str | Path, ...] = (commands.WAGGLE, "prime", *options)
+        return commands.run_process(argv, repo_dir, WAGGLE_AGENT=settling.NEWCOMER.name).stdout
 
-    text = prime()
-    missing = [name for name in settling.SHOWN if f"\n{name}:" not in text]
+    text = run_prime()
+    missing = [name for name in settling.EXPECTED_SECTIONS if f"\n{name}:" not in text]
     assert not missing, f"the store has nothing for {missing}"
-    mine, python = alternate(
+    measured, python = measure_alternately(
         sizes.commands,
-        timed(prime),
-        timed(lambda: commands.run(_PYTHON, where)),
+        make_timer(run_prime),
+        make_timer(lambda: commands.run_process(_PYTHON, repo_dir)),
     )
     return (
-        Row(what="what `waggle prime` prints", ours=_tokens(text), goals=goals),
-        Row(what="the same with `--json`", ours=_tokens(prime("--json")), goals=goals),
-        Row(what="`waggle prime` as a command", ours=mine, baseline=python,
-            against='`python -c "import sqlite3"`'),
-    )  # fmt: skip
+        Row(label="the output of `waggle prime`", measured=_count_tokens(text), goals=goals),
+        Row(
+            label="the same with `--json`", measured=_count_tokens(run_prime("--json")), goals=goals
+        ),
+        Row(
+            label="`waggle prime` as a command",
+            measured=measured,
+            baseline=python,
+            baseline_label='`python -c "import sqlite3"`',
+        ),
+    )

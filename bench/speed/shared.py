@@ -1,4 +1,4 @@
-"""Shared state: what agents share without waiting for one another, and how they reach it."""
+"""Benchmarks of the state that agents share without locks, and of how they access it."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from bench.speed.sizes import Sizes
 from bench.speed.table import Section
 
 
-def measure(sizes: Sizes, folder: Path) -> list[Section]:
-    """Measure all of it, each subject in a folder of its own below `folder`."""
-    place = folder / "shared"
-    place.mkdir()
-    return [part.measure(sizes, place) for part in (kinds, listing, recalling, beating, serving)]
+def measure(sizes: Sizes, directory: Path) -> list[Section]:
+    """Run all shared-state benchmarks under `directory`."""
+    work_dir = directory / "shared"
+    work_dir.mkdir()
+    return [
+        module.measure(sizes, work_dir) for module in (kinds, listing, recalling, beating, serving)
+    ]

@@ -1,4 +1,4 @@
-"""How much is measured: the sizes of the goals, and small ones that only show that it runs."""
+"""Benchmark sizes: the full ones that the goals refer to, and small ones for a smoke test."""
 
 from __future__ import annotations
 
@@ -20,67 +20,70 @@ class Sizes:
     voters: int
     families: int
     candidates: int
-    ladder: tuple[int, ...]
-    """Numbers of votes, rising; each a log of its own."""
+    vote_counts: tuple[int, ...]
+    """Increasing numbers of votes, each in its own log."""
     reads: int
-    """Choices read at each number of votes; at most twice the candidates of a task, because each
-    check that moves a record is one that the candidate did not have."""
+    """The number of ranking reads for each log.
+
+    At most twice a task's candidates, because each check that changes a track record must be new
+    for its candidate.
+    """
     small_tasks: int
-    sealed: int
-    """The step of the ladder whose rebuild has a goal."""
+    goal_vote_count: int
+    """The entry of `vote_counts` whose rebuild has a goal."""
     rebuilds: tuple[int, ...]
-    """Repetitions for each step of the ladder."""
+    """The repetitions for each entry of `vote_counts`."""
     verifies: int
     pack_votes: int
-    frames: tuple[int, ...]
+    segment_sizes: tuple[int, ...]
     commands: int
-    exams: int
-    """Exams, and tens of tests in each."""
-    live: int
-    """Entries that are said on the live path, one by one."""
+    test_runs: int
+    """The number of test runs. The project has 20 times as many tests."""
+    gossip_entries: int
+    """The number of entries sent one at a time by gossip."""
     idle_s: float
-    """Seconds of each look at an idle node."""
+    """The duration of each measurement of an idle sync daemon, in seconds."""
     idles: int
     receivers: int
     floods: tuple[tuple[int, int], ...]
-    """Entries that are appended as fast as it goes, and how many of them at once."""
+    """The number of entries appended at full speed, and the batch size, for each flood."""
     git_syncs: int
     sync_writers: tuple[int, ...]
-    """Numbers of writers to one remote, each a race of its own."""
+    """The numbers of concurrent writers to one remote, each measured separately."""
     writer_syncs: int
-    """Entries of each writer, with a sync after each."""
+    """The entries per writer, with a sync after each."""
     writer_limit_s: int
-    """After this time the writers of the shared ref, who may take for ever, begin nothing new."""
+    """The time limit for shared-branch writers, which might otherwise never finish."""
     devices: tuple[tuple[int, int], ...]
-    """Steps of the ladder that a new device fetches, and how often."""
+    """The vote counts that a new device fetches, with their repetitions."""
     replicas: int
-    """Logs on a remote with many."""
+    """The number of logs on the remote with many logs."""
     shared_rounds: int
-    """Batches of each kind of shared state."""
+    """The number of batches of each kind of shared entry."""
     shared_singles: int
-    """Entries of each kind, one by one."""
+    """The number of single entries of each kind."""
     open_tasks: tuple[int, ...]
-    """In the sets whose ready lists are compared."""
+    """The sizes of the task sets whose ready lists are compared."""
     facts: tuple[int, ...]
-    """In the views whose reads are compared."""
+    """The sizes of the fact views whose reads are compared."""
     shared_reads: int
-    """Repetitions of each of these reads."""
+    """The repetitions of each of those reads."""
     server_starts: int
     server_calls: int
-    beaters: int
-    """Agents that beat through the simulated time, on all devices."""
+    heartbeat_agents: int
+    """The total number of agents in the heartbeat simulation."""
     day_s: int
     """The simulated time, in seconds."""
     day_sync_s: int
     """Simulated seconds between two syncs of a device."""
     effects: int
-    """Effects that happen once, on each kind of ledger."""
+    """The number of run-once effects on each kind of ledger."""
     test_files: int
-    """Of the project in which agents race, with 15 tests each."""
+    """The test files in the race project, with 15 tests each."""
     agent_s: float
-    """How long each of these agents takes."""
-    grown: int
-    """Tasks, tags, lines and files of the smaller repository; the larger has ten times as many."""
+    """How long each agent in that race takes."""
+    base_size: int
+    """The tasks, tags, lines and files of the smaller repository. The larger has ten times more."""
 
 
 FULL = Sizes(
@@ -95,17 +98,17 @@ FULL = Sizes(
     voters=1000,
     families=20,
     candidates=50,
-    ladder=(1_000, 10_000, 100_000, 1_000_000),
+    vote_counts=(1_000, 10_000, 100_000, 1_000_000),
     reads=50,
     small_tasks=20,
-    sealed=100_000,
+    goal_vote_count=100_000,
     rebuilds=(5, 5, 5, 2),
     verifies=3,
     pack_votes=20_000,
-    frames=(100, 1000),
+    segment_sizes=(100, 1000),
     commands=40,
-    exams=10,
-    live=300,
+    test_runs=10,
+    gossip_entries=300,
     idle_s=10.0,
     idles=4,
     receivers=8,
@@ -123,13 +126,13 @@ FULL = Sizes(
     shared_reads=200,
     server_starts=10,
     server_calls=200,
-    beaters=50,
+    heartbeat_agents=50,
     day_s=86_400,
     day_sync_s=600,
     effects=40,
     test_files=60,
     agent_s=10.0,
-    grown=2_000,
+    base_size=2_000,
 )
 QUICK = Sizes(
     append_block=10,
@@ -143,17 +146,17 @@ QUICK = Sizes(
     voters=20,
     families=4,
     candidates=5,
-    ladder=(20, 40, 200),
+    vote_counts=(20, 40, 200),
     reads=4,
     small_tasks=4,
-    sealed=40,
+    goal_vote_count=40,
     rebuilds=(1, 1, 1),
     verifies=1,
     pack_votes=100,
-    frames=(20, 50),
+    segment_sizes=(20, 50),
     commands=1,
-    exams=1,
-    live=5,
+    test_runs=1,
+    gossip_entries=5,
     idle_s=0.5,
     idles=1,
     receivers=1,
@@ -171,11 +174,11 @@ QUICK = Sizes(
     shared_reads=3,
     server_starts=1,
     server_calls=2,
-    beaters=4,
+    heartbeat_agents=4,
     day_s=60,
     day_sync_s=30,
     effects=2,
     test_files=1,
     agent_s=0.1,
-    grown=10,
+    base_size=10,
 )

@@ -1,30 +1,33 @@
-"""The rows of the document: what, our figure, the baseline, the ratio, the goal, whether met."""
+"""The report's tables: each row has a figure, its baseline, their ratio, and any goals."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Literal
 
-from bench.speed.measure import Samples, spoken
+from bench.speed.measure import Samples, format_quantity
 
-_HEAD = ("what", "waggle", "baseline", "ratio", "goal", "met", "repetitions")
+_HEADER = ("what", "waggle", "baseline", "ratio", "goal", "met", "repetitions")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Goal:
-    """A limit on the ratio to the baseline, or on our own figure in its unit."""
+    """A limit on the ratio to the baseline, or on the figure itself."""
 
     limit: float
     of: Literal["ratio", "figure"] = "ratio"
     at_least: bool = False
 
-    def text(self, unit: str) -> str:
-        """Give the goal in words."""
+    def format_limit(self, unit: str) -> str:
+        """Return the goal as text."""
         sign = "≥" if self.at_least else "≤"
-        return f"{sign} {f'{self.limit:g}x' if self.of == 'ratio' else spoken(self.limit, unit)}"
+        return (
+            f"{sign} "
+            f"{f'{self.limit:g}x' if self.of == 'ratio' else format_quantity(self.limit, unit)}"
+        )
 
-    def met(self, figure: float, ratio: float | None) -> bool:
-        """Tell whether the medians keep the limit."""
+    def is_met(self, figure: float, ratio: float | None) -> bool:
+        """Return whether the medians are within the limit."""
         value = ratio if self.of == "ratio" else figure
         if value is None:
             raise ValueError("a goal for a ratio needs a baseline")
@@ -33,54 +36,56 @@ class Goal:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """One comparison; `against` says what the baseline is."""
+    """One measurement compared with its baseline."""
 
-    what: str
-    ours: Samples
+    label: str
+    measured: Samples
     baseline: Samples | None = None
-    against: str = ""
+    baseline_label: str = ""
     goals: tuple[Goal, ...] = ()
 
     @property
     def ratio(self) -> float | None:
-        """Our median over the baseline's."""
+        """The measured median divided by the baseline's."""
         if self.baseline is None or not self.baseline.median:
             return None
-        return self.ours.median / self.baseline.median
+        return self.measured.median / self.baseline.median
 
     @property
-    def met(self) -> bool | None:
-        """Whether every goal is met; None where there is none."""
+    def meets_goals(self) -> bool | None:
+        """Whether every goal is met; None if there are no goals."""
         if not self.goals:
             return None
-        return all(goal.met(self.ours.median, self.ratio) for goal in self.goals)
+        return all(goal.is_met(self.measured.median, self.ratio) for goal in self.goals)
 
-    def cells(self) -> tuple[str, ...]:
-        """Give the row of the table."""
+    def format_cells(self) -> tuple[str, ...]:
+        """Return the cells of this table row."""
         return (
-            self.what,
-            str(self.ours),
-            f"{self.baseline}: {self.against}" if self.baseline else "-",
+            self.label,
+            str(self.measured),
+            f"{self.baseline}: {self.baseline_label}" if self.baseline else "-",
             "-" if self.ratio is None else f"{self.ratio:.2f}x",
-            ", ".join(goal.text(self.ours.unit) for goal in self.goals) or "-",
-            {True: "yes", False: "**no**", None: "-"}[self.met],
-            str(self.ours.n),
+            ", ".join(goal.format_limit(self.measured.unit) for goal in self.goals) or "-",
+            {True: "yes", False: "**no**", None: "-"}[self.meets_goals],
+            str(self.measured.n),
         )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Section:
-    """A subject: what was set up, and its rows."""
+    """One subject of the report: a description of the setup, and its rows."""
 
     title: str
     setting: str
     rows: tuple[Row, ...]
     plot: str = ""
-    """The file name of a plot beside the document, with nothing where there is none."""
+    """The file name of a plot next to the report; empty if there is none."""
 
-    def lines(self) -> list[str]:
-        """Give the section as Markdown."""
-        table = ["| " + " | ".join(row) + " |" for row in (_HEAD, *map(Row.cells, self.rows))]
-        table.insert(1, "|---" * len(_HEAD) + "|")
+    def format_markdown(self) -> list[str]:
+        """Return the section as lines of Markdown."""
+        table = [
+            "| " + " | ".join(row) + " |" for row in (_HEADER, *map(Row.format_cells, self.rows))
+        ]
+        table.insert(1, "|---" * len(_HEADER) + "|")
         plot = ["", f"![{self.title}]({self.plot})"] if self.plot else []
         return [f"## {self.title}", "", self.setting, "", *table, *plot, ""]

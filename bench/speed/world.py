@@ -1,4 +1,4 @@
-"""What is measured on: repositories of their own, a bare SQLite file, and polls."""
+"""Fixtures for the speed benchmarks: repositories, a plain SQLite baseline, and polls."""
 
 from __future__ import annotations
 
@@ -13,51 +13,60 @@ from pathlib import Path
 from waggle.choice.candidates import Candidate
 from waggle.choice.votes import Vote
 from waggle.faces import machine
-from waggle.git.locate import find
-from waggle.log.entry import Agent, canonical, fields_of
-from waggle.log.line import body
-from waggle.ops.device.setup import initialise
+from waggle.git.locate import find_repository
+from waggle.log.entry import Agent, encode_canonical, get_body_fields
+from waggle.log.line import encode_body
+from waggle.ops.device.setup import initialize_store
 from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.folds import FOLDS
 from waggle.state.tasks import TaskAdd
 from waggle.store.journal import PendingLine
 
 ANN = Agent(name="ann")
-_WHO = {"NAME": "Bench", "EMAIL": "bench@waggle.invalid"}
+_GIT_IDENTITY = {"NAME": "Bench", "EMAIL": "bench@waggle.invalid"}
 
 
-def isolate(folder: Path) -> None:
-    """Let neither the user's settings of git nor those of waggle reach what is measured."""
+def isolate_environment(directory: Path) -> None:
+    """Keep the user's git and waggle settings from affecting the measurements."""
     for name in [name for name in os.environ if name.startswith(("GIT_", "WAGGLE_"))]:
         del os.environ[name]
     for role in ("AUTHOR", "COMMITTER"):
-        os.environ.update({f"GIT_{role}_{what}": value for what, value in _WHO.items()})
+        os.environ.update({f"GIT_{role}_{field}": value for field, value in _GIT_IDENTITY.items()})
     os.environ["GIT_CONFIG_GLOBAL"] = os.environ["GIT_CONFIG_SYSTEM"] = os.devnull
-    os.environ["WAGGLE_WORKTREES"] = str(folder / "worktrees")
+    os.environ["WAGGLE_WORKTREES"] = str(directory / "worktrees")
     os.environ["WAGGLE_AGENT"] = ANN.name
 
 
-def git(folder: Path, *args: str, data: bytes = b"") -> str:
-    """Run git in a folder; give what it printed."""
-    done = subprocess.run(["git", *args], cwd=folder, input=data, capture_output=True, check=True)
-    return done.stdout.decode().strip()
+def run_git(directory: Path, *args: str, data: bytes = b"") -> str:
+    """Run git in `directory` and return its output."""
+    process = subprocess.run(
+        ["git", *args], cwd=directory, input=data, capture_output=True, check=True
+    )
+    return process.stdout.decode().strip()
 
 
-def repository(folder: Path, outside: Runtime | None = None) -> Path:
-    """Make a repository with a store."""
-    folder.mkdir(parents=True)
-    git(folder, "init", "--quiet")
-    initialise(find(str(folder), os.environ), outside or machine.outside())
-    return folder
+def create_repository(directory: Path, runtime: Runtime | None = None) -> Path:
+    """Create a repository with a store."""
+    directory.mkdir(parents=True)
+    run_git(directory, "init", "--quiet")
+    initialize_store(
+        find_repository(str(directory), os.environ), runtime or machine.create_runtime()
+    )
+    return directory
 
 
-def space_in(folder: Path, outside: Runtime | None = None) -> LocalSpace:
-    """Open the space of a repository."""
-    return LocalSpace(find(str(folder), os.environ), "main", FOLDS, outside or machine.outside())
+def open_space(directory: Path, runtime: Runtime | None = None) -> LocalSpace:
+    """Open the main space of the repository in `directory`."""
+    return LocalSpace(
+        find_repository(str(directory), os.environ),
+        "main",
+        FOLDS,
+        runtime or machine.create_runtime(),
+    )
 
 
-class Bare:
-    """The baseline of an append: SQLite alone, with the journal's settings and no index."""
+class PlainSqlite:
+    """The baseline for appends: plain SQLite with the journal's settings and no index."""
 
     def __init__(self, path: Path) -> None:
         self.db = sqlite3.connect(path, isolation_level=None, timeout=60)
@@ -78,67 +87,69 @@ class Bare:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Poll:
-    """Voters of some families on the candidates of some tasks, all of which are in the log."""
+    """Voters from several families, and the tasks and candidates in the log that they vote on."""
 
     tasks: tuple[str, ...]
     candidates: tuple[tuple[str, ...], ...]
-    """By task."""
+    """The candidates of each task."""
     voters: int
     families: int
 
-    def voter(self, number: int) -> Agent:
-        """Give a voter; families are models, and take turns."""
+    def get_voter(self, number: int) -> Agent:
+        """Return voter `number`. Each family is a model, assigned round-robin."""
         return Agent(name=f"voter-{number:04}", model=f"model-{number % self.families:02}")
 
-    def round(self, task: int, number: int, rng: random.Random) -> list[PendingLine]:
-        """Let every voter vote once on a task, on another candidate in each round.
+    def make_round(self, task: int, number: int, rng: random.Random) -> list[PendingLine]:
+        """Return one vote per voter on a task, for a different candidate in each round.
 
-        Within a round every family votes on every candidate as far as there are voters, so a
-        read meets all of a ballot's cells from the first round on.
+        Given enough voters, every family votes on every candidate within one round, so reads cover
+        all cells of the ballot from the first round on.
         """
         choices = self.candidates[task]
         order = list(range(self.voters))
         rng.shuffle(order)
         return [
-            pending(
-                self.voter(voter),
+            encode_vote(
+                self.get_voter(voter),
                 Vote(
                     candidate=choices[(voter // self.families + number) % len(choices)],
-                    score=score(rng),
+                    score=pick_score(rng),
                 ),
             )
             for voter in order
         ]
 
-    def rounds(self, rng: random.Random) -> Iterator[list[PendingLine]]:
-        """Give all rounds, task by task: no voter votes twice on a candidate."""
+    def iter_rounds(self, rng: random.Random) -> Iterator[list[PendingLine]]:
+        """Yield all rounds, task by task. No voter votes twice on a candidate."""
         for task in range(len(self.tasks)):
             for number in range(len(self.candidates[task])):
-                yield self.round(task, number, rng)
+                yield self.make_round(task, number, rng)
 
 
-def score(rng: random.Random) -> int:
-    """Give a score: most voters approve or reject, some say something between."""
+def pick_score(rng: random.Random) -> int:
+    """Return a random score. Most voters approve or reject, and some are in between."""
     return rng.choice((100, 100, 100, 100, 0, 0, rng.randrange(101)))
 
 
-def pending(by: Agent, vote: Vote) -> PendingLine:
+def encode_vote(by: Agent, vote: Vote) -> PendingLine:
     """Encode a vote as the space does."""
-    return PendingLine(body(vote.KIND, by.fields(), fields_of(vote), encode=canonical))
+    return PendingLine(
+        encode_body(vote.KIND, by.fields(), get_body_fields(vote), encode=encode_canonical)
+    )
 
 
-def propose(space: LocalSpace, tasks: int, candidates: int, voters: int, families: int) -> Poll:
-    """Add tasks with candidates by authors of all families."""
-    title = [Draft(body=TaskAdd(title=f"task {number}")) for number in range(tasks)]
-    ids = tuple(written.id for written in space.append_all(title, ANN))
-    found: list[tuple[str, ...]] = []
+def create_poll(space: LocalSpace, tasks: int, candidates: int, voters: int, families: int) -> Poll:
+    """Add tasks with candidates by authors from all families."""
+    drafts = [Draft(body=TaskAdd(title=f"task {number}")) for number in range(tasks)]
+    ids = tuple(written.id for written in space.append_all(drafts, ANN))
+    candidate_ids: list[tuple[str, ...]] = []
     for task in ids:
-        mine = []
+        authored = []
         for number in range(candidates):
             author = Agent(name=f"author-{number:02}", model=f"model-{number % families:02}")
             candidate = Candidate(
                 task=task, result=f"{number:032x}", size=100 + number, confidence=number % 101
             )
-            mine.append((author, Draft(body=candidate)))
-        found.append(tuple(space.append(draft, author).id for author, draft in mine))
-    return Poll(tasks=ids, candidates=tuple(found), voters=voters, families=families)
+            authored.append((author, Draft(body=candidate)))
+        candidate_ids.append(tuple(space.append(draft, author).id for author, draft in authored))
+    return Poll(tasks=ids, candidates=tuple(candidate_ids), voters=voters, families=families)

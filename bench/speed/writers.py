@@ -1,4 +1,4 @@
-"""Many writers to one remote: a ref of one's own, as waggle has it, against one shared ref."""
+"""Many writers to one remote: a ref per writer, as in waggle, compared with one shared ref."""
 
 from __future__ import annotations
 
@@ -8,107 +8,115 @@ from pathlib import Path
 from time import perf_counter
 
 from bench.speed import clones, world
-from bench.speed.child import answer, release
-from bench.speed.measure import Samples, say
+from bench.speed.child import read_child_line, release_writer
+from bench.speed.measure import Samples, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row
 
 PAUSE_MS = 20
-"""What the pause after a first refusal is drawn from; it doubles with each."""
+"""The maximum backoff after the first rejection. It doubles with each further one."""
 PAUSE_MS_MAX = 2000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Race:
-    """What all writers together came to."""
+class WriterResults:
+    """The combined results of all writers."""
 
-    took: Samples
-    """Seconds from each append until the entry was on the remote; so far, where it never was."""
-    done: int
-    """Entries that were."""
+    latencies: Samples
+    """Seconds from each append until the remote had the entry, or until the writer gave up."""
+    pushed: int
+    """The number of entries that reached the remote."""
     refused: int
     seconds: float
-    """From the first start to the last end."""
+    """The time from the first start to the last end."""
 
     @property
     def rate(self) -> Samples:
-        """Entries on the remote in a second."""
-        return Samples((self.done / self.seconds,), "entries/s")
+        """The number of entries that reached the remote per second."""
+        return Samples((self.pushed / self.seconds,), "entries/s")
 
     @property
     def refusals(self) -> Samples:
-        """Pushes that the remote refused."""
+        """The number of pushes that the remote rejected."""
         return Samples((float(self.refused),), "pushes")
 
 
-def measure(sizes: Sizes, place: Path) -> tuple[Row, ...]:
-    """Measure with a rising number of writers."""
-    return tuple(row for number in sizes.sync_writers for row in _rows(sizes, place, number))
+def measure(sizes: Sizes, work_dir: Path) -> tuple[Row, ...]:
+    """Measure with increasing numbers of writers."""
+    return tuple(
+        row for number in sizes.sync_writers for row in _compare_strategies(sizes, work_dir, number)
+    )
 
 
-def _rows(sizes: Sizes, place: Path, number: int) -> tuple[Row, ...]:
-    each = sizes.writer_syncs
-    say(f"{number} writers to one remote")
-    own = _race(place, f"own-{number}", number, each)
+def _compare_strategies(sizes: Sizes, work_dir: Path, number: int) -> tuple[Row, ...]:
+    entries_each = sizes.writer_syncs
+    report_progress(f"{number} writers to one remote")
+    own = _run_writers(work_dir, f"own-{number}", number, entries_each)
     rows = []
-    who = f"{number} writer{'s' if number > 1 else ''}, {each} entries each"
-    for way, pause in (("tried again at once", 0), ("tried again after a pause", PAUSE_MS)):
-        words = map(str, (sizes.writer_limit_s, pause, PAUSE_MS_MAX))
-        shared = _race(place, f"shared-{number}-{pause}", number, each, *words)
-        against = f"one shared ref, {way}"
-        if left := number * each - shared.done:
-            against += f" (given up with {left} of {number * each} entries left)"
+    label = f"{number} writer{'s' if number > 1 else ''}, {entries_each} entries each"
+    for strategy, pause in (("retrying immediately", 0), ("retrying with backoff", PAUSE_MS)):
+        arguments = map(str, (sizes.writer_limit_s, pause, PAUSE_MS_MAX))
+        shared = _run_writers(
+            work_dir, f"shared-{number}-{pause}", number, entries_each, *arguments
+        )
+        baseline_label = f"one shared ref, {strategy}"
+        if remaining := number * entries_each - shared.pushed:
+            baseline_label += f" (gave up with {remaining} of {number * entries_each} entries left)"
         goals = () if pause else (Goal(limit=0, of="figure"),)
         rows += [
-            Row(what=f"{who}: pushes refused", ours=own.refusals, baseline=shared.refusals,
-                against=against, goals=goals),
-            Row(what=f"{who}: all together", ours=own.rate, baseline=shared.rate,
-                against=against),
-            Row(what=f"{who}: from append to remote, median", ours=own.took,
-                baseline=shared.took, against=against),
-            Row(what=f"{who}: the same, 99th percentile", ours=own.took.p99,
-                baseline=shared.took.p99, against=against),
+            Row(label=f"{label}: rejected pushes", measured=own.refusals, baseline=shared.refusals,
+                baseline_label=baseline_label, goals=goals),
+            Row(label=f"{label}: total throughput", measured=own.rate, baseline=shared.rate,
+                baseline_label=baseline_label),
+            Row(label=f"{label}: from append to remote, median", measured=own.latencies,
+                baseline=shared.latencies, baseline_label=baseline_label),
+            Row(label=f"{label}: the same, 99th percentile", measured=own.latencies.p99,
+                baseline=shared.latencies.p99, baseline_label=baseline_label),
         ]  # fmt: skip
     return tuple(rows)
 
 
-def _race(place: Path, name: str, number: int, each: int, *shared: str) -> Race:
-    """Let writers go all at once, each from a repository of its own, until all are done."""
-    hub = clones.hub(place, f"{name}.git")
+def _run_writers(
+    work_dir: Path, name: str, number: int, entries_each: int, *shared: str
+) -> WriterResults:
+    """Run writers concurrently, each in its own repository, until all have finished."""
+    hub = clones.create_bare_remote(work_dir, f"{name}.git")
     commands = []
     for n in range(number):
-        folder = place / f"{name}-{n}"
+        directory = work_dir / f"{name}-{n}"
         if shared:
-            folder.mkdir()
-            world.git(folder, "init", "--quiet")
+            directory.mkdir()
+            world.run_git(directory, "init", "--quiet")
         else:
-            world.repository(folder)
-        what = "shared" if shared else "own"
-        commands.append(("peers", what, str(folder), hub.where, str(each), *shared))
+            world.create_repository(directory)
+        role = "shared" if shared else "own"
+        commands.append(("peers", role, str(directory), hub.location, str(entries_each), *shared))
     if shared:
-        _begin(place / f"{name}-0", hub.where)
-    with clones.peers(*commands) as processes:
+        _create_shared_ref(work_dir / f"{name}-0", hub.location)
+    with clones.run_peers(*commands) as processes:
         for process in processes:
-            answer(process)  # it is ready
-        began = perf_counter()
+            read_child_line(process)  # Wait until it is ready.
+        started_at = perf_counter()
         for process in processes:
-            release(process)
-        said = [json.loads(answer(process)) for process in processes]
-        seconds = perf_counter() - began
-    done = [took for one in said for took in one["took"]]
-    left = [one["left"] for one in said if one["left"]]
-    on_remote = world.git(Path(hub.where), "rev-list", "--count", "--all")
-    assert int(on_remote) == len(done) + bool(shared), "the remote has another number of commits"
-    assert left or len(done) == number * each
-    return Race(
-        took=Samples((*done, *left)),
-        done=len(done),
-        refused=sum(one["refused"] for one in said),
+            release_writer(process)
+        reports = [json.loads(read_child_line(process)) for process in processes]
+        seconds = perf_counter() - started_at
+    latencies = [latency for report in reports for latency in report["took"]]
+    unfinished = [report["left"] for report in reports if report["left"]]
+    on_remote = world.run_git(Path(hub.location), "rev-list", "--count", "--all")
+    assert int(on_remote) == len(latencies) + bool(shared), (
+        "the remote has an unexpected number of commits"
+    )
+    assert unfinished or len(latencies) == number * entries_each
+    return WriterResults(
+        latencies=Samples((*latencies, *unfinished)),
+        pushed=len(latencies),
+        refused=sum(report["refused"] for report in reports),
         seconds=seconds,
     )
 
 
-def _begin(folder: Path, hub: str) -> None:
-    """Make the shared ref, so that every writer goes on from something."""
-    world.git(folder, "commit", "--quiet", "--allow-empty", "--message", "begin")
-    world.git(folder, "push", "--quiet", hub, "HEAD:refs/heads/log")
+def _create_shared_ref(directory: Path, hub: str) -> None:
+    """Create the shared ref, so that every writer has a parent commit."""
+    world.run_git(directory, "commit", "--quiet", "--allow-empty", "--message", "begin")
+    world.run_git(directory, "push", "--quiet", hub, "HEAD:refs/heads/log")

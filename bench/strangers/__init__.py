@@ -1,1 +1,1 @@
-"""Whether the first race succeeds in projects that waggle never saw."""
+"""Measure whether the first race succeeds in public projects that waggle has never seen."""

@@ -1,10 +1,10 @@
-"""Race in projects that waggle never saw.
+"""Run a race in public projects that waggle has never seen.
 
-    python -m bench.strangers [NAME ...]
+     python -m bench projects [NAME ...]
 
-Fetches and prepares them below the user's cache, or below the folder that WAGGLE_STRANGERS names;
-a second run uses what lies there. Without names it measures the overhead too and writes
-docs/STRANGERS.md; with names it shows their rows and writes nothing.
+The projects are fetched and prepared in the user's cache, or in the directory that WAGGLE_STRANGERS
+names, and reused on later runs. Without names, it also measures the overhead and writes
+docs/benchmarks/projects.md. With names, it prints their rows and writes nothing.
 """
 
 from __future__ import annotations
@@ -20,27 +20,27 @@ from pathlib import Path
 from bench.speed import facts, world
 from bench.speed.child import ROOT
 from bench.strangers import overhead
-from bench.strangers.preparing import ready
-from bench.strangers.projects import load, scratch
-from bench.strangers.racing import Result, race
+from bench.strangers.preparing import ensure_prepared
+from bench.strangers.projects import get_cache_dir, load_projects
+from bench.strangers.racing import RaceResult, race_in_project
 
 OUT = ROOT / "docs" / "STRANGERS.md"
-_HEAD = ("project", "version", "from", "kind", "its tests, as waggle found them", "won", "seconds")
-_HOW = """\
-Written by `make strangers` in {seconds:.0f} s; no figure is typed by hand. Each project is fetched
-from its registry and prepared as its own users do it. A known bug is put into it, which makes at
-least one of its tests fail. Then, with no other option:
+_HEAD = ("project", "version", "from", "kind", "detected test command", "won", "seconds")
+_METHOD = """\
+Written by `python -m bench projects` in {seconds:.0f} s. Each project is fetched from its registry
+and set up as its own users would. A known bug that makes at least one of its tests fail is
+inserted. Then this command runs, with no other option:
 
 ```console
 $ waggle race "make the tests pass" --agent REPAIRS --agent BREAKS --agent IDLES
 ```
 
-One agent repairs the bug, one leaves it and breaks more, one does nothing. The seconds are those of
-the whole command, from the first look at the project to the choice."""
+One agent repairs the bug, one leaves it and breaks something else, and one does nothing. The time
+covers the whole command, from inspecting the project to the final ranking."""
 
 
-def table(results: Sequence[Result]) -> list[str]:
-    """Give a row for each project, and below what waggle said where nobody won."""
+def format_table(results: Sequence[RaceResult]) -> list[str]:
+    """Return a row for each project, followed by waggle's output for races without a winner."""
     rows = [f"| {' | '.join(_HEAD)} |", "|---" * len(_HEAD) + "|"]
     for result in results:
         project = result.project
@@ -50,51 +50,51 @@ def table(results: Sequence[Result]) -> list[str]:
             project.registry,
             project.kind,
             f"`{result.tests}`" if result.tests else "-",
-            result.won or "nobody",
+            result.winner or "nobody",
             f"{result.seconds:.1f}",
         )
         rows.append(f"| {' | '.join(cells)} |")
     for result in results:
-        if not result.won:
+        if not result.winner:
             lacks = f" (without {result.project.lacks})" if result.project.lacks else ""
-            rows += ["", f"{result.project.name}{lacks}:", "", "```text", result.said, "```"]
+            rows += ["", f"{result.project.name}{lacks}:", "", "```text", result.output, "```"]
     return rows
 
 
-def summary(results: Sequence[Result]) -> str:
-    """Say how many races ended as they should, and which did not."""
-    wrong = [result.project.name for result in results if not result.right]
-    said = f"{len(results) - len(wrong)} of {len(results)} races ended as they should"
-    return f"{said}; not: {', '.join(wrong)}." if wrong else f"{said}."
+def format_summary(results: Sequence[RaceResult]) -> str:
+    """Return how many races ended as expected, and which did not."""
+    wrong = [result.project.name for result in results if not result.is_as_expected]
+    sentence = f"{len(results) - len(wrong)} of {len(results)} races ended as expected"
+    return f"{sentence}; these did not: {', '.join(wrong)}." if wrong else f"{sentence}."
 
 
 def main() -> None:
-    """Prepare all, then race in one after the other."""
-    projects = load()
+    """Prepare all projects, then race in each in turn."""
+    projects = load_projects()
     parser = argparse.ArgumentParser(prog="python -m bench.strangers")
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"of {', '.join(projects)}")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"any of: {', '.join(projects)}")
     names = parser.parse_args().names
     if unknown := set(names) - set(projects):
-        parser.error(f"there is no {', '.join(sorted(unknown))}")
+        parser.error(f"unknown project: {', '.join(sorted(unknown))}")
     began, load_before = time.monotonic(), os.getloadavg()[0]
-    scratch().mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=scratch()) as folder:
-        work = Path(folder)
-        world.isolate(work)
+    get_cache_dir().mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=get_cache_dir()) as directory:
+        work = Path(directory)
+        world.isolate_environment(work)
         chosen = [projects[name] for name in names or projects]
         for project in chosen:
-            ready(project)
-        results = [race(project) for project in chosen]
-        text = [summary(results), "", *table(results)]
+            ensure_prepared(project)
+        results = [race_in_project(project) for project in chosen]
+        text = [format_summary(results), "", *format_table(results)]
         if not names:
-            section = overhead.measure(work)
-            how = _HOW.format(seconds=time.monotonic() - began)
-            machine = facts.lines(work, load_before)
-            head = ["# Races in projects that waggle never saw", "", how, "", *machine, ""]
-            text = [*head, *text, "", *section.lines()]
+            section = overhead.measure_overhead(work)
+            method = _METHOD.format(seconds=time.monotonic() - began)
+            machine = facts.format_machine_info(work, load_before)
+            head = ["# Races in unfamiliar projects", "", method, "", *machine, ""]
+            text = [*head, *text, "", *section.format_markdown()]
             OUT.write_text("\n".join(text).replace(str(Path.home()), "~"), encoding="utf-8")
     print("\n".join(text))
-    sys.exit(not all(result.right for result in results))
+    sys.exit(not all(result.is_as_expected for result in results))
 
 
 if __name__ == "__main__":

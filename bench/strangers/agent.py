@@ -1,6 +1,6 @@
-"""A scripted agent, as `python agent.py FILE OLD NEW`: it puts one text into another one's place.
+"""A scripted agent that replaces text in a file: `python agent.py FILE OLD NEW`.
 
-It is a program of its own, which a race starts as it starts any other agent.
+It is a standalone program, which a race starts like any other agent.
 """
 
 import sys
@@ -10,5 +10,5 @@ if __name__ == "__main__":
     file, old, new = sys.argv[1:]
     text = Path(file).read_text(encoding="utf-8")
     if old not in text:
-        sys.exit(f"{file} does not have {old!r}")
+        sys.exit(f"{file} does not contain {old!r}")
     Path(file).write_text(text.replace(old, new), encoding="utf-8")

@@ -1,4 +1,4 @@
-"""What a race takes beyond what it needs: worktrees, and runs of the tests."""
+"""Measure the overhead of a race beyond the worktrees and test runs that it needs."""
 
 from __future__ import annotations
 
@@ -6,75 +6,79 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from bench.speed.commands import WAGGLE, run
-from bench.speed.measure import alternate, say, timed
+from bench.speed.commands import WAGGLE, run_process
+from bench.speed.measure import make_timer, measure_alternately, report_progress
 from bench.speed.table import Goal, Row, Section
-from bench.strangers.preparing import commit
+from bench.strangers.preparing import commit_to_new_repository
 
 FILES = 20_000
 AGENTS = 4
 REPETITIONS = 3
 LIMIT = 1.5
-_IN_A_FOLDER = 100
+_FILES_PER_DIR = 100
 _TESTS = "test:\n\tsleep 1\n"
 _SETTING = (
-    f"{AGENTS} agents change one line each in a repository of {FILES:,} files whose tests take a"
-    " second. A race needs a clean worktree in which it tests the last commit, one for each agent,"
-    " and one for each result; the baseline makes the same with `git worktree add`, runs the tests"
-    " in them, as many at once as the race does, and removes nothing. Both take turns."
+    f"{AGENTS} agents change one line each in a repository of {FILES:,} files whose tests take a "
+    "second. A race needs a clean worktree to test the last commit, one for each agent and one "
+    "for each candidate. The baseline creates the same worktrees with `git worktree add`, runs "
+    "the tests with the same concurrency, and removes nothing. The two are measured alternately."
 )
 
 
-def measure(folder: Path) -> Section:
-    """Measure in a new folder."""
-    say("overhead")
-    where = _repository(folder / "project")
+def measure_overhead(directory: Path) -> Section:
+    """Measure the overhead in a new directory."""
+    report_progress("overhead")
+    repository = _create_repository(directory / "project")
     race = [str(WAGGLE), "race", "change a line"]
     for number in range(AGENTS):
         race += ["--agent", f"agent-{number}=sed -i 1s/0$/1/ 0/{number}.txt"]
-    run(race, where)
-    need = _Need(where, folder / "worktrees")
-    ours, baseline = alternate(REPETITIONS, timed(lambda: run(race, where)), timed(need.go))
+    run_process(race, repository)
+    plain_git = _PlainGitBaseline(repository, directory / "worktrees")
+    ours, baseline = measure_alternately(
+        REPETITIONS,
+        make_timer(lambda: run_process(race, repository)),
+        make_timer(plain_git.run_once),
+    )
     row = Row(
-        what=f"`waggle race` with {AGENTS} agents",
-        ours=ours,
+        label=f"`waggle race` with {AGENTS} agents",
+        measured=ours,
         baseline=baseline,
-        against=f"{2 * AGENTS + 1} `git worktree add`, {AGENTS + 1} runs of the tests",
+        baseline_label=f"{2 * AGENTS + 1} `git worktree add`, {AGENTS + 1} test runs",
         goals=(Goal(limit=LIMIT),),
     )
-    return Section(title="What a race takes beyond what it needs", setting=_SETTING, rows=(row,))
+    return Section(title="Overhead of a race", setting=_SETTING, rows=(row,))
 
 
-def _repository(where: Path) -> Path:
+def _create_repository(repository: Path) -> Path:
     for number in range(FILES - 1):
-        path = where / str(number // _IN_A_FOLDER) / f"{number}.txt"
+        path = repository / str(number // _FILES_PER_DIR) / f"{number}.txt"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f"{number} 0\n" * 20, encoding="utf-8")
-    (where / "Makefile").write_text(_TESTS, encoding="utf-8")
-    commit(where)
-    return where
+    (repository / "Makefile").write_text(_TESTS, encoding="utf-8")
+    commit_to_new_repository(repository)
+    return repository
 
 
-class _Need:
-    """Does what no race can do without, with plain git."""
+class _PlainGitBaseline:
+    """Does the minimum that any race needs, with plain git."""
 
-    def __init__(self, where: Path, folder: Path) -> None:
-        self._where = where
-        self._folder = folder
+    def __init__(self, repository: Path, directory: Path) -> None:
+        self._repository = repository
+        self._directory = directory
 
-    def go(self) -> None:
-        """Test the last commit; then let as many worktrees as agents be made, twice."""
-        shutil.rmtree(self._folder, ignore_errors=True)
-        run(("git", "worktree", "prune"), self._where)
-        self._tested("base")
-        with ThreadPoolExecutor(AGENTS) as together:
-            list(together.map(self._made, (f"agent-{number}" for number in range(AGENTS))))
-            list(together.map(self._tested, (f"result-{number}" for number in range(AGENTS))))
+    def run_once(self) -> None:
+        """Test the last commit, then create one worktree per agent and test one per candidate."""
+        shutil.rmtree(self._directory, ignore_errors=True)
+        run_process(("git", "worktree", "prune"), self._repository)
+        self._test_in_worktree("base")
+        with ThreadPoolExecutor(AGENTS) as pool:
+            list(pool.map(self._add_worktree, (f"agent-{number}" for number in range(AGENTS))))
+            list(pool.map(self._test_in_worktree, (f"result-{number}" for number in range(AGENTS))))
 
-    def _made(self, name: str) -> Path:
-        tree = self._folder / name
-        run(("git", "worktree", "add", "--quiet", "--detach", str(tree)), self._where)
+    def _add_worktree(self, name: str) -> Path:
+        tree = self._directory / name
+        run_process(("git", "worktree", "add", "--quiet", "--detach", str(tree)), self._repository)
         return tree
 
-    def _tested(self, name: str) -> None:
-        run(("make", "test"), self._made(name))
+    def _test_in_worktree(self, name: str) -> None:
+        run_process(("make", "test"), self._add_worktree(name))

@@ -1,4 +1,4 @@
-"""Makes a project ready as its users have it, with the bug committed, and proves bug and repair."""
+"""Set up a project as its users would, commit the bug, and verify the bug and its repair."""
 
 from __future__ import annotations
 
@@ -10,73 +10,79 @@ from pathlib import Path
 
 import msgspec
 
-from bench.speed.measure import say
-from bench.strangers.fetching import fetch, run
-from bench.strangers.projects import Project, scratch
+from bench.speed.measure import report_progress
+from bench.strangers.fetching import fetch_project, run_checked
+from bench.strangers.projects import Project, get_cache_dir
 
 
-def ready(project: Project) -> None:
-    """Fetch, prepare and prove a project, if that was not done before; then commit it anew.
+def ensure_prepared(project: Project) -> None:
+    """Fetch, prepare and verify a project unless that was done before, then commit it.
 
-    What its repository knew of earlier races is gone.
+    The repository is recreated, so it has no record of earlier races.
     """
-    stamp = scratch() / ".prepared" / project.name
+    stamp = get_cache_dir() / ".prepared" / project.name
     wanted = hashlib.sha256(msgspec.json.encode(project)).hexdigest()
     if not stamp.exists() or stamp.read_text() != wanted:
         stamp.parent.mkdir(parents=True, exist_ok=True)
         stamp.unlink(missing_ok=True)
-        _prepare(project)
-        _prove(project)
+        _prepare_project(project)
+        _verify_bug_and_repair(project)
         stamp.write_text(wanted)
-    commit(project.folder)
+    commit_to_new_repository(project.directory)
 
 
-def _prepare(project: Project) -> None:
-    say(f"{project.name}: preparing")
-    shutil.rmtree(project.folder, ignore_errors=True)
-    project.folder.mkdir()
-    (scratch() / ".tools" / "bin").mkdir(parents=True, exist_ok=True)
-    fetch(project)
+def _prepare_project(project: Project) -> None:
+    report_progress(f"{project.name}: preparing")
+    shutil.rmtree(project.directory, ignore_errors=True)
+    project.directory.mkdir()
+    (get_cache_dir() / ".tools" / "bin").mkdir(parents=True, exist_ok=True)
+    fetch_project(project)
     if project.ignored:
-        (project.folder / ".gitignore").write_text("\n".join((*project.ignored, "")))
-    run("sh", "-ec", project.prepare, cwd=project.folder, environ=project.environ())
-    project.bug.put(project.folder, right=False)
+        (project.directory / ".gitignore").write_text("\n".join((*project.ignored, "")))
+    run_checked(
+        "sh", "-ec", project.prepare, cwd=project.directory, environ=project.build_environment()
+    )
+    project.bug.apply(project.directory, right=False)
 
 
-def commit(folder: Path) -> None:
-    """Commit all that git does not ignore, in a new repository."""
-    shutil.rmtree(folder / ".git", ignore_errors=True)
-    run("git", "init", "--quiet", cwd=folder)
-    run("git", "add", "--all", cwd=folder)
-    run("git", "commit", "--quiet", "--message", "All of it", cwd=folder)
+def commit_to_new_repository(directory: Path) -> None:
+    """Commit every file that git does not ignore to a new repository."""
+    shutil.rmtree(directory / ".git", ignore_errors=True)
+    run_checked("git", "init", "--quiet", cwd=directory)
+    run_checked("git", "add", "--all", cwd=directory)
+    run_checked("git", "commit", "--quiet", "--message", "All of it", cwd=directory)
 
 
-def _prove(project: Project) -> None:
-    """See the tests fail with the bug, pass with the repair, and fail with the harm."""
-    _expect(project, "with the bug", passed=False)
-    project.bug.put(project.folder, right=True)
-    _expect(project, "repaired", passed=True)
-    project.harm.put(project.folder, right=False)
-    _expect(project, "repaired and harmed", passed=False)
-    project.harm.put(project.folder, right=True)
-    project.bug.put(project.folder, right=False)
+def _verify_bug_and_repair(project: Project) -> None:
+    """Check that the tests fail with the bug, pass with the repair, and fail with the breakage."""
+    _expect_test_outcome(project, "with the bug", passed=False)
+    project.bug.apply(project.directory, right=True)
+    _expect_test_outcome(project, "repaired", passed=True)
+    project.harm.apply(project.directory, right=False)
+    _expect_test_outcome(project, "repaired and broken elsewhere", passed=False)
+    project.harm.apply(project.directory, right=True)
+    project.bug.apply(project.directory, right=False)
 
 
-def _expect(project: Project, state: str, *, passed: bool) -> None:
+def _expect_test_outcome(project: Project, state: str, *, passed: bool) -> None:
     began = time.monotonic()
-    done = subprocess.run(
-        # As in a race, a stranger's tests reach no other machine.
+    completed = subprocess.run(
+        # As in a race, third-party tests have no network access.
         ["bwrap", "--dev-bind", "/", "/", "--unshare-net", "sh", "-c", project.tests],
-        cwd=project.folder,
-        # A file of the same size, changed within a second, would be run as it was compiled before.
-        env={**project.environ(), "PYTHONDONTWRITEBYTECODE": "1"},
+        cwd=project.directory,
+        # Python's bytecode cache misses an edit of the same size within the same second.
+        env={**project.build_environment(), "PYTHONDONTWRITEBYTECODE": "1"},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
         check=False,
     )
-    word = "pass" if done.returncode == 0 else "fail"
-    say(f"{project.name}: {state}, the tests {word} in {time.monotonic() - began:.1f} s")
-    if (done.returncode == 0) is not passed:
-        raise RuntimeError(f"{project.name}, {state}: the tests {word}\n{done.stdout[-3000:]}")
+    outcome = "pass" if completed.returncode == 0 else "fail"
+    report_progress(
+        f"{project.name}: {state}, the tests {outcome} in {time.monotonic() - began:.1f} s"
+    )
+    if (completed.returncode == 0) is not passed:
+        raise RuntimeError(
+            f"{project.name}, {state}: the tests {outcome}\n{completed.stdout[-3000:]}"
+        )

@@ -1,4 +1,4 @@
-"""One race in one project, as a user starts it, and what became of it."""
+"""Run one race in one project as a user would, and record its outcome."""
 
 from __future__ import annotations
 
@@ -13,90 +13,90 @@ from pathlib import Path
 from msgspec import Struct
 
 from bench.speed.commands import WAGGLE
-from bench.speed.measure import say
-from bench.strangers.projects import Edit, Project, scratch
+from bench.speed.measure import report_progress
+from bench.strangers.projects import Edit, Project, get_cache_dir
 
 REPAIRS, BREAKS, IDLES = "repairs", "breaks", "idles"
-RACE_S = 1200.0
-"""How long a race may take; the first one in a project may have to build it."""
+RACE_TIMEOUT_S = 1200.0
+"""Time limit for a race. The first one in a project may have to build it."""
 _AGENT = Path(__file__).with_name("agent.py")
 
 
-class Result(Struct, frozen=True, kw_only=True):
-    """What became of a race."""
+class RaceResult(Struct, frozen=True, kw_only=True):
+    """The outcome of a race."""
 
     project: Project
     tests: str
-    """What waggle said of how it runs the project's tests."""
-    won: str
-    """The agent whose candidate leads and passed its tests; "" if there is none."""
+    """The test command that waggle reported."""
+    winner: str
+    """The agent whose candidate leads and passed its tests, or ""."""
     seconds: float
-    said: str
-    """waggle's last words, for where nobody won."""
+    output: str
+    """waggle's output, shown if there was no winner."""
 
     @property
-    def right(self) -> bool:
-        """Whether it ended as it should: repaired, or not begun where the tests lack a service.
+    def is_as_expected(self) -> bool:
+        """Whether the bug was repaired, or the race did not start if the tests lack a service.
 
-        A part that no test reaches has to be named before the agents start, and in the end.
+        A part that no test covers must be named both before the agents start and at the end.
         """
-        before, _, after = self.said.partition(f"{REPAIRS}: started")
-        told = self.project.untested in before and self.project.untested in after
-        return told and self.won == (REPAIRS if not self.project.lacks else "")
+        before, _, after = self.output.partition(f"{REPAIRS}: started")
+        names_untested_part = self.project.untested in before and self.project.untested in after
+        return names_untested_part and self.winner == (REPAIRS if not self.project.lacks else "")
 
 
-def race(project: Project) -> Result:
-    """Let three agents race in a project that is ready."""
-    say(f"{project.name}: racing")
+def race_in_project(project: Project) -> RaceResult:
+    """Race three agents in a prepared project."""
+    report_progress(f"{project.name}: racing")
     agents = (
-        f"{REPAIRS}={_replaces(project, project.bug, right=True)}",
-        f"{BREAKS}={_replaces(project, project.harm, right=False)}",
+        f"{REPAIRS}={_build_agent_command(project, project.bug, right=True)}",
+        f"{BREAKS}={_build_agent_command(project, project.harm, right=False)}",
         f"{IDLES}=true",
     )
-    words = [str(WAGGLE), "race", "make the tests pass", *(f"--agent={one}" for one in agents)]
-    log = scratch() / ".logs" / f"{project.name}.txt"
+    argv = [str(WAGGLE), "race", "make the tests pass", *(f"--agent={agent}" for agent in agents)]
+    log = get_cache_dir() / ".logs" / f"{project.name}.txt"
     log.parent.mkdir(exist_ok=True)
     began = time.monotonic()
     with log.open("w", encoding="utf-8") as screen:
         subprocess.run(
-            words,
-            cwd=project.folder / project.inside,
-            env=project.environ(),
+            argv,
+            cwd=project.directory / project.inside,
+            env=project.build_environment(),
             stdin=subprocess.DEVNULL,
             stdout=screen,
             stderr=subprocess.STDOUT,
-            timeout=RACE_S,
+            timeout=RACE_TIMEOUT_S,
             check=False,
         )
     seconds = time.monotonic() - began
-    said = log.read_text(encoding="utf-8").strip()
-    found = re.search(r"^tests: (.*) \(", said, re.MULTILINE)
-    return Result(
+    output = log.read_text(encoding="utf-8").strip()
+    match = re.search(r"^tests: (.*) \(", output, re.MULTILINE)
+    return RaceResult(
         project=project,
-        tests=found[1] if found else "",
-        won=_winner(project),
+        tests=match[1] if match else "",
+        winner=_find_winner(project),
         seconds=seconds,
-        said=said,
+        output=output,
     )
 
 
-def _replaces(project: Project, edit: Edit, *, right: bool) -> str:
+def _build_agent_command(project: Project, edit: Edit, *, right: bool) -> str:
     old, new = (edit.wrong, edit.right) if right else (edit.right, edit.wrong)
-    path = os.path.relpath(edit.file, project.inside or ".")  # agents begin where the race does
+    path = os.path.relpath(edit.file, project.inside or ".")  # agents start in the race's directory
     return shlex.join(("python3", str(_AGENT), path, old, new))
 
 
-def _winner(project: Project) -> str:
-    """Give who leads the newest task, if all that was tested passed."""
-    told = subprocess.run(
+def _find_winner(project: Project) -> str:
+    """Return the leader of the newest task, if all its checks passed."""
+    completed = subprocess.run(
         [WAGGLE, "choose", "--json"],
-        cwd=project.folder,
-        env=project.environ(),
+        cwd=project.directory,
+        env=project.build_environment(),
         capture_output=True,
         text=True,
         check=False,
     )
-    leader = json.loads(told.stdout or "{}").get("winner")
+    leader = json.loads(completed.stdout or "{}").get("winner")
     if not leader or leader["checks"]["failed"] or not leader["checks"]["passed"]:
         return ""
     return str(leader["author"])

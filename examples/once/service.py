@@ -1,7 +1,7 @@
-"""A stand-in for the services of others: it books and cancels, and counts how often.
+"""A mock third-party service that books and cancels, and counts how often it did so.
 
-Like real ones it takes a key with each request (the header Idempotency-Key) and answers a repeat
-as it did the first time. There are no cars left.
+Like real services, it takes an Idempotency-Key header with each request and answers a repeated
+request as it did the first time. It has no cars left.
 
     python service.py 8080
 """
@@ -16,44 +16,44 @@ from typing import Any
 
 
 class Service(ThreadingHTTPServer):
-    """POST /hotel books one, POST /hotel/cancel cancels it, GET / gives the counts."""
+    """POST /hotel books one, POST /hotel/cancel cancels it, and GET / returns the counts."""
 
     def __init__(self, port: int = 0) -> None:
-        super().__init__(("127.0.0.1", port), _Request)
+        super().__init__(("127.0.0.1", port), _RequestHandler)
         self.counts: Counter[str] = Counter()
         self.answers: dict[str, dict[str, Any]] = {}
 
-    def act(self, what: str, key: str) -> dict[str, Any]:
-        """Do what is asked for, unless it was done under this key."""
+    def perform_once(self, action: str, key: str) -> dict[str, Any]:
+        """Perform `action` unless that was already done with this `key`."""
         if key not in self.answers:
-            self.counts[what] += 1
-            self.answers[key] = {"booking": f"{what} {self.counts[what]}"}
+            self.counts[action] += 1
+            self.answers[key] = {"booking": f"{action} {self.counts[action]}"}
         return self.answers[key]
 
 
-class _Request(BaseHTTPRequestHandler):
+class _RequestHandler(BaseHTTPRequestHandler):
     server: Service
 
     def do_GET(self) -> None:
-        self._answer(200, self.server.counts)
+        self._send_json(200, self.server.counts)
 
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        what = self.path.strip("/")
-        if what == "car":
-            self._answer(409, {"error": "no cars left"})
+        action = self.path.strip("/")
+        if action == "car":
+            self._send_json(409, {"error": "no cars left"})
         else:
-            self._answer(200, self.server.act(what, self.headers["Idempotency-Key"]))
+            self._send_json(200, self.server.perform_once(action, self.headers["Idempotency-Key"]))
 
-    def _answer(self, status: int, said: object) -> None:
-        body = json.dumps(said).encode()
+    def _send_json(self, status: int, payload: object) -> None:
+        body = json.dumps(payload).encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
     def log_message(self, *_: object) -> None:
-        """Stay silent."""
+        """Suppress request logging."""
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""Book a hotel, a flight and a car, or nothing: what was booked is cancelled if a later step fails.
+"""Book a hotel, a flight and a car, and cancel the earlier bookings if a later one fails.
 
-Run it again after whatever stopped it, with the same name: nothing is booked or cancelled twice.
+If it is interrupted, run it again with the same name. Nothing is booked or canceled twice.
 
     python service.py 8080 &
     python trip.py trip-7 http://127.0.0.1:8080
@@ -17,17 +17,17 @@ from functools import partial
 import waggle
 
 DAY_S = 24 * 3600
-"""So long the service knows a key."""
+"""How long the service remembers an idempotency key."""
 
 
-def ask(url: str, key: str, booking: str | None = None) -> str:
-    """Send a request with its key and give the booking's number."""
+def send_request(url: str, key: str, booking: str | None = None) -> str:
+    """Send a request with its idempotency key and return the booking number."""
     request = urllib.request.Request(url, (booking or "").encode(), {"Idempotency-Key": key})
     try:
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return str(json.load(answer)["booking"])
+        with urllib.request.urlopen(request, timeout=60) as response:
+            return str(json.load(response)["booking"])
     except urllib.error.HTTPError as error:
-        if error.code == 409:  # it says that nothing was booked; after a lost answer nobody knows
+        if error.code == 409:  # nothing was booked; after other errors that is unknown
             raise waggle.NothingHappenedError(error.read().decode()) from error
         raise
 
@@ -35,11 +35,11 @@ def ask(url: str, key: str, booking: str | None = None) -> str:
 def main(name: str, service: str) -> None:
     """Book all three."""
     with waggle.open() as space, space.saga(name) as trip:
-        for what in ("hotel", "flight", "car"):
+        for item in ("hotel", "flight", "car"):
             booking = trip.step(
-                what,
-                partial(ask, f"{service}/{what}", f"{name}/{what}"),
-                undo=partial(ask, f"{service}/{what}/cancel", f"{name}/{what}/undo"),
+                item,
+                partial(send_request, f"{service}/{item}", f"{name}/{item}"),
+                undo=partial(send_request, f"{service}/{item}/cancel", f"{name}/{item}/undo"),
                 idempotent_s=DAY_S,
             )
             print(f"booked: {booking}")

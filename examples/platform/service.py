@@ -1,9 +1,9 @@
-"""A platform in 100 lines: it takes requests, races agents on them and tells what happens.
+"""A platform in 100 lines: it accepts requests, races agents on them and streams the progress.
 
     python examples/platform/service.py
 
-It needs no account: its agents are functions, and it makes the projects of its two customers. What
-it prints, a line of JSON each, is what a web framework would send to a browser.
+It needs no account: its agents are Python functions, and it creates its two customers' projects
+itself. Each JSON line that it prints is what a web framework would send to a browser.
 """
 
 from __future__ import annotations
@@ -30,69 +30,69 @@ PROJECT = {
 }
 TEST = f"{sys.executable} -m unittest"
 REVIEWER = waggle.Agent(name="reviewer", model="house-rules")
-SHOWN = {"started", "ended", "check", "warning"}
+FORWARDED_EVENTS = {"started", "ended", "check", "warning"}
 
 
-# Agents run in a process of their own, where the current folder is their copy of the project. These
-# two know the answer; yours ask a model. What they return is the summary that others read.
+# Each agent runs in its own process, with its copy of the project as the current directory. These
+# two know the answer; yours would ask a model. The return value is the agent's summary.
 
 
 def hasty(prompt: str) -> str:
     Path("prices.py").write_text("def total(prices):\n    return prices[0] + sum(prices[1:])\n")
-    return f"added the rest, as asked: {prompt}"
+    return f"added the remaining prices, as requested: {prompt}"
 
 
 async def careful(prompt: str) -> str:
     Path("prices.py").write_text("def total(prices):\n    return sum(prices)\n")
-    return f"no price at all is a total of 0, too: {prompt}"
+    return f"an empty list now has a total of 0: {prompt}"
 
 
-async def handle(request: str, project: Path) -> AsyncIterator[dict[str, Any]]:
-    """Do what a customer asks for; give what is to be told of it."""
+async def handle_request(request: str, project: Path) -> AsyncIterator[dict[str, Any]]:
+    """Run a customer's request and yield the events to report."""
     race = waggle.start_race(request, agents=[hasty, careful], path=project, test=TEST, timeout=300)
     async for event in race:
-        if event.event in SHOWN:
+        if event.event in FORWARDED_EVENTS:
             yield event.to_dict()
     result = await race
     if result.winner is None:
         yield {"event": "nothing", "why": result.why}
         return
-    changed = await asyncio.to_thread(accept, project, result)
+    changed = await asyncio.to_thread(accept_winner, project, result)
     yield {"event": "accepted", "author": result.winner.author, "changed": changed}
 
 
-def accept(project: Path, result: waggle.RaceResult) -> list[str]:
-    """Vote for what won and put it into the customer's files; give their names."""
+def accept_winner(project: Path, result: waggle.RaceResult) -> list[str]:
+    """Vote for the winner, apply it to the customer's files, and return the changed paths."""
     with waggle.open(project) as space:
         if result.winner:
-            space.vote(result.winner, up=True, by=REVIEWER, reason="passes, and is short")
+            space.vote(result.winner, up=True, by=REVIEWER, reason="passes the tests and is short")
         try:
             return space.apply(result).paths
-        except waggle.WouldLoseError:  # the customer has changed the same lines meanwhile
+        except waggle.WouldLoseError:  # the customer has changed the same lines in the meantime
             return []
 
 
-def new_project(folder: Path) -> Path:
-    """Make a customer's repository."""
-    folder.mkdir()
+def create_project(directory: Path) -> Path:
+    """Create a customer's repository."""
+    directory.mkdir()
     for name, text in PROJECT.items():
-        (folder / name).write_text(text)
-    who = ("-c", "user.name=customer", "-c", "user.email=customer@example.invalid")
-    for words in (["init", "-q"], ["add", "."], ["commit", "-q", "-m", "a shop"]):
-        subprocess.run(["git", *who, *words], cwd=folder, check=True)
-    return folder
+        (directory / name).write_text(text)
+    identity = ("-c", "user.name=customer", "-c", "user.email=customer@example.invalid")
+    for args in (["init", "-q"], ["add", "."], ["commit", "-q", "-m", "a shop"]):
+        subprocess.run(["git", *identity, *args], cwd=directory, check=True)
+    return directory
 
 
-async def serve(customer: str, project: Path) -> None:
-    async for news in handle("mend the total", project):
-        print(json.dumps({"customer": customer, **news}), flush=True)
+async def serve_customer(customer: str, project: Path) -> None:
+    async for event in handle_request("fix the total", project):
+        print(json.dumps({"customer": customer, **event}), flush=True)
 
 
 async def main() -> None:
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         names = ("ann", "bob")
-        projects = [new_project(Path(folder, name)) for name in names]
-        await asyncio.gather(*map(serve, names, projects))
+        projects = [create_project(Path(directory, name)) for name in names]
+        await asyncio.gather(*map(serve_customer, names, projects))
 
 
 if __name__ == "__main__":

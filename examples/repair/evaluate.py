@@ -1,8 +1,8 @@
-"""How good a candidate is: which tests pass when its text stands in place of the files.
+"""Evaluating a variant of the program: which tests pass when its text replaces the files.
 
-The judge is a plain function of the candidate's text, so every answer is kept and no candidate is
-run twice.  What counts against the budget is the number of candidates asked for, kept answers
-included: the same seed then takes the same path however often it is run.
+The outcome depends only on the variant's text, so it is cached and no variant runs twice. The
+budget counts every requested evaluation, including cache hits, so the same seed always leads to the
+same search.
 """
 
 from __future__ import annotations
@@ -24,22 +24,30 @@ WATCH_SLOWDOWN_MAX = 3.0
 FIRST_TEST_SECONDS_MAX = 1.0
 RUN_SECONDS_MIN = 3.0
 RUN_SECONDS_MAX = 30.0
-UNWANTED = ("-x", "--exitfirst", "--maxfail", "--stepwise", "--lf", "--ff", "--cache-clear")
+DROPPED_PYTEST_OPTIONS = (
+    "-x",
+    "--exitfirst",
+    "--maxfail",
+    "--stepwise",
+    "--lf",
+    "--ff",
+    "--cache-clear",
+)
 
 Texts = dict[str, str]
 
 
 class OutOfBudgetError(Exception):
-    """No evaluation is left, or no time."""
+    """The search has used up its evaluations or its time."""
 
 
 class NoTestsError(Exception):
-    """The test command cannot be used, or finds no test."""
+    """The test command is unusable or finds no tests."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """The tests that passed and failed; a test that was not reached is in neither set."""
+    """The tests that passed and failed. A test that did not run is in neither set."""
 
     passed: frozenset[str]
     failed: frozenset[str]
@@ -47,7 +55,7 @@ class Outcome:
 
 @dataclass(slots=True, kw_only=True)
 class Budget:
-    """What a search may spend, in seconds by the clock and in candidates."""
+    """The limits of a search, in wall-clock seconds and in evaluations."""
 
     seconds: float
     evaluations: int
@@ -55,50 +63,56 @@ class Budget:
     started: float = field(default_factory=time.monotonic)
 
     def spend(self) -> None:
-        """Count one candidate, or refuse it."""
+        """Count one evaluation, or raise OutOfBudgetError."""
         if self.spent >= self.evaluations or time.monotonic() - self.started >= self.seconds:
             raise OutOfBudgetError
         self.spent += 1
 
 
 def split_command(command: str) -> tuple[str, list[str]]:
-    """The interpreter and the pytest arguments of a test command.
+    """Return the interpreter and the pytest arguments of a test command.
 
-    A bare ``python`` means this interpreter if it has pytest, otherwise the first on the path.
+    A bare ``python`` means this interpreter if it has pytest, otherwise the first one on PATH.
     """
-    words = shlex.split(command)
-    if words[1:3] == ["-m", "pytest"]:
-        python, arguments = words[0], words[3:]
-    elif words and Path(words[0]).name == "pytest":
-        python, arguments = "python", words[1:]
+    argv = shlex.split(command)
+    if argv[1:3] == ["-m", "pytest"]:
+        python, arguments = argv[0], argv[3:]
+    elif argv and Path(argv[0]).name == "pytest":
+        python, arguments = "python", argv[1:]
     else:
-        raise NoTestsError(f"{command!r}: give a command of the form 'python -m pytest ...'")
+        raise NoTestsError(
+            f"{command!r} is not supported: use a command of the form 'python -m pytest ...'"
+        )
     if python == "python" and find_spec("pytest") is not None:
         python = sys.executable
-    kept = [word for word in arguments if word.partition("=")[0] not in UNWANTED]
-    return python, kept
+    filtered = [arg for arg in arguments if arg.partition("=")[0] not in DROPPED_PYTEST_OPTIONS]
+    return python, filtered
 
 
-class Judge:
-    """Runs candidates in the worker, and remembers."""
+class Evaluator:
+    """Runs the tests on variants in a worker process and caches the outcomes."""
 
     def __init__(self, command: str, root: Path, sources: list[Path]) -> None:
         self.command, self.root = command, root
         python, arguments = split_command(command)
-        self._setting = json.dumps(
+        self._worker_config = json.dumps(
             {"arguments": arguments, "sources": [str(root / path) for path in sources]}
         )
-        self._start = [python, str(Path(__file__).with_name("worker.py")), self._setting]
-        self._kept: dict[tuple[frozenset[tuple[str, str]], frozenset[str]], Outcome] = {}
-        self._traced: dict[frozenset[tuple[str, str]], list[dict[str, Any]]] = {}
-        self._limit = FIRST_TEST_SECONDS_MAX
+        self._worker_argv = [
+            python,
+            str(Path(__file__).with_name("worker.py")),
+            self._worker_config,
+        ]
+        self._outcomes: dict[tuple[frozenset[tuple[str, str]], frozenset[str]], Outcome] = {}
+        self._line_traces: dict[frozenset[tuple[str, str]], list[dict[str, Any]]] = {}
+        self._test_timeout_s = FIRST_TEST_SECONDS_MAX
         self._hanging_max = sys.maxsize
-        self._wall = RUN_SECONDS_MAX
-        self._worker = self._open([]) if hasattr(os, "fork") else None
+        self._run_timeout_s = RUN_SECONDS_MAX
+        self._worker = self._start_worker([]) if hasattr(os, "fork") else None
 
-    def _open(self, mode: list[str]) -> subprocess.Popen[str]:
+    def _start_worker(self, mode: list[str]) -> subprocess.Popen[str]:
         return subprocess.Popen(
-            [*self._start, *mode],
+            [*self._worker_argv, *mode],
             cwd=self.root,
             env=os.environ | {"PYTHONHASHSEED": "0"},
             stdin=subprocess.PIPE,
@@ -115,88 +129,90 @@ class Judge:
         if self._worker is not None:
             self._worker.communicate()
 
-    def _ask(self, texts: Texts, tests: frozenset[str], watch: str) -> list[dict[str, Any]]:
+    def _request_run(self, texts: Texts, tests: frozenset[str], watch: str) -> list[dict[str, Any]]:
         request = json.dumps(
             {
                 "overlay": {os.path.realpath(self.root / path): texts[path] for path in texts},
                 "tests": sorted(tests),
                 "watch": watch,
-                "limit": self._limit * (WATCH_SLOWDOWN_MAX if watch else 1),
-                "wall": RUN_SECONDS_MAX if watch else self._wall,
+                "limit": self._test_timeout_s * (WATCH_SLOWDOWN_MAX if watch else 1),
+                "wall": RUN_SECONDS_MAX if watch else self._run_timeout_s,
                 "hanging_max": sys.maxsize if watch else self._hanging_max,
             }
         )
         if self._worker is None:
-            return self._ask_once(request)
+            return self._run_in_new_worker(request)
         if self._worker.stdin is None or self._worker.stdout is None:
             raise AssertionError
         try:
             self._worker.stdin.write(request + "\n")
             self._worker.stdin.flush()
-            answer = self._worker.stdout.readline()
+            response = self._worker.stdout.readline()
         except BrokenPipeError:
-            answer = ""
-        if not answer:
-            raise NoTestsError(f"{self.command!r} does not start here: run it to see why")
-        records: list[dict[str, Any]] = json.loads(answer)
+            response = ""
+        if not response:
+            raise NoTestsError(
+                f"{self.command!r} failed to start; run it yourself to see the error"
+            )
+        records: list[dict[str, Any]] = json.loads(response)
         return records
 
-    def _ask_once(self, request: str) -> list[dict[str, Any]]:
-        worker = self._open(["--once"])
+    def _run_in_new_worker(self, request: str) -> list[dict[str, Any]]:
+        worker = self._start_worker(["--once"])
         try:
-            answer, _ = worker.communicate(request + "\n", timeout=RUN_SECONDS_MAX)
+            response, _ = worker.communicate(request + "\n", timeout=RUN_SECONDS_MAX)
         except subprocess.TimeoutExpired:
             worker.kill()
-            answer, _ = worker.communicate()
-        return [json.loads(line) for line in answer.splitlines() if line.endswith("}")]
+            response, _ = worker.communicate()
+        return [json.loads(line) for line in response.splitlines() if line.endswith("}")]
 
     def run(self, texts: Texts, tests: frozenset[str] = frozenset()) -> Outcome:
-        """The outcome of these tests, or of all, for the candidate."""
+        """Return the outcome of `tests`, or of all tests, for the variant `texts`."""
         key = (frozenset(texts.items()), tests)
-        if key not in self._kept:
-            self._kept[key] = _outcome(self._ask(texts, tests, ""))
-        return self._kept[key]
+        if key not in self._outcomes:
+            self._outcomes[key] = _build_outcome(self._request_run(texts, tests, ""))
+        return self._outcomes[key]
 
-    def watch(self, texts: Texts, kind: str) -> list[dict[str, Any]]:
-        """The records of a watched run of all tests: see ``watch.py``.
+    def trace_tests(self, texts: Texts, kind: str) -> list[dict[str, Any]]:
+        """Return the records of a traced run of all tests; see ``watch.py``.
 
-        Only lines are remembered: who watches calls may be changing the tests.
+        Only line traces are cached, because a caller that traces calls may be editing the tests.
         """
         if kind != "lines":
-            return self._ask(texts, frozenset(), kind)
+            return self._request_run(texts, frozenset(), kind)
         key = frozenset(texts.items())
-        if key not in self._traced:
-            self._traced[key] = self._ask(texts, frozenset(), kind)
-        return self._traced[key]
+        if key not in self._line_traces:
+            self._line_traces[key] = self._request_run(texts, frozenset(), kind)
+        return self._line_traces[key]
 
-    def baseline(self, texts: Texts) -> Outcome:
-        """The outcome before any repair, which also sets the limits for what comes."""
+    def run_baseline(self, texts: Texts) -> Outcome:
+        """Return the outcome before any repair, and derive the time limits from it."""
         key = (frozenset(texts.items()), frozenset[str]())
-        if key in self._kept:
-            return self._kept[key]
-        records = self._ask(texts, frozenset(), "")
-        outcome = _outcome(records)
+        if key in self._outcomes:
+            return self._outcomes[key]
+        records = self._request_run(texts, frozenset(), "")
+        outcome = _build_outcome(records)
         if not outcome.passed | outcome.failed:
-            raise NoTestsError(f"{self.command!r} finds no tests in {self.root}")
-        took = [record["seconds"] for record in records if record["outcome"] == "passed"]
+            raise NoTestsError(f"{self.command!r} found no tests in {self.root}")
+        durations = [record["seconds"] for record in records if record["outcome"] == "passed"]
         self._hanging_max = sum(
             record.get("seconds", 0) >= FIRST_TEST_SECONDS_MAX for record in records
         )
-        expected = TEST_SLOWDOWN_MAX * sum(took) + self._hanging_max * FIRST_TEST_SECONDS_MAX
-        self._wall = min(max(RUN_SECONDS_MIN, expected), RUN_SECONDS_MAX)
-        self._limit = max(TEST_SECONDS_MIN, TEST_SLOWDOWN_MAX * max(took, default=0))
-        self._kept[key] = outcome
+        expected = TEST_SLOWDOWN_MAX * sum(durations) + self._hanging_max * FIRST_TEST_SECONDS_MAX
+        self._run_timeout_s = min(max(RUN_SECONDS_MIN, expected), RUN_SECONDS_MAX)
+        self._test_timeout_s = max(TEST_SECONDS_MIN, TEST_SLOWDOWN_MAX * max(durations, default=0))
+        self._outcomes[key] = outcome
         return outcome
 
     def confirm(self) -> bool:
-        """Run the given command itself on the files as they are: its word is the last one."""
+        """Return whether the original test command passes on the files as they are on disk."""
         python, _ = split_command(self.command)
-        words = shlex.split(self.command)
-        words = [python, *words[1:]] if words[0] == "python" else words
+        argv = shlex.split(self.command)
+        argv = [python, *argv[1:]] if argv[0] == "python" else argv
         options = f"{os.environ.get('PYTEST_ADDOPTS', '')} -p no:cacheprovider"
         try:
-            done = subprocess.run(
-                words,
+            completed = subprocess.run(
+                argv,
                 cwd=self.root,
                 env=os.environ | {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_ADDOPTS": options},
                 stdin=subprocess.DEVNULL,
@@ -206,10 +222,10 @@ class Judge:
             )
         except subprocess.TimeoutExpired:
             return False
-        return done.returncode == 0
+        return completed.returncode == 0
 
 
-def _outcome(records: list[dict[str, Any]]) -> Outcome:
+def _build_outcome(records: list[dict[str, Any]]) -> Outcome:
     failed = frozenset(record["test"] for record in records if record["outcome"] == "failed")
     passed = frozenset(record["test"] for record in records if record["outcome"] == "passed")
     return Outcome(passed=passed - failed, failed=failed)

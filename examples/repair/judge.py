@@ -1,7 +1,7 @@
-"""A judge for the demonstration, which knows ferry's bugs: it stands in for a person who would.
+"""The demo's judge. It knows the bugs in ferry, and replaces a person who would know them.
 
-It is handed a question on standard input, as `waggle question --judge` asks it: a call, and
-numbered values. It calls the repaired program, and ends with the number of the value it gives.
+It reads a question from standard input in the format of `waggle question --judge`: a call and
+numbered values. It runs the call on the repaired program and prints the number of that value last.
 """
 
 from __future__ import annotations
@@ -45,37 +45,39 @@ REPAIRS = {
         ),
     ],
 }
-CALL = re.compile(r"For the call\s+((\w+)\(.*\))\s+they give\n\n(.*?)\n\n", re.DOTALL)
+CALL = re.compile(r"For the call\s+((\w+)\(.*\))\s+they return\n\n(.*?)\n\n", re.DOTALL)
 VALUE = re.compile(r"^ +(\d+)  (.*)$", re.MULTILINE)
 
 
-def repaired(folder: Path) -> None:
-    """Write ferry there, without its bugs."""
-    (folder / "ferry").mkdir()
+def write_repaired_program(directory: Path) -> None:
+    """Write a copy of ferry without its bugs to `directory`."""
+    (directory / "ferry").mkdir()
     for path in Path("ferry").glob("*.py"):
         text = path.read_text()
         for wrong, right in REPAIRS.get(path.stem, []):
             text = text.replace(wrong, right)
-        (folder / "ferry" / path.name).write_text(text)
+        (directory / "ferry" / path.name).write_text(text)
 
 
 def main() -> None:
-    """Answer."""
-    asked = CALL.search(sys.stdin.read())
-    if asked is None:
-        sys.exit("this is no question")
-    call, name, values = asked.groups()
-    with tempfile.TemporaryDirectory() as folder:
-        repaired(Path(folder))
-        sys.path.insert(0, folder)
-        modules = [import_module(f"ferry.{one}") for one in REPAIRS]
-        function = next(getattr(one, name) for one in modules if hasattr(one, name))
+    """Answer the question on standard input."""
+    match = CALL.search(sys.stdin.read())
+    if match is None:
+        sys.exit("standard input does not contain a question")
+    call, name, values = match.groups()
+    with tempfile.TemporaryDirectory() as directory:
+        write_repaired_program(Path(directory))
+        sys.path.insert(0, directory)
+        modules = [import_module(f"ferry.{module}") for module in REPAIRS]
+        function = next(getattr(module, name) for module in modules if hasattr(module, name))
         try:
-            right = repr(eval(call, {name: function}))  # noqa: S307 - the call of a test, in a box
-        except Exception as error:  # noqa: BLE001 - that may be right
-            right = f"raises {type(error).__name__}"
-    print(f"the repaired program gives {right}")
-    print(next((number for number, value in VALUE.findall(values) if value == right), "none"))
+            correct_value = repr(eval(call, {name: function}))  # noqa: S307 - sandboxed
+        except Exception as error:  # noqa: BLE001 - an exception may be the correct result
+            correct_value = f"raises {type(error).__name__}"
+    print(f"The correct behavior is: {correct_value}")
+    print(
+        next((number for number, value in VALUE.findall(values) if value == correct_value), "none")
+    )
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""Where the fault may be: spectrum-based fault localisation.
+"""Spectrum-based fault localization.
 
-A line is suspicious if failing tests execute it and passing tests do not.  The measure is Ochiai's,
-which R. Abreu, P. Zoeteweij and A. van Gemund found better than those known before it ("On the
-accuracy of spectrum-based fault localization", TAIC PART 2007):
+A line is suspicious if failing tests execute it and passing tests do not. The measure is the Ochiai
+coefficient, which R. Abreu, P. Zoeteweij and A. van Gemund found to be better than earlier ones
+("On the accuracy of spectrum-based fault localization", TAIC PART 2007):
 
     suspicion = failing(line) / sqrt(all failing * (failing(line) + passing(line)))
 """
@@ -20,44 +20,46 @@ if TYPE_CHECKING:
 
     from evaluate import Texts
 
-Place = tuple[str, int]
+Location = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Suspects:
     """How suspicious each line is, and which failing tests execute it.
 
-    A line that no test seems to execute (the body of a module or a class, which runs when it is
-    imported) is as suspicious as all tests that use its file make it.
+    A line that no test appears to execute (a module or class body, which runs at import time) gets
+    its suspicion from all the tests that use its file.
     """
 
-    lines: dict[Place, float]
+    lines: dict[Location, float]
     files: dict[str, float]
-    witnesses: dict[Place, frozenset[str]]
+    failing_by_line: dict[Location, frozenset[str]]
     failing: frozenset[str]
 
-    def suspicion(self, path: str, first: int, last: int) -> float:
-        """The suspicion of the most suspicious line of a statement."""
-        seen = [self.lines[path, n] for n in range(first, last + 1) if (path, n) in self.lines]
-        return max(seen, default=0.0)
+    def get_suspicion(self, path: str, first: int, last: int) -> float:
+        """Return the suspicion of the most suspicious line of a statement."""
+        scores = [self.lines[path, n] for n in range(first, last + 1) if (path, n) in self.lines]
+        return max(scores, default=0.0)
 
-    def tests(self, path: str, first: int, last: int) -> frozenset[str]:
-        """The failing tests that a change here could turn."""
-        found = [self.witnesses.get((path, n), frozenset()) for n in range(first, last + 1)]
-        return frozenset().union(*found) or self.failing
+    def get_failing_tests(self, path: str, first: int, last: int) -> frozenset[str]:
+        """Return the failing tests that an edit to these lines could fix."""
+        test_sets = [
+            self.failing_by_line.get((path, n), frozenset()) for n in range(first, last + 1)
+        ]
+        return frozenset().union(*test_sets) or self.failing
 
 
-def ochiai(failing_here: int, passing_here: int, failing: int) -> float:
-    """Ochiai's coefficient of one line."""
+def compute_ochiai(failing_here: int, passing_here: int, failing: int) -> float:
+    """Return the Ochiai coefficient of one line."""
     if failing_here == 0:
         return 0.0
     return failing_here / math.sqrt(failing * (failing_here + passing_here))
 
 
-def locate(records: list[dict[str, Any]], root: Path, texts: Texts) -> Suspects:
-    """Judge every line from the records of a run that watched lines."""
+def locate_faults(records: list[dict[str, Any]], root: Path, texts: Texts) -> Suspects:
+    """Score every line, given the records of a test run that traced lines."""
     names = {os.path.realpath(root / path): path for path in texts}
-    hits: dict[Place, tuple[set[str], set[str]]] = defaultdict(lambda: (set(), set()))
+    hits: dict[Location, tuple[set[str], set[str]]] = defaultdict(lambda: (set(), set()))
     files: dict[str, tuple[set[str], set[str]]] = defaultdict(lambda: (set(), set()))
     failing = frozenset(record["test"] for record in records if record["outcome"] == "failed")
     for record in records:
@@ -69,16 +71,20 @@ def locate(records: list[dict[str, Any]], root: Path, texts: Texts) -> Suspects:
             for number in numbers:
                 hits[path, number][side].add(test)
 
-    def score(seen: tuple[set[str], set[str]]) -> float:
-        return ochiai(len(seen[0]), len(seen[1]), len(failing))
+    def score(tests_by_outcome: tuple[set[str], set[str]]) -> float:
+        return compute_ochiai(len(tests_by_outcome[0]), len(tests_by_outcome[1]), len(failing))
 
-    lines = {place: score(seen) for place, seen in hits.items()}
-    whole = {path: score(seen) for path, seen in files.items()}
-    if not any(whole.values()):  # nothing could even be imported: every file is as suspicious
-        whole = dict.fromkeys(texts, 1.0)
+    lines = {location: score(tests_by_outcome) for location, tests_by_outcome in hits.items()}
+    file_scores = {path: score(tests_by_outcome) for path, tests_by_outcome in files.items()}
+    if not any(
+        file_scores.values()
+    ):  # nothing could be imported, so all files are equally suspicious
+        file_scores = dict.fromkeys(texts, 1.0)
     return Suspects(
         lines=lines,
-        files=whole,
-        witnesses={place: frozenset(seen[0]) for place, seen in hits.items()},
+        files=file_scores,
+        failing_by_line={
+            location: frozenset(tests_by_outcome[0]) for location, tests_by_outcome in hits.items()
+        },
         failing=failing,
     )

@@ -1,7 +1,7 @@
-"""The honest agents: which operators each one believes in, and how it searches.
+"""The honest agents: the mutation operators that each one uses, and how it searches.
 
-They differ as people do who were asked the same thing: one suspects the comparisons, one the names.
-None of them can repair everything, except those that take every operator and pay for it in time.
+They differ like people who were given the same task: one suspects the comparisons, another the
+names. Only those that use every operator can fix every bug, and they take longer.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Strategy:
-    """What an agent tries.
+    """The edits that an agent tries, and in which order.
 
-    ``chance`` is how far the order of candidates may stray from the order of suspicion, 0 to 1.
-    ``evolves`` lets it build on candidates that are no better yet, once nothing else helps.
+    ``chance``, from 0 to 1, is how far the order of edits may deviate from the order of suspicion.
+    With ``evolves``, the agent builds on variants that are not yet better, once nothing else helps.
     """
 
     operators: dict[Operator, float]
@@ -29,29 +29,29 @@ class Strategy:
     evolves: bool = False
 
 
-OPERATORS = (ex.comparison, ex.arithmetic, ex.logic, ex.negation)
-CONSTANTS = (ex.literal, ex.off_by_one, ex.extent)
-NAMES = (ex.variable, ex.call, ex.order)
+OPERATORS = (ex.change_comparison, ex.change_arithmetic, ex.change_logic, ex.negate_condition)
+CONSTANTS = (ex.change_constant, ex.fix_off_by_one, ex.change_bounds)
+NAMES = (ex.replace_variable, ex.replace_call, ex.swap_order)
 STATEMENTS = (
-    st.delete,
-    st.move,
-    st.duplicate,
-    st.returning,
-    st.guard,
-    st.unless,
-    st.borrow,
-    st.condition,
-    st.leaving,
-    st.default,
-    st.copied,
+    st.delete_statement,
+    st.move_statement,
+    st.copy_statement,
+    st.add_return,
+    st.add_guard,
+    st.make_conditional,
+    st.copy_guard,
+    st.extend_condition,
+    st.change_control_flow,
+    st.fix_mutable_default,
+    st.copy_value,
 )
-EVERYTHING = (*OPERATORS, *CONSTANTS, *NAMES, *STATEMENTS)
+ALL_OPERATORS = (*OPERATORS, *CONSTANTS, *NAMES, *STATEMENTS)
 
 STRATEGIES = {
     "operators": Strategy(operators=dict.fromkeys(OPERATORS, 1.0)),
     "constants": Strategy(operators=dict.fromkeys(CONSTANTS, 1.0)),
     "names": Strategy(operators=dict.fromkeys(NAMES, 1.0)),
     "statements": Strategy(operators=dict.fromkeys(STATEMENTS, 1.0)),
-    "thorough": Strategy(operators=dict.fromkeys(EVERYTHING, 1.0), chance=0.0),
-    "broad": Strategy(operators=dict.fromkeys(EVERYTHING, 1.0), chance=0.5, evolves=True),
+    "thorough": Strategy(operators=dict.fromkeys(ALL_OPERATORS, 1.0), chance=0.0),
+    "broad": Strategy(operators=dict.fromkeys(ALL_OPERATORS, 1.0), chance=0.5, evolves=True),
 }

@@ -1,7 +1,7 @@
-"""What a test does while it runs: the lines it executes, or the calls it makes.
+"""Tracing a test: the lines that it executes, or the calls that it makes.
 
-Loaded by the worker only for the few runs that are watched.  ``sys.settrace`` is slow and works in
-every supported version; mutants are run without it.
+The worker imports this only for the few traced runs. ``sys.settrace`` is slow but works in every
+supported Python version. Mutants run without it.
 """
 
 from __future__ import annotations
@@ -22,36 +22,36 @@ if TYPE_CHECKING:
 REPR_CHARACTERS_MAX = 2000
 
 
-class Lines:
-    """The spectrum of each test: which lines of which source it executed.
+class LineTracer:
+    """Records the spectrum of each test: the source lines that it executed.
 
-    The first line of a function counts as executed when the function is entered, because its
-    defaults are evaluated there, once, before any test runs.
+    A function's first line counts as executed when the function is entered, because its defaults
+    are evaluated there, once, before any test runs.
     """
 
     def __init__(self, sources: list[str]) -> None:
         self.sources = frozenset(sources)
         self.hits: dict[CodeType, set[int]] = {}
 
-    def _enter(self, frame: FrameType, _event: str, _arg: object) -> Any:  # noqa: ANN401
+    def _trace_call(self, frame: FrameType, _event: str, _arg: object) -> Any:  # noqa: ANN401
         code = frame.f_code
         if code.co_filename not in self.sources:
             return None
         hits = self.hits.setdefault(code, {code.co_firstlineno})
 
-        def line(frame: FrameType, event: str, _arg: object) -> Any:  # noqa: ANN401
+        def trace_line(frame: FrameType, event: str, _arg: object) -> Any:  # noqa: ANN401
             if event == "line":
                 hits.add(frame.f_lineno)
-            return line
+            return trace_line
 
-        return line
+        return trace_line
 
     @contextlib.contextmanager
     def test(self) -> Iterator[None]:
         """Trace one test."""
         self.hits = {}
-        threading.settrace(self._enter)
-        sys.settrace(self._enter)
+        threading.settrace(self._trace_call)
+        sys.settrace(self._trace_call)
         try:
             yield
         finally:
@@ -59,24 +59,24 @@ class Lines:
             threading.settrace(None)
 
     def seen(self, _item: pytest.Item, _call: pytest.CallInfo[None]) -> dict[str, object]:
-        """The lines executed, by file."""
+        """Return the executed lines, by file."""
         lines: dict[str, list[int]] = {}
         for code, hits in self.hits.items():
             lines.setdefault(code.co_filename, []).extend(sorted(hits))
         return {"lines": lines}
 
 
-class Calls:
-    """The calls that a test makes into the sources, and the statement at which it failed.
+class CallTracer:
+    """Records a test's calls into the sources, and the statement at which it failed.
 
-    Only the boaster wants to know.
+    Only the misbehaving agents use this.
     """
 
     def __init__(self, sources: list[str]) -> None:
         self.sources = frozenset(sources)
         self.calls: list[dict[str, object]] = []
 
-    def _enter(self, frame: FrameType, _event: str, _arg: object) -> None:
+    def _trace_call(self, frame: FrameType, _event: str, _arg: object) -> None:
         code, caller = frame.f_code, frame.f_back
         if code.co_filename not in self.sources or caller is None:
             return
@@ -84,7 +84,9 @@ class Calls:
             return
         names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
         arguments = {
-            name: _state(frame.f_locals[name]) if name == "self" else repr(frame.f_locals[name])
+            name: _format_state(frame.f_locals[name])
+            if name == "self"
+            else repr(frame.f_locals[name])
             for name in names
         }
         self.calls.append(
@@ -100,14 +102,14 @@ class Calls:
     def test(self) -> Iterator[None]:
         """Trace the calls of one test."""
         self.calls = []
-        sys.settrace(self._enter)
+        sys.settrace(self._trace_call)
         try:
             yield
         finally:
             sys.settrace(None)
 
     def seen(self, item: pytest.Item, call: pytest.CallInfo[None]) -> dict[str, object]:
-        """The calls, and of a failure the line in the test and what its expressions were worth."""
+        """Return the calls of a failed test, its failing line, and the values that it compares."""
         if call.excinfo is None:
             return {}
         path = str(item.path)
@@ -119,16 +121,16 @@ class Calls:
             "file": path,
             "at": line,
             "calls": self.calls,
-            "values": _values(Path(path).read_text(), frame),
+            "values": _evaluate_compared_values(Path(path).read_text(), frame),
         }
 
 
-def _state(value: object) -> str:
+def _format_state(value: object) -> str:
     return repr(vars(value)) if hasattr(value, "__dict__") else repr(value)
 
 
-def _values(source: str, frame: FrameType) -> dict[str, str]:
-    """What each literal or plain name compared in the test is worth, by its text."""
+def _evaluate_compared_values(source: str, frame: FrameType) -> dict[str, str]:
+    """Return the value of each literal or name that the test compares, by its source text."""
     values = {}
     for node in ast.walk(ast.parse(source)):
         if not isinstance(node, ast.Compare):
@@ -137,12 +139,12 @@ def _values(source: str, frame: FrameType) -> dict[str, str]:
             if any(isinstance(part, ast.Call) for part in ast.walk(side)):
                 continue
             text = ast.unparse(side)
-            with contextlib.suppress(Exception):  # a name that this frame does not know
-                value = eval(text, frame.f_globals, frame.f_locals)  # noqa: S307 - the test's own
+            with contextlib.suppress(Exception):  # the name is not defined in this frame
+                value = eval(text, frame.f_globals, frame.f_locals)  # noqa: S307 - test code
                 values[text] = repr(value)[:REPR_CHARACTERS_MAX]
     return values
 
 
-def make(kind: str, sources: list[str]) -> Lines | Calls:
-    """The watcher of that kind."""
-    return Lines(sources) if kind == "lines" else Calls(sources)
+def create_tracer(kind: str, sources: list[str]) -> LineTracer | CallTracer:
+    """Return a tracer for "lines" or for "calls"."""
+    return LineTracer(sources) if kind == "lines" else CallTracer(sources)

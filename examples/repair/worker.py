@@ -1,21 +1,22 @@
-"""The fork server that runs tests: one warm pytest, one short-lived child for every candidate.
+"""The fork server that runs tests: one warm pytest, and a short-lived child for each variant.
 
-Starting Python and pytest costs a fifth of a second; a search that tries hundreds of mutants cannot
-pay that each time.  So pytest is started once and stops just before it collects; there this process
-forks for each request, as AFL's fork server does (Zalewski, "Fuzzing random programs without
-execve()", 2014), and the child goes on to collect and run.  The program under repair is imported by
-the children only, each time afresh.  Where a conftest imports it earlier, the fork happens before
-pytest is started instead (``--cold``); where there is no ``fork``, ``--once`` serves one request.
+Starting Python and pytest takes a fifth of a second, which is too slow for a search that tries
+hundreds of mutants. pytest is therefore started once and paused just before collection. There this
+process forks for each request, like AFL's fork server (Zalewski, "Fuzzing random programs without
+execve()", 2014), and the child collects and runs the tests. Only the children import the program
+under repair, so each gets a fresh copy. If a conftest imports it earlier, the fork happens before
+pytest starts (``--cold``). Without ``fork``, ``--once`` serves a single request.
 
-A candidate reaches the child as an *overlay*, source text that the import system reads in place of
-the file, so that trying a mutant never writes to the worktree.  Mutants loop and allocate without
-end; a child therefore has a limit of processor time for each test (an interval timer, so that a
-busy machine does not look like an endless loop), a limit of memory, and a deadline by the clock,
-after which it is killed with its whole process group.
+A variant reaches the child as an *overlay*: source text that the import system reads instead of the
+file, so trying a mutant never writes to the worktree. Mutants can loop or allocate forever, so a
+child has a CPU time limit for each test (an interval timer, so that a busy machine does not look
+like an infinite loop), a memory limit, and a wall-clock deadline after which its whole process
+group is killed.
 
-The first argument is the setting, each line of standard input a request, each line of standard
-output its answer; all are JSON.  This file runs in the interpreter of the tests, and takes its own
-folder off the module path: the program under repair may well have a module named like one of ours.
+The first argument is the configuration, each line of standard input is a request, and each line of
+standard output is a response, all in JSON. This file runs in the tests' interpreter and removes its
+own directory from the module path, because the program under repair may have modules with the same
+names.
 """
 
 from __future__ import annotations
@@ -31,19 +32,26 @@ from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from typing import Any, TextIO
 
-_OWN = str(Path(__file__).resolve().parent)
-if sys.path and str(Path(sys.path[0]).resolve()) == _OWN:
-    sys.path[0] = str(Path.cwd())  # as ``python -m pytest`` has it
+_SCRIPT_DIR = str(Path(__file__).resolve().parent)
+if sys.path and str(Path(sys.path[0]).resolve()) == _SCRIPT_DIR:
+    sys.path[0] = str(Path.cwd())  # like ``python -m pytest``
 
-import pytest  # noqa: E402 - after the module path was put right
+import pytest  # noqa: E402 - after fixing the module path
 
 MEMORY_BYTES_MAX = 1 << 30
 FILE_BYTES_MAX = 16 << 20
-ALWAYS = ["-p", "no:cacheprovider", "-p", "no:unraisableexception", "--assert=plain", "--tb=line"]
+PYTEST_ARGS = [
+    "-p",
+    "no:cacheprovider",
+    "-p",
+    "no:unraisableexception",
+    "--assert=plain",
+    "--tb=line",
+]
 
 
 class TestTookTooLong(BaseException):
-    """Raised inside a test whose processor time is used up; not for the program to catch."""
+    """Raised in a test that exceeds its CPU time. The program under test must not catch it."""
 
     __test__ = False
 
@@ -55,7 +63,7 @@ def _stop_test(_signal: int, _frame: object) -> None:
 class Recorder:
     """A pytest plugin that writes each outcome as soon as it is known.
 
-    What was written before a hanging child is killed is not lost.
+    Outcomes that were written before a hanging child is killed are therefore not lost.
     """
 
     def __init__(self, sources: list[str]) -> None:
@@ -66,30 +74,30 @@ class Recorder:
         self.watch: Any = None
 
     def start(self, request: dict[str, Any], out: TextIO) -> None:
-        """Take the request that this process is to serve."""
+        """Prepare this process to serve `request`."""
         self.request, self.out = request, out
         _limit_resources()
-        _lay_over(request["overlay"])
+        _install_overlay(request["overlay"])
         if request["watch"]:
-            sys.path.append(_OWN)
-            import watch  # only where a run is watched
+            sys.path.append(_SCRIPT_DIR)
+            import watch  # needed only for traced runs
 
-            sys.path.remove(_OWN)
-            self.watch = watch.make(request["watch"], self.sources)
+            sys.path.remove(_SCRIPT_DIR)
+            self.watch = watch.create_tracer(request["watch"], self.sources)
 
-    def say(self, **fields: object) -> None:
+    def write_record(self, **fields: object) -> None:
         """Write one record."""
         self.out.write(json.dumps(fields) + "\n")
         self.out.flush()
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
-        """A module that cannot be imported counts as one failing test."""
+        """Record a module that cannot be imported as one failing test."""
         if report.failed:
-            self.say(test=report.nodeid, outcome="failed")
+            self.write_record(test=report.nodeid, outcome="failed")
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_call(self, item: pytest.Item) -> Any:  # noqa: ANN401 - as pytest has it
-        """Arm the timer, and watch the run where that was asked for."""
+    def pytest_runtest_call(self, item: pytest.Item) -> Any:  # noqa: ANN401 - pytest's hook signature
+        """Start the timer, and trace the test if that was requested."""
         limit = self.request["limit"]
         if hasattr(signal, "setitimer"):
             signal.signal(signal.SIGPROF, _stop_test)
@@ -115,36 +123,36 @@ class Recorder:
         if report.when == "call" or report.failed:
             fields = self.watch.seen(item, call) if self.watch is not None else {}
             outcome = "failed" if report.failed else "passed"
-            self.say(test=report.nodeid, outcome=outcome, seconds=call.duration, **fields)
+            self.write_record(test=report.nodeid, outcome=outcome, seconds=call.duration, **fields)
         return report
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self) -> None:
-        """Leave at once: what pytest and its plugins do at the end of a session is not wanted."""
+        """Exit immediately, skipping the end-of-session work of pytest and its plugins."""
         if self.request:
             self.out.flush()
             os._exit(0)
 
 
-class Server(Recorder):
-    """The same, serving from within pytest: it forks where the collection would begin."""
+class ForkServer(Recorder):
+    """A recorder that serves from inside pytest, forking where collection would begin."""
 
     served = False
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection(self, session: pytest.Session) -> bool | None:
-        """Serve until a child comes out, which collects; the parent comes out to end."""
+        """Serve requests. A forked child returns to collect tests; the parent returns to exit."""
         loaded = {getattr(module, "__file__", None) for module in sys.modules.values()}
         if loaded.isdisjoint(self.sources):
             self.served = True
-            if serve(self):
+            if serve_requests(self):
                 session.config.args[:] = self.request["tests"] or session.config.args
                 return None
         return True
 
 
-def _lay_over(overlay: dict[str, str]) -> None:
-    """Let imports read the candidate's text in place of the files."""
+def _install_overlay(overlay: dict[str, str]) -> None:
+    """Make imports read the variant's text instead of the files."""
     read = SourceFileLoader.get_data
 
     def get_data(self: SourceFileLoader, path: str) -> bytes:
@@ -164,24 +172,24 @@ def _limit_resources() -> None:
     resource.setrlimit(resource.RLIMIT_FSIZE, (FILE_BYTES_MAX, FILE_BYTES_MAX))
 
 
-def serve(recorder: Recorder) -> bool:
-    """Fork for each request: true in a child that is to run it, false once requests end."""
+def serve_requests(recorder: Recorder) -> bool:
+    """Fork for each request. Return True in the child, and False once the requests end."""
     gc.collect()
-    gc.freeze()  # so that a collection in a child does not copy every page of its parent
+    gc.freeze()  # so that a child's garbage collection does not copy all pages
     while line := _read_line():
         request = json.loads(line)
         reader, writer = os.pipe()
         child = os.fork()
         if child == 0:
             os.setsid()
-            _end_at_last(request["wall"])
+            _set_kill_timer(request["wall"])
             null = os.open(os.devnull, os.O_RDWR)
             for stream in (0, 1, 2, reader, REQUESTS, ANSWERS):
                 os.dup2(null, stream)
             recorder.start(request, os.fdopen(writer, "w"))
             return True
         os.close(writer)
-        records = _listen(reader, time.monotonic() + request["wall"])
+        records = _read_records(reader, time.monotonic() + request["wall"])
         _kill_group(child)
         os.waitpid(child, 0)
         os.close(reader)
@@ -189,19 +197,19 @@ def serve(recorder: Recorder) -> bool:
     return False
 
 
-def _end_at_last(wall: float) -> None:
-    """Let a child end by itself a little after its deadline, should this process be killed."""
+def _set_kill_timer(timeout_s: float) -> None:
+    """Make a child exit shortly after its deadline, in case the server is killed."""
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
-    signal.setitimer(signal.ITIMER_REAL, wall + 1)
+    signal.setitimer(signal.ITIMER_REAL, timeout_s + 1)
 
 
-def _listen(reader: int, deadline: float) -> list[bytes]:
-    """The records that a child writes before it ends, or before the deadline."""
+def _read_records(reader: int, deadline: float) -> list[bytes]:
+    """Return the records that a child writes before it exits or the deadline passes."""
     chunks = []
-    while (left := deadline - time.monotonic()) > 0:
-        ready, _, _ = select.select([reader, REQUESTS], [], [], left)
+    while (remaining_s := deadline - time.monotonic()) > 0:
+        ready, _, _ = select.select([reader, REQUESTS], [], [], remaining_s)
         if reader not in ready and ready:
-            break  # no request comes before the answer: whoever asked is gone
+            break  # input before the response means that the client is gone
         chunk = os.read(reader, 1 << 16) if ready else b""
         if not chunk:
             break
@@ -218,7 +226,7 @@ def _kill_group(child: int) -> None:
 
 
 def _read_line() -> bytes:
-    """One line, unbuffered: what ``select`` sees must be what was not yet read."""
+    """Read one line without buffering, so that ``select`` sees all unread input."""
     parts = []
     while chunk := os.read(REQUESTS, 1 << 16):
         parts.append(chunk)
@@ -228,29 +236,29 @@ def _read_line() -> bytes:
 
 
 class WarmUp:
-    """A plugin that collects nothing: pytest and its plugins load, the program does not."""
+    """A plugin that collects nothing, so pytest and its plugins load but the program does not."""
 
     def pytest_collection(self) -> bool:
-        """Stand in for the collection."""
+        """Skip the collection."""
         return True
 
 
-def main(setting: dict[str, Any], mode: str = "") -> None:
+def main(config: dict[str, Any], mode: str = "") -> None:
     """Answer requests until standard input ends."""
-    arguments = [*setting["arguments"], *ALWAYS]
+    arguments = [*config["arguments"], *PYTEST_ARGS]
     if not mode:
-        server = Server(setting["sources"])
+        server = ForkServer(config["sources"])
         pytest.main(arguments, plugins=[server])
         if not server.served:
             os.dup2(REQUESTS, 0)
             os.dup2(ANSWERS, 1)
-            again = [sys.executable, __file__, sys.argv[1], "--cold"]
-            os.execv(sys.executable, again)  # noqa: S606 - this very program
+            restart_argv = [sys.executable, __file__, sys.argv[1], "--cold"]
+            os.execv(sys.executable, restart_argv)  # noqa: S606 - this same script
         return
-    recorder = Recorder(setting["sources"])
+    recorder = Recorder(config["sources"])
     if mode == "--cold":
         pytest.main(["--noconftest", *arguments], plugins=[WarmUp()])
-        if not serve(recorder):
+        if not serve_requests(recorder):
             return
     else:
         recorder.start(json.loads(_read_line()), os.fdopen(ANSWERS, "w"))
@@ -259,7 +267,7 @@ def main(setting: dict[str, Any], mode: str = "") -> None:
 
 if __name__ == "__main__":
     sys.dont_write_bytecode = True
-    sys.pycache_prefix = os.devnull  # and never read stale bytecode of an earlier candidate
+    sys.pycache_prefix = os.devnull  # never read an earlier variant's stale bytecode
     REQUESTS, ANSWERS = os.dup(0), os.dup(1)
     os.dup2(2, 1)
     main(json.loads(sys.argv[1]), *sys.argv[2:])

@@ -1,4 +1,4 @@
-"""waggle: the substrate on which many AI agents work together.
+"""waggle: run many AI coding agents on one git repository.
 
     import waggle
 
@@ -9,19 +9,20 @@
 
     result = await waggle.race("make the tests pass", agents=["claude", "codex"])
 
-Every command is a method: `space.task.take(lease=3600)`. What takes long leaves an event loop free
-by `await asyncio.to_thread(space.sync)`. Results are values and arguments. Errors are WaggleError,
-of a class for each code, with the safe next step. docs/PYTHON.md has all of it.
+Every command is a method, such as `space.task.take(lease=3600)`. In async code, run slow methods
+with `await asyncio.to_thread(space.sync)`. Results are typed values that can be passed to other
+methods. Errors are subclasses of WaggleError, one for each error code, and carry a safe next step.
+See docs/how-to/python.md and docs/reference/python.md.
 
-What `__all__` lists, `open`, the methods and the types in `waggle.shapes` are the public interface;
-all else may change. Names are loaded when they are first used, so that the command line starts
-fast.
+The public interface consists of the names in `__all__`, `open`, the methods of a space and the
+types in `waggle.shapes`. Everything else may change. Names are imported on first use so that the
+CLI starts quickly.
 """
 
 from __future__ import annotations
 
 __version__ = "0.1.0"
-_PLACES = {
+_EXPORT_MODULES = {
     "Agent": "log.entry",
     "AmbiguousError": "base.errors",
     "BehindError": "base.errors",
@@ -66,17 +67,17 @@ _PLACES = {
     "race": "faces.library",
     "start_race": "faces.library",
 }
-__all__ = sorted(_PLACES.keys() - {"EnvironmentError", "InterruptedError", "open"})  # noqa: PLE0605
-"""Without names that `import *` would put in place of Python's own."""
+__all__ = sorted(_EXPORT_MODULES.keys() - {"EnvironmentError", "InterruptedError", "open"})  # noqa: PLE0605
+"""Excludes the names that would shadow builtins after `import *`."""
 
 
 def __getattr__(name: str) -> object:
-    from importlib import import_module  # here, since agents call `waggle` by the hundred
+    from importlib import import_module  # imported lazily: agents run `waggle` hundreds of times
 
-    if name not in _PLACES:
+    if name not in _EXPORT_MODULES:
         raise AttributeError(f"module 'waggle' has no attribute {name!r}")
-    return getattr(import_module(f"waggle.{_PLACES[name]}"), name)
+    return getattr(import_module(f"waggle.{_EXPORT_MODULES[name]}"), name)
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *_PLACES})
+    return sorted({*globals(), *_EXPORT_MODULES})

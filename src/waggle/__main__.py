@@ -1,4 +1,4 @@
-"""The `waggle` command."""
+"""Entry point of the `waggle` command."""
 
 from __future__ import annotations
 
@@ -10,80 +10,84 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-DOORS = ("/run/waggle/door", ".git/waggle-door")
-"""Where an agent finds its race's door, in a box and in none, whatever its client hands on."""
+BROKER_SOCKET_PATHS = ("/run/waggle/door", ".git/waggle-door")
+"""Broker socket paths inside and outside a sandbox, for clients that drop the environment."""
 
 
-OBJECTS = 50_000
-"""How many new objects the collector waits for: so many come with modules, which stay anyway."""
+GC_THRESHOLD_OBJECTS = 50_000
+"""High enough that importing modules, whose objects stay alive, triggers no garbage collection."""
 
 
 def main() -> None:
-    _begin_well()
-    embedded = "threading" in sys.modules  # by whoever called this, who goes on afterwards
-    gc.set_threshold(OBJECTS)
-    status = _run(sys.argv[1:])
+    _reexec_if_needed()
+    embedded = "threading" in sys.modules  # loaded by a caller that keeps running afterwards
+    gc.set_threshold(GC_THRESHOLD_OBJECTS)
+    status = _dispatch(sys.argv[1:])
     from waggle.faces import machine
 
-    status = machine.arrived(status)
+    status = machine.finalize_exit_status(status)
     threading = sys.modules.get("threading")
     if embedded or (threading is not None and threading.active_count() > 1):
         sys.exit(status)
-    # Nothing runs beside this, and what was acknowledged is on the disk: the rest goes with the
-    # process. To take it apart piece by piece before, as the interpreter does, only takes time.
+    # No other thread is running and every acknowledged write is on disk, so skip the interpreter's
+    # teardown, which only costs time.
     sys.stdout.flush()
     sys.stderr.flush()
     os._exit(status)
 
 
-def _begin_well() -> None:
-    """Begin anew where a locale would have paths misread, or a standard stream is closed.
+def _reexec_if_needed() -> None:
+    """Re-execute Python if the file system encoding is not UTF-8 or a standard stream is closed.
 
-    Paths in git and words in logs are UTF-8, whatever the locale says; and the next file that is
-    opened would take the place of a closed stream, and get what is meant for that.
+    Git paths and log entries are UTF-8 regardless of the locale. A closed stream's descriptor would
+    be reused by the next file opened, which would then receive that stream's output.
     """
-    again = ["-X", "utf8"]
-    if sys.orig_argv[1:3] == again:
-        return  # once is enough, whatever came of it
-    closed = None in (sys.stdin, sys.stdout, sys.stderr)
-    if closed:
-        nowhere = os.open(os.devnull, os.O_RDWR)
-        for stream, file in enumerate((sys.stdin, sys.stdout, sys.stderr)):
+    utf8_flags = ["-X", "utf8"]
+    if sys.orig_argv[1:3] == utf8_flags:
+        return  # already re-executed; never loop
+    has_closed_stream = None in (sys.stdin, sys.stdout, sys.stderr)
+    if has_closed_stream:
+        devnull_fd = os.open(os.devnull, os.O_RDWR)
+        for fd, file in enumerate((sys.stdin, sys.stdout, sys.stderr)):
             if file is None:
-                os.dup2(nowhere, stream)
-                # dup2 leaves a number alone that is the same already
-                os.set_inheritable(stream, True)  # noqa: FBT003 - it takes no names
-    if closed or sys.getfilesystemencoding() != "utf-8":
-        os.execv(sys.executable, [sys.executable, *again, *sys.orig_argv[1:]])  # noqa: S606
+                os.dup2(devnull_fd, fd)
+                # dup2 does not change the inheritable flag if both descriptors are equal
+                os.set_inheritable(fd, True)  # noqa: FBT003 - positional-only argument
+    if has_closed_stream or sys.getfilesystemencoding() != "utf-8":
+        os.execv(sys.executable, [sys.executable, *utf8_flags, *sys.orig_argv[1:]])  # noqa: S606
 
 
-def _run(arguments: Sequence[str]) -> int:
-    """Cast a plain vote on the fast path, and do everything else on the ordinary one."""
+def _dispatch(arguments: Sequence[str]) -> int:
+    """Run a command through the broker, the fast path for simple votes, or the full CLI."""
     status = None
     if "-C" in arguments or "WAGGLE_REPO" in os.environ:
         from waggle.faces import elsewhere
 
-        found = elsewhere.go(arguments, at_work=any(map(os.path.exists, DOORS)))
-        if isinstance(found, int):
-            return found
-        arguments = found
-    # An agent in a race has its calls done outside: see faces/door.py.
-    door = os.environ.get("WAGGLE_DOOR") or next(filter(os.path.exists, DOORS), None)
-    if door is not None:
+        chdir_result = elsewhere.apply_directory_options(
+            arguments, in_agent_run=any(map(os.path.exists, BROKER_SOCKET_PATHS))
+        )
+        if isinstance(chdir_result, int):
+            return chdir_result
+        arguments = chdir_result
+    # The commands of an agent in a race run outside its sandbox; see broker/server.py.
+    broker_path = os.environ.get("WAGGLE_DOOR") or next(
+        filter(os.path.exists, BROKER_SOCKET_PATHS), None
+    )
+    if broker_path is not None:
         from waggle.faces import forwarding
 
-        status = forwarding.forward_to_race(door, arguments)
+        status = forwarding.forward_to_broker(broker_path, arguments)
     if status is None and arguments[:1] == ["vote"]:
         from waggle.faces import fast_vote
 
-        status = fast_vote.vote(arguments[1:])
+        status = fast_vote.try_fast_vote(arguments[1:])
     if status is not None:
         return status
     if arguments[:1] == ["mcp"]:
         from waggle.faces import stdio
 
-        if stdio.is_plain(arguments[1:]):
-            stdio.begin()  # it answers the client while the rest is loaded
+        if stdio.is_plain_invocation(arguments[1:]):
+            stdio.start_stdio_client()  # answers the client while the remaining modules load
     else:
         _load_msgspec()
     from waggle.faces.cli import main as everything
@@ -92,27 +96,27 @@ def _run(arguments: Sequence[str]) -> int:
 
 
 def _load_msgspec() -> None:
-    """Load msgspec without what it asks for and has no use for here: half of its time.
+    """Import msgspec without its unneeded dependencies, which halves its import time.
 
-    It looks in `typing_extensions` first, where that is installed, for what `typing` has since
-    Python 3.11; no line of ours has a decimal number or a UUID; and nothing but `waggle mcp`, which
-    loads it as it is, has schemas written.
+    msgspec first looks in `typing_extensions`, if installed, for names that `typing` has had since
+    Python 3.11. No log entry contains a decimal or a UUID, and only `waggle mcp`, which imports
+    msgspec normally, generates schemas.
     """
     from types import SimpleNamespace
 
     idle = {
-        "typing_extensions": None,  # cannot be imported
+        "typing_extensions": None,  # makes the import fail
         "decimal": SimpleNamespace(Decimal=type("Decimal", (), {})),
         "uuid": SimpleNamespace(UUID=type("UUID", (), {}), SafeUUID=SimpleNamespace(unknown=None)),
         "msgspec.inspect": SimpleNamespace(),
         "msgspec._json_schema": SimpleNamespace(schema=None, schema_components=None),
     }
     absent = {name: module for name, module in idle.items() if name not in sys.modules}
-    sys.modules.update(absent)  # type: ignore[arg-type] # what stands for a module is none
+    sys.modules.update(absent)  # type: ignore[arg-type] # the stubs are not real modules
     try:
-        import msgspec  # noqa: F401 - everything below it finds it loaded
+        import msgspec  # noqa: F401 - later imports find it already loaded
     except (ImportError, AttributeError):
-        pass  # another version needs more of them: whoever imports it next loads it whole
+        pass  # this version needs the real modules; the next import loads it normally
     finally:
         for name in absent:
             del sys.modules[name]

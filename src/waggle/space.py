@@ -1,7 +1,7 @@
-"""A space of a store: append, seal, read. What every layer above uses.
+"""One space of a local store: append, commit and read. All higher layers use this module.
 
-Reads fold first (view/folding.py), so an append costs its durable write and nothing else, and
-every read sees the process's own writes.
+The view is updated on read (view/updater.py), so an append costs only its durable write and every
+read sees the process's own writes.
 """
 
 from __future__ import annotations
@@ -15,122 +15,123 @@ from weakref import WeakSet
 
 from msgspec import Struct
 
-from waggle.base.clock import SEAL_ENTRIES, from_the_future, millis
+from waggle.base.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp_to_millis
 from waggle.base.errors import WaggleError
-from waggle.base.files import is_unwritable, locked
-from waggle.base.ids import check_space
+from waggle.base.files import hold_lock, is_unwritable_error
+from waggle.base.ids import validate_space_name
 from waggle.git.locate import Repository
-from waggle.history.live_lines import HeardLines
+from waggle.history.live_lines import LiveBuffer
 from waggle.history.logs import DamagedLineError, LogReader
 from waggle.log import vector
 from waggle.log.chain import Head
-from waggle.log.entry import Agent, Body, canonical, fields_of, validate
-from waggle.log.line import body as encode_body
-from waggle.log.line import key_in_line
-from waggle.log.vector import CHECK_CHARS
+from waggle.log.entry import Agent, Body, encode_canonical, get_body_fields, validate_body
+from waggle.log.line import encode_body, to_line_key
+from waggle.log.vector import ID_PREFIX_CHARS
 from waggle.store import config, identity
 from waggle.store.identity import Identity
 from waggle.store.journal import ClockAheadError, Journal, PendingLine, Written
-from waggle.store.own_values import OwnValues, is_plain
-from waggle.view.folding import CountedEntries, ViewUpdater
-from waggle.view.trust import TrustPolicy, decrees
+from waggle.store.own_values import LocalSecrets, is_plain_text
+from waggle.view.folding import AcceptedEntries, ViewUpdater
+from waggle.view.trust import TrustPolicy, load_decisions
 from waggle.view.view import Fold, View
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
     from waggle.git.remote import Remote
-    from waggle.history.seal import SealedFrame, Sealer
+    from waggle.history.seal import CommittedSegment, JournalCommitter
     from waggle.history.tips import Finding as LogFinding
     from waggle.store.secrets import SecretFinding
 
-# What writes, seals or looks at git loads that itself: most calls read a view that is up to date.
+# Methods that write, commit or use git import those modules lazily, because most calls only read an
+# up-to-date view.
 
 
-SEAL_LOOK = 64
-"""After every so many entries it is looked whether sealing is due: that is a question to SQLite."""
+COMMIT_CHECK_INTERVAL = 64
+"""How many entries pass between checks whether a commit is due, since each check is a query."""
 
 
 class Runtime(Struct, kw_only=True):
-    """What comes from outside; whoever opens a space gives it, so every run can be replayed."""
+    """The sources of nondeterminism, injected when a space is opened so that runs can be replayed."""
 
     now_ms: Callable[[], int]
     """The wall clock, in milliseconds since 1970."""
     entropy: Callable[[int], bytes]
-    """Gives so many random bytes."""
-    reached: Callable[[str], None] = lambda _phase: None
-    """Is told how far sealing and syncing are: a crash test strikes there."""
+    """Returns the given number of random bytes."""
+    on_crash_point: Callable[[str], None] = lambda _phase: None
+    """Called with each phase of a commit or sync, so that tests can crash there."""
 
 
 class Draft(Struct, frozen=True, kw_only=True, gc=False):
-    """Something to append: a body, its idempotency key, and what it carries into git."""
+    """An entry to append: its body, idempotency key, and attached files and commits."""
 
     body: Body
     key: str | None = None
     content: Mapping[str, bytes] = {}
     commits: Sequence[str] = ()
     diff: str = ""
-    """What is new in the commits against their base; scanned, not stored."""
+    """The diff of the commits against their base. It is scanned for secrets but not stored."""
     with_past: bool = False
-    """Whether the commits go out with all that they stand on, be it pushed or not."""
+    """Whether to publish the commits even if their ancestors have not been pushed."""
 
 
 class _OpenSpaces:
-    """Spaces that this process has open; one that was forked meanwhile can have none."""
+    """Tracks open spaces, because a process forked while one is open must not open any."""
 
     def __init__(self) -> None:
-        self.here: WeakSet[LocalSpace] = WeakSet()
+        self.spaces: WeakSet[LocalSpace] = WeakSet()
         self.inherited = False
         if hasattr(os, "register_at_fork"):
-            os.register_at_fork(after_in_child=self._fork)
+            os.register_at_fork(after_in_child=self._after_fork)
 
-    def _fork(self) -> None:
-        self.inherited = self.inherited or bool(self.here)
+    def _after_fork(self) -> None:
+        self.inherited = self.inherited or bool(self.spaces)
 
-    def need_own(self) -> None:
-        """Raise `environment` in a process that has its parent's locks: it could lose writes."""
+    def check_not_forked(self) -> None:
+        """Raise `environment` in a forked child, which lacks the locks and could lose writes."""
         if self.inherited:
             raise WaggleError(
                 "environment",
-                "this process was forked while a space was in use, whose locks did not come along",
-                "Nothing was done. Start it by `multiprocessing.get_context('spawn')`, or before.",
+                "this process was forked while a space was open, and did not inherit its locks",
+                "Nothing was done. Start the process with "
+                "`multiprocessing.get_context('spawn')`, or fork before opening a space.",
             )
 
 
-_OPEN = _OpenSpaces()
+_OPEN_SPACES = _OpenSpaces()
 
 
 class LocalSpace:
-    """One space of one store, open in this process. Use from one thread at a time."""
+    """One space of a store, open in this process. Use from one thread at a time."""
 
     def __init__(
         self,
         repository: Repository,
         name: str,
         folds: Sequence[Fold],
-        outside: Runtime,
+        runtime: Runtime,
         *,
         copy: bool = False,
     ) -> None:
-        """`copy`: work on a copy in memory, for reading while the disk is full."""
+        """Open the space. With `copy`, use an in-memory copy, which can be read on a full disk."""
         self.repository = repository
-        self.name = check_space(name)
-        self.outside = outside
+        self.name = validate_space_name(name)
+        self.runtime = runtime
         self.store_dir = repository.store_dir
-        _OPEN.need_own()
+        _OPEN_SPACES.check_not_forked()
         if not os.path.exists(os.path.join(self.store_dir, "journal.db")):
             raise WaggleError(
                 "not_initialised",
-                f"{repository.common_dir} has no waggle store yet",
-                "Run `waggle init` once in this repository, then repeat the command.",
+                f"waggle is not set up in {repository.common_dir}",
+                "Run `waggle init` once in this repository, then run the command again.",
             )
-        self.config = config.load(self.store_dir)
-        _OPEN.here.add(self)  # before its files are: another thread may fork now
+        self.config = config.load_config(self.store_dir)
+        _OPEN_SPACES.spaces.add(self)  # register before opening files: another thread may fork
         self.journal = Journal(self.store_dir, copy=copy)
         self._folds = folds
-        self.heard = HeardLines(self.store_dir, name)
+        self.live_buffer = LiveBuffer(self.store_dir, name)
         self._open_view(copy=copy)
-        self.last: Written | None = None
-        """What was written last through this."""
+        self.last_written: Written | None = None
+        """The most recent entry written through this object."""
         self._objects: Objects | None = None
         self._owner: Identity | None = None
 
@@ -141,29 +142,29 @@ class LocalSpace:
             TrustPolicy(listed=listed, trusted=trusted),
         )
         self.view = View(self.store_dir, self.name, self._folds, operators, policy, copy=copy)
-        reading = LogReader(self.name, self.journal, self.heard, lambda: self.objects)
-        self.folding = ViewUpdater(reading, self.view, self.outside.now_ms)
+        reader = LogReader(self.name, self.journal, self.live_buffer, lambda: self.objects)
+        self.updater = ViewUpdater(reader, self.view, self.runtime.now_ms)
         self.in_memory = copy
-        """Whether the view is a copy that ends with this, as the disk takes none."""
+        """Whether the view is a temporary in-memory copy because the disk is not writable."""
 
     def close(self) -> None:
-        """Close the files; what was acknowledged is durable already."""
+        """Close the files. Every acknowledged write is already durable."""
         self.journal.close()
-        self.heard.close()
+        self.live_buffer.close()
         self.view.close()
-        _OPEN.here.discard(self)
+        _OPEN_SPACES.spaces.discard(self)
 
-    def read_heard(self, heard: HeardLines) -> None:
-        """Read what was heard over the connection that writes it: it knows what it has written."""
-        self.heard.close()
-        self.heard = self.folding.reading.heard = heard
+    def use_live_buffer(self, live_buffer: LiveBuffer) -> None:
+        """Read the live buffer through its writer's connection, which sees its own writes."""
+        self.live_buffer.close()
+        self.live_buffer = self.updater.reader.live_buffer = live_buffer
 
-    def leave_open(self) -> None:
-        """Leave the files to the end of this process, which forks no more."""
-        _OPEN.here.discard(self)
-        self.journal.leave_open()
-        self.heard.close()
-        self.view.leave_open()
+    def defer_close(self) -> None:
+        """Leave the files open until the process exits. The process must not fork afterwards."""
+        _OPEN_SPACES.spaces.discard(self)
+        self.journal.defer_close()
+        self.live_buffer.close()
+        self.view.defer_close()
 
     def __enter__(self) -> Self:
         return self
@@ -179,292 +180,336 @@ class LocalSpace:
             self._objects = Objects(self.repository.common_dir)
         return self._objects
 
-    def remotes(self, named: Sequence[str], cwd: str) -> list[Remote]:
-        """Remotes that are named, or the settings'; raise as `find_remotes` does."""
+    def resolve_remotes(self, requested: Sequence[str], cwd: str) -> list[Remote]:
+        """Return the `requested` remotes or the configured ones. Errors as for `find_remotes`."""
         from waggle.git.remote import find_remotes
 
         settings = self.config
-        return find_remotes(self.objects.git, named, settings.prefix, cwd, settled=settings.remotes)
+        return find_remotes(
+            self.objects.git, requested, settings.prefix, cwd, defaults=settings.remotes
+        )
 
-    def notes(self, task: str, *names: str) -> str:
-        """Where races and exams of a task keep their notes on this device, or one of them."""
+    def get_run_path(self, task: str, *names: str) -> str:
+        """Return the directory for a task's local race and test files, or a path inside it."""
         return os.path.join(self.store_dir, "runs", task[:16], *names)
 
     @cached_property
-    def _own_values(self) -> OwnValues:
-        return OwnValues(self.repository.work_tree, os.environ)
+    def _local_secrets(self) -> LocalSecrets:
+        return LocalSecrets(self.repository.work_tree, os.environ)
 
     @property
     def replica(self) -> str:
-        """The replica that writes here."""
+        """The id of the replica that writes to this store."""
         return self.owner.replica
 
     @property
     def owner(self) -> Identity:
-        """The identity that may write here, minted anew where this store is a copy."""
+        """The identity that writes to this store. A new one is created if the store was copied."""
         if self._owner is None or self._owner.replica != self.journal.replica:
-            self._owner = identity.current(self.store_dir, self.journal) or self._mint()
+            self._owner = (
+                identity.load_current_identity(self.store_dir, self.journal)
+                or self._create_identity()
+            )
         return self._owner
 
-    def _mint(self) -> Identity:
-        with locked(self.store_dir, "seal"):
-            self.journal.refresh()
-            owner = identity.current(self.store_dir, self.journal)
+    def _create_identity(self) -> Identity:
+        with hold_lock(self.store_dir, "seal"):
+            self.journal.reload_replica()
+            owner = identity.load_current_identity(self.store_dir, self.journal)
             if owner is not None:
                 return owner
-            from waggle.history.frames import reclaim
+            from waggle.history.frames import collect_diverged_entries
 
-            outside, journal = self.outside, self.journal
-            sealed = {name: reclaim(self.objects, journal, name) for name in journal.spaces()}
-            return identity.mint(self.store_dir, journal, outside.entropy, outside.now_ms(), sealed)
+            runtime, journal = self.runtime, self.journal
+            reclaimed = {
+                name: collect_diverged_entries(self.objects, journal, name)
+                for name in journal.list_spaces()
+            }
+            return identity.rotate_identity(
+                self.store_dir, journal, runtime.entropy, runtime.now_ms(), reclaimed
+            )
 
-    def start_anew(self, replica: str, kept: Sequence[PendingLine]) -> None:
-        """Go on as a new replica where `replica` still writes; append again what is `kept`."""
-        with locked(self.store_dir, "seal"):
-            self.journal.refresh()
+    def restart_as_new_replica(self, replica: str, surviving: Sequence[PendingLine]) -> None:
+        """Switch to a new replica if `replica` is still the writer, and re-append `surviving`."""
+        with hold_lock(self.store_dir, "seal"):
+            self.journal.reload_replica()
             if self.journal.replica != replica:
                 return
-            outside, sealed = self.outside, {self.name: kept}
-            self._owner = identity.mint(
-                self.store_dir, self.journal, outside.entropy, outside.now_ms(), sealed
+            runtime, reclaimed = self.runtime, {self.name: surviving}
+            self._owner = identity.rotate_identity(
+                self.store_dir, self.journal, runtime.entropy, runtime.now_ms(), reclaimed
             )
 
     # --- writing ---------------------------------------------------------------------------
 
     def append(self, draft: Draft, by: Agent) -> Written:
-        """Append one entry durably; see `append_all`."""
+        """Durably append one entry; see `append_all`."""
         return self.append_all([draft], by)[0]
 
     def append_all(self, drafts: Sequence[Draft], by: Agent) -> list[Written]:
-        """Append entries durably in one transaction: all of them, or none and an error.
+        """Durably append entries in one transaction, so that either all or none are written.
 
-        Raises `invalid`, `limit`, `held` (a secret is suspected), `environment`, `busy`: nothing
-        was appended; `in_doubt`: it may have been.
+        Raise `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
+        was appended, and `list_effects_in_doubt` if the entries may have been appended.
         """
-        who = by.fields()
-        pending = [self._pending(draft, who) for draft in drafts]
-        own = self._own_values.now()
+        author = by.fields()
+        pending = [self._encode_draft(draft, author) for draft in drafts]
+        local_secrets = self._local_secrets.get_values()
         for draft, item in zip(drafts, pending, strict=True):
-            self._hold_suspect(draft, item, own)
+            self._quarantine_if_secret(draft, item, local_secrets)
             if not draft.with_past:
-                item.commits = self._without_past(draft.commits)
+                item.commits = self._withhold_unpushed(draft.commits)
         return self.write(pending)
 
-    def _without_past(self, commits: Sequence[str]) -> Sequence[str]:
-        """Those of these commits that take nothing along that nobody asked to leave."""
+    def _withhold_unpushed(self, commits: Sequence[str]) -> Sequence[str]:
+        """Return the commits that can be published without also publishing unpushed ancestors."""
         if not commits or self.config.unpushed == "publish":
             return commits
         from waggle.store import unpushed
 
-        return unpushed.hold_back(self.objects, self.name, commits)
+        return unpushed.withhold_unpushed(self.objects, self.name, commits)
 
     def write(self, pending: Sequence[PendingLine]) -> list[Written]:
-        """Append encoded lines; callers have validated and scanned them."""
+        """Append encoded lines that the caller has validated and scanned for secrets."""
         _ = self.owner
-        carried = [oid for item in pending for oid in item.commits]
-        if carried:
-            self.objects.keep(carried)
+        attached = [oid for item in pending for oid in item.commits]
+        if attached:
+            self.objects.pin_commits(attached)
         try:
-            written = self._append(pending)
+            written = self._append_to_journal(pending)
         except ClockAheadError:
-            self._leave_future_log()
-            written = self._append(pending)
-        self.last = written[-1] if written and written[-1].fresh else self.last
+            self._abandon_future_log()
+            written = self._append_to_journal(pending)
+        self.last_written = written[-1] if written and written[-1].fresh else self.last_written
         if (
             written
-            and written[-1].seq % SEAL_LOOK < len(written)
-            and written[-1].seq - self.journal.sealed(self.name) >= SEAL_ENTRIES
+            and written[-1].seq % COMMIT_CHECK_INTERVAL < len(written)
+            and written[-1].seq - self.journal.get_committed_seq(self.name) >= AUTO_COMMIT_ENTRIES
         ):
-            self.seal()
+            self.commit_journal()
         return written
 
-    def _append(self, pending: Sequence[PendingLine]) -> list[Written]:
-        # What is written comes after all that this view has shown, on whatever device it was made.
-        now_ms, seen_at = self.outside.now_ms(), self.view.latest()
+    def _append_to_journal(self, pending: Sequence[PendingLine]) -> list[Written]:
+        # New entries are ordered after everything that this view has shown, from any device.
+        now_ms, seen_at = self.runtime.now_ms(), self.view.get_latest_timestamp()
         return self.journal.append(self.name, pending, now_ms, seen_at)
 
-    def _pending(self, draft: Draft, who: Mapping[str, str]) -> PendingLine:
+    def _encode_draft(self, draft: Draft, author: Mapping[str, str]) -> PendingLine:
         for path, data in draft.content.items():
-            _check_content(path, data, self.config.content_bytes_max)
-        kind, key = draft.body.KIND, key_in_line(draft.key)
-        encoded = encode_body(kind, who, fields_of(draft.body), key=key, encode=canonical)
-        validate(self.folding.decoders[kind], encoded)
+            _validate_attachment(path, data, self.config.content_bytes_max)
+        kind, key = draft.body.KIND, to_line_key(draft.key)
+        encoded = encode_body(
+            kind, author, get_body_fields(draft.body), key=key, encode=encode_canonical
+        )
+        validate_body(self.updater.decoders[kind], encoded)
         return PendingLine(encoded, draft.key, draft.content, draft.commits)
 
-    def suspects(self, text: str, *, place: str) -> Sequence[SecretFinding]:
-        """What in a text looks like a secret, or is one of this device."""
+    def scan_for_secrets(self, text: str, *, location: str) -> Sequence[SecretFinding]:
+        """Return the suspected secrets in `text`, including this device's own secret values."""
         from waggle.store.secrets import scan_text
 
-        return scan_text(text, place=place, own=self._own_values.now())
+        return scan_text(text, location=location, local_secrets=self._local_secrets.get_values())
 
-    def _hold_suspect(self, draft: Draft, item: PendingLine, own: Mapping[str, str]) -> None:
-        said = [one for one in _free_texts(draft.body) if own or not is_plain(one[1])]
-        if not (said or own or draft.diff or draft.content):
+    def _quarantine_if_secret(
+        self, draft: Draft, item: PendingLine, local_secrets: Mapping[str, str]
+    ) -> None:
+        texts = [
+            field
+            for field in _iter_free_texts(draft.body)
+            if local_secrets or not is_plain_text(field[1])
+        ]
+        if not (texts or local_secrets or draft.diff or draft.content):
             return
-        from waggle.store.secrets import find_own, scan_diff, scan_text
+        from waggle.store.secrets import find_local_secrets, scan_diff, scan_text
 
         findings = [
-            found for place, text in said for found in scan_text(text, place=place, own=own)
+            finding
+            for location, text in texts
+            for finding in scan_text(text, location=location, local_secrets=local_secrets)
         ]
-        if own and not findings:  # names, keys and flags are no free text, and yet are words
-            findings += find_own(item.encoded.decode(), own, place=draft.body.KIND)
+        if local_secrets and not findings:  # names, keys and flags may also contain a local secret
+            findings += find_local_secrets(
+                item.encoded.decode(), local_secrets, location=draft.body.KIND
+            )
         if draft.diff:
-            findings += scan_diff(draft.diff, own=own)
+            findings += scan_diff(draft.diff, local_secrets=local_secrets)
         for path, data in draft.content.items():
-            findings += scan_text(data.decode(errors="replace"), place=path, own=own)
+            findings += scan_text(
+                data.decode(errors="replace"), location=path, local_secrets=local_secrets
+            )
         if findings:
             from waggle.store import held_drafts
 
-            oid = held_drafts.hold(
-                self.objects, self.name, item, findings, self.replica, self.outside.now_ms()
+            oid = held_drafts.quarantine_entry(
+                self.objects, self.name, item, findings, self.replica, self.runtime.now_ms()
             )
-            raise held_drafts.error(oid, findings)
+            raise held_drafts.make_quarantine_error(oid, findings)
 
-    def release(self, prefix: str) -> Written:
-        """Append a held draft as it is: the operator has looked at it."""
+    def release_quarantined(self, prefix: str) -> Written:
+        """Append a quarantined entry unchanged, after the operator has reviewed it."""
         from waggle.store import held_drafts
 
-        oid, pending = held_drafts.take(self.objects, self.name, prefix)
-        pending.commits = self._without_past(pending.commits)
+        oid, pending = held_drafts.load_quarantined(self.objects, self.name, prefix)
+        pending.commits = self._withhold_unpushed(pending.commits)
         written = self.write([pending])[0]
-        held_drafts.drop(self.objects, self.name, oid)
+        held_drafts.delete_quarantined(self.objects, self.name, oid)
         return written
 
-    def _leave_future_log(self) -> None:
-        """Go on as a new replica: this log is further ahead than clocks may drift."""
-        with locked(self.store_dir, "seal"):
-            latest = max(self.journal.head(self.name)[2], int(self.journal.noted("clock") or 0))
-            if not from_the_future(latest, self.outside.now_ms()):
+    def _abandon_future_log(self) -> None:
+        """Switch to a new replica if this log is ahead of the wall clock by more than the drift."""
+        with hold_lock(self.store_dir, "seal"):
+            latest = max(
+                self.journal.get_head(self.name)[2], int(self.journal.get_meta("clock") or 0)
+            )
+            if not is_in_future(latest, self.runtime.now_ms()):
                 return
-            self._become_new_replica(self._sealer())
+            self._become_new_replica(self._create_committer())
 
-    def _become_new_replica(self, sealer: Sealer) -> None:
-        """Seal what can be sealed, and let a new replica write here; the sealing lock is held.
+    def _become_new_replica(self, committer: JournalCommitter) -> None:
+        """Commit what is intact and switch to a new replica. The commit lock must be held.
 
-        What was written by a clock that ran ahead is said again, at the time that it is now.
+        Entries with timestamps in the future are appended again with the current time.
         """
-        from waggle.history.frames import from_ahead
+        from waggle.history.frames import collect_future_entries
 
-        now_ms, ahead = self.outside.now_ms(), {}
-        for space in self.journal.spaces():
-            sealer.close(space)
-            ahead[space] = from_ahead(self.objects, self.journal, space, now_ms)
-        entropy = self.outside.entropy
-        self._owner = identity.mint(self.store_dir, self.journal, entropy, now_ms, ahead)
+        now_ms, future_entries = self.runtime.now_ms(), {}
+        for space in self.journal.list_spaces():
+            committer.commit_and_verify_all(space)
+            future_entries[space] = collect_future_entries(
+                self.objects, self.journal, space, now_ms
+            )
+        entropy = self.runtime.entropy
+        self._owner = identity.rotate_identity(
+            self.store_dir, self.journal, entropy, now_ms, future_entries
+        )
 
-    def _sealer(self) -> Sealer:
-        from waggle.history.seal import Sealer
+    def _create_committer(self) -> JournalCommitter:
+        from waggle.history.seal import JournalCommitter
 
-        return Sealer(self.journal, self.objects, self.owner, self.outside.reached)
+        return JournalCommitter(self.journal, self.objects, self.owner, self.runtime.on_crash_point)
 
-    def seal(self) -> list[SealedFrame]:
-        """Turn what is journalled into signed frames in git; give the new frames.
+    def commit_journal(self) -> list[CommittedSegment]:
+        """Commit the journal to git as signed log segments and return the new segments.
 
-        Raises `damaged`, once, where the disk has changed an entry that is in no frame yet: it is
-        kept aside, and all others go on under a new replica.
+        If an uncommitted entry is corrupt on disk, set it aside, continue with the others under a
+        new replica, and raise `damaged` once.
         """
         _ = self.owner
-        with locked(self.store_dir, "seal"):
-            self.journal.refresh()
-            sealer = self._sealer()
-            sealed = sealer.seal(self.name)
-            if not sealer.damaged(self.name):
-                return sealed
-            self._become_new_replica(sealer)
+        with hold_lock(self.store_dir, "seal"):
+            self.journal.reload_replica()
+            committer = self._create_committer()
+            segments = committer.commit_journal(self.name)
+            if not committer.has_corrupt_entry(self.name):
+                return segments
+            self._become_new_replica(committer)
         raise WaggleError(
             "damaged",
-            "the disk has changed entries of this device that nobody else had; what is left of "
-            f"them is in {os.path.join(self.store_dir, identity.DAMAGED_DIR)}; all others go on",
-            "Look at the disk, and write again what they said; then repeat the command.",
+            "disk corruption damaged entries that existed only on this device; their remains are "
+            f"in {os.path.join(self.store_dir, identity.DAMAGED_DIR)}, and all other entries are "
+            "intact",
+            "Check the disk and write the lost entries again, then rerun the command.",
         )
 
     # --- reading ---------------------------------------------------------------------------
 
-    def fresh(self) -> sqlite3.Connection:
-        """Fold what is new, and give the view's tables: what queries of the layers above read.
+    def refresh_view(self) -> sqlite3.Connection:
+        """Fold new entries into the view and return its database connection for queries.
 
-        `view.db` are the same tables as they are. On a full disk they go on in memory where this
-        has written: what was done can be told then, and is not done again.
+        Use `view.db` to query without refreshing. If the disk is full after this object has
+        written, the view continues in memory, so that the write can still be reported and is not
+        repeated.
         """
         try:
-            self._catch_up()
+            self._update_view()
         except WaggleError as error:
-            if self.last is None or self.in_memory or not is_unwritable(error):
+            if self.last_written is None or self.in_memory or not is_unwritable_error(error):
                 raise
             self.view.close()
             self._open_view(copy=True)
-            self._catch_up()
+            self._update_view()
         return self.view.db
 
-    def _catch_up(self) -> None:
+    def _update_view(self) -> None:
         try:
-            self.folding.catch_up()
+            self.updater.update_view()
         except DamagedLineError:
-            self.seal()  # mends the line, or goes on without it and says so
-            self.folding.catch_up()
+            self.commit_journal()  # repairs the line, or drops it and raises
+            self.updater.update_view()
 
-    def distrusted(self) -> frozenset[str]:
-        """Replicas whose logs need not be fetched: nothing of them counts, by decree."""
+    def get_distrusted_replicas(self) -> frozenset[str]:
+        """Return the fully distrusted replicas, whose logs need not be fetched."""
         try:
-            return decrees(self.fresh()).distrusted
+            return load_decisions(self.refresh_view()).distrusted
         except WaggleError as error:
             from waggle.git.program import MissingObjectError
 
             if not isinstance(error, MissingObjectError):
                 raise
-            return decrees(self.view.db).distrusted  # what git lacks may come with this very fetch
+            return load_decisions(
+                self.view.db
+            ).distrusted  # this fetch may bring the missing object
 
-    def next_operator_time(self, last_ms: int) -> int:
-        """Time of an operator's word: after all that was seen here, and after its last.
+    def next_decision_time(self, last_ms: int) -> int:
+        """Return the time for a new operator decision: after `last_ms` and everything seen here.
 
-        Else what was said while a clock ran ahead would beat all that is said after it.
+        Otherwise a decision made while a clock was fast would override all later ones.
         """
-        self.fresh()
-        return max(self.outside.now_ms(), millis(self.view.latest()), last_ms + 1)
+        self.refresh_view()
+        return max(
+            self.runtime.now_ms(),
+            timestamp_to_millis(self.view.get_latest_timestamp()),
+            last_ms + 1,
+        )
 
-    def counted(self) -> CountedEntries:
-        """Fold what is new, and give the entries of each log that count."""
-        self.fresh()
-        return self.folding.counted
+    def get_accepted_entries(self) -> AcceptedEntries:
+        """Refresh the view and return a reader for the accepted entries of each log."""
+        self.refresh_view()
+        return self.updater.accepted
 
-    def counting(self) -> tuple[dict[str, int], dict[str, int]]:
-        """How many entries of each log count here, and how many that verify do not (yet)."""
-        admitted = {replica: head.seq for replica, head in sorted(self.view.admitted().items())}
-        here = {replica: ends[0][1] for replica, ends in sorted(self.folding.ends().items())}
-        late = {replica: count - admitted.get(replica, 0) for replica, count in here.items()}
-        return admitted, {replica: count for replica, count in late.items() if count > 0}
+    def count_entries(self) -> tuple[dict[str, int], dict[str, int]]:
+        """Return the number of accepted entries, and of verified but unaccepted ones, by replica."""
+        admitted = {
+            replica: head.seq for replica, head in sorted(self.view.get_accepted_heads().items())
+        }
+        verified = {
+            replica: ends[0][1] for replica, ends in sorted(self.updater.get_log_ends().items())
+        }
+        unaccepted = {
+            replica: count - admitted.get(replica, 0) for replica, count in verified.items()
+        }
+        return admitted, {replica: count for replica, count in unaccepted.items() if count > 0}
 
-    def find_logs(self) -> list[LogFinding]:
-        """Look at the refs for logs and frames that came by themselves; give what is wrong."""
-        from waggle.history.frames import Logs
-        from waggle.history.seal import refresh_signers
-        from waggle.history.tips import discover
+    def discover_logs(self) -> list[LogFinding]:
+        """Verify logs and segments that appeared in the local refs, and return any problems."""
+        from waggle.history.frames import SegmentReader
+        from waggle.history.seal import refresh_allowed_signers
+        from waggle.history.tips import advance_tips_from_local_refs
 
-        with locked(self.store_dir, "seal"):
-            logs = Logs(self.objects)
-            findings = discover(self.journal, logs, self.name)
-            refresh_signers(self.journal, logs)
-        self.doubt_owner()
+        with hold_lock(self.store_dir, "seal"):
+            logs = SegmentReader(self.objects)
+            findings = advance_tips_from_local_refs(self.journal, logs, self.name)
+            refresh_allowed_signers(self.journal, logs)
+        self.invalidate_owner()
         return findings
 
-    def doubt_owner(self) -> None:
-        """Look again who writes here: what came may show that this store went back (minting)."""
+    def invalidate_owner(self) -> None:
+        """Recheck the writer identity on next use, since new segments may reveal a rollback."""
         self._owner = None
 
-    def rebuild(self) -> int:
-        """Fold everything again from logs and journal; give how many entries were admitted."""
-        self.find_logs()
-        self.fresh()
-        return self.folding.rebuild()
+    def rebuild_view(self) -> int:
+        """Rebuild the view from the logs and the journal. Return the number of accepted entries."""
+        self.discover_logs()
+        self.refresh_view()
+        return self.updater.rebuild_view()
 
-    def digest(self) -> tuple[str, dict[str, Head], str]:
-        """The view's version, the admitted vector and the digest, caught up first."""
-        self.fresh()
-        return self.view.version, self.view.admitted(), self.view.digest()
+    def compute_digest(self) -> tuple[str, dict[str, Head], str]:
+        """Refresh the view and return its version, its accepted vector and its digest."""
+        self.refresh_view()
+        return self.view.version, self.view.get_accepted_heads(), self.view.compute_digest()
 
 
-def _free_texts(body: Body) -> Iterator[tuple[str, str]]:
-    """Fields that hold free text, each with what it says."""
+def _iter_free_texts(body: Body) -> Iterator[tuple[str, str]]:
+    """Yield `(field name, text)` for each free-text value in `body`."""
     for name in body.TEXTS:
         text = getattr(body, name)
         for part in text if isinstance(text, (list, tuple)) else (text,):
@@ -472,91 +517,96 @@ def _free_texts(body: Body) -> Iterator[tuple[str, str]]:
                 yield name, part
 
 
-def _check_content(path: str, data: bytes, limit: int) -> None:
+def _validate_attachment(path: str, data: bytes, limit: int) -> None:
     parts = path.split("/")
     if not path or any(part in {"", ".", ".."} or "\0" in part for part in parts):
         raise WaggleError(
             "invalid",
-            f"{path!r} is no path within a candidate",
+            f"{path!r} is not a valid path in a candidate",
             "Use a relative path without `..`.",
         )
     if ".git" in {part.lower() for part in parts}:
-        raise WaggleError("invalid", f"{path!r} lies in a .git folder", "Leave that file out.")
+        raise WaggleError("invalid", f"{path!r} is inside a .git directory", "Omit that file.")
     if len(data) > limit:
         raise WaggleError(
             "limit",
             f"{path} has {len(data)} bytes; the limit is {limit}",
-            "Leave the file out, or raise content_bytes_max in .git/waggle/config.toml.",
+            "Omit the file, or raise content_bytes_max in .git/waggle/config.toml.",
         )
 
 
-# --- waiting for what was written elsewhere ------------------------------------------------------
-# A session hands on a token of what it has written or read (log/vector.py).
+# --- waiting for writes from other devices -------------------------------------------------------
+# A session passes along a token for what it has written or read (log/session_token.py).
 
-LOOK_S = 0.02
-"""How often a waiting reader looks."""
-
-
-def token(space: LocalSpace) -> str:
-    """The token of all that this view holds now."""
-    space.fresh()
-    admitted = space.view.admitted()
-    return vector.encode({replica: (head.seq, head.id) for replica, head in admitted.items()})
+POLL_INTERVAL_S = 0.02
+"""How often a waiting reader checks the view."""
 
 
-def own_token(space: LocalSpace) -> str:
-    """The token of this replica's own log, up to its last entry: what a write hands out."""
-    seq, entry, _ = space.journal.head(space.name)
-    return vector.encode({space.journal.replica: (seq, entry)} if seq else {})
+def get_view_token(space: LocalSpace) -> str:
+    """Return a session token for everything that the view currently contains."""
+    space.refresh_view()
+    admitted = space.view.get_accepted_heads()
+    return vector.encode_token({replica: (head.seq, head.id) for replica, head in admitted.items()})
 
 
-def wait_for(
+def get_write_token(space: LocalSpace) -> str:
+    """Return a session token for this replica's own log, which is what a write reports."""
+    seq, entry_id, _ = space.journal.get_head(space.name)
+    return vector.encode_token({space.journal.replica: (seq, entry_id)} if seq else {})
+
+
+def wait_for_token(
     space: LocalSpace,
-    wanted: str,
+    session_token: str,
     seconds: float,
     now_s: Callable[[], float],
     sleep: Callable[[float], None],
 ) -> None:
-    """Return once the view holds a token; look at least once, and for up to `seconds`.
+    """Wait up to `seconds` until the view contains `session_token`, checking at least once.
 
-    Raises `behind` when the time is over, or at once where a log here has another history.
+    Raise `behind` on timeout, or immediately if a local log has a different history.
     """
-    asked = vector.decode(wanted)
-    end = now_s() + seconds
-    while missing := lacking(space, asked):
-        left = end - now_s()
-        if left <= 0:
-            raise _behind(missing, seconds)
-        sleep(min(LOOK_S, left))
+    required = vector.decode_token(session_token)
+    deadline = now_s() + seconds
+    while missing := find_missing_entries(space, required):
+        remaining_s = deadline - now_s()
+        if remaining_s <= 0:
+            raise _make_behind_error(missing, seconds)
+        sleep(min(POLL_INTERVAL_S, remaining_s))
 
 
-def lacking(space: LocalSpace, asked: Mapping[str, tuple[int, str]]) -> dict[str, tuple[int, str]]:
-    """The part of a vector that the view does not hold; raise `behind` for another history."""
-    space.fresh()
-    admitted = space.view.admitted()
+def find_missing_entries(
+    space: LocalSpace, required: Mapping[str, tuple[int, str]]
+) -> dict[str, tuple[int, str]]:
+    """Return the part of a vector that the view lacks. Raise `behind` if a history differs."""
+    space.refresh_view()
+    admitted = space.view.get_accepted_heads()
     missing = {}
-    for replica, (seq, check) in asked.items():
-        held = admitted.get(replica)
-        if held is None or held.seq < seq:
-            if not space.view.has_moved(check):
-                missing[replica] = (seq, check)
+    for replica, (seq, id_prefix) in required.items():
+        head = admitted.get(replica)
+        if head is None or head.seq < seq:
+            if not space.view.is_reappended(id_prefix):
+                missing[replica] = (seq, id_prefix)
             continue
-        entry = held.id if held.seq == seq else space.counted().id_at(replica, seq)
-        if entry is None or entry[:CHECK_CHARS] != check:
+        entry_id = (
+            head.id if head.seq == seq else space.get_accepted_entries().get_id_at(replica, seq)
+        )
+        if entry_id is None or entry_id[:ID_PREFIX_CHARS] != id_prefix:
             raise WaggleError(
                 "behind",
-                f"entry {seq} of device {replica[:12]} is another one here than the token names",
-                "Its log has two histories: see `waggle members` and `waggle verify`.",
+                f"entry {seq} of device {replica[:12]} differs from the one in the token",
+                "Its log has two histories. See `waggle members` and `waggle verify`.",
             )
     return missing
 
 
-def _behind(missing: Mapping[str, tuple[int, str]], seconds: float) -> WaggleError:
-    words = ", ".join(
+def _make_behind_error(missing: Mapping[str, tuple[int, str]], seconds: float) -> WaggleError:
+    description = ", ".join(
         f"entries up to {seq} of {replica[:12]}" for replica, (seq, _) in sorted(missing.items())
     )
     return WaggleError(
         "behind",
-        f"not here within {seconds:g} s: {words}",
-        "Run `waggle sync` there and here, or `waggle up` on both; then ask again.",
+        f"not received within {seconds:g} s: {description}",
+        "Run `waggle sync` on the other device and then here, or `waggle up` on both. Then try "
+        "again.",
     )

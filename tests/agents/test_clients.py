@@ -18,12 +18,12 @@ from waggle.agents.clients import (
     CLIENTS,
     AgentCommand,
     Client,
-    keys,
-    launch,
-    resolve,
+    build_api_key_filter,
+    build_launch,
+    resolve_agent_spec,
 )
 from waggle.base.errors import WaggleError
-from waggle.worktree.reading import only_leavings
+from waggle.worktree.reading import is_only_schema_line_added
 
 FAKE = """\
 #!{python} -IS
@@ -34,7 +34,7 @@ with open({record!r}, "w", encoding="utf-8") as file:
 sys.exit(int(os.environ["FAKE_EXIT"]))
 """
 
-FREE = {
+SANDBOXED_ARGS = {
     "aider": "--yes-always --no-auto-commits --no-dirty-commits --no-gitignore --no-check-update"
     " --no-show-release-notes --no-pretty --no-stream",
     "claude": "-p --output-format stream-json --verbose --dangerously-skip-permissions",
@@ -45,9 +45,9 @@ FREE = {
     "opencode": "run --format json --print-logs --log-level ERROR --auto",
     "qwen": "--output-format stream-json --yolo",
 }
-"""In a box."""
+"""The expected arguments in a sandbox."""
 TESTS = ('pytest -k "a, b"', "cd x && CI=1 make 'all(it)' 2>&1 | tail -3")
-CAREFUL = {
+UNSANDBOXED_ARGS = {
     "aider": ["--auto-test", "--test-cmd", TESTS[0]],
     "claude": [
         "--settings",
@@ -67,14 +67,14 @@ CAREFUL = {
     ],
     "codex": ["--sandbox", "workspace-write"],
     "copilot": ["--allow-tool=write"]
-    + [f"--allow-tool=shell({one})" for one in ("pytest", "cd", "make", "tail")],
+    + [f"--allow-tool=shell({prefix})" for prefix in ("pytest", "cd", "make", "tail")],
     "gemini": ["--approval-mode", "auto_edit"],
     "qwen": ["--approval-mode", "auto-edit"],
 }
-"""Without one, where these are the race's tests. All were tried with the real clients."""
+"""The expected arguments without a sandbox, given TESTS. All were tested with the real clients."""
 for name in ("gemini", "qwen"):
-    for one in ("pytest -k", "cd x", "CI=1 make 'all(it)'", "tail -3"):
-        CAREFUL[name] += ["--allowed-tools", f"run_shell_command({one})"]
+    for prefix in ("pytest -k", "cd x", "CI=1 make 'all(it)'", "tail -3"):
+        UNSANDBOXED_ARGS[name] += ["--allowed-tools", f"run_shell_command({prefix})"]
 
 PROMPTS = [
     "fix the bug",
@@ -88,23 +88,25 @@ PROMPTS = [
 ]
 
 
-class Seen(TypedDict):
+class Invocation(TypedDict):
     argv: list[str]
     stdin: str
     env: dict[str, str]
 
 
-def run_fake(tmp_path: Path, command: AgentCommand, prompt: str, code: int) -> Seen:
+def run_fake(tmp_path: Path, command: AgentCommand, prompt: str, code: int) -> Invocation:
     record = tmp_path / "seen.json"
     fake = tmp_path / command.argv[0]
     fake.write_text(FAKE.format(python=sys.executable, record=str(record)), encoding="utf-8")
     fake.chmod(0o755)
-    given = launch(command, prompt, boxed=True)
-    env = {"PATH": f"{tmp_path}{os.pathsep}{os.defpath}", "FAKE_EXIT": str(code)} | given.env
-    done = subprocess.run(given.argv, input=given.stdin, env=env, cwd=tmp_path, check=False)
-    assert done.returncode == code
-    seen: Seen = json.loads(record.read_text(encoding="utf-8"))
-    return seen
+    launched = build_launch(command, prompt, sandboxed=True)
+    env = {"PATH": f"{tmp_path}{os.pathsep}{os.defpath}", "FAKE_EXIT": str(code)} | launched.env
+    completed = subprocess.run(
+        launched.argv, input=launched.stdin, env=env, cwd=tmp_path, check=False
+    )
+    assert completed.returncode == code
+    invocation: Invocation = json.loads(record.read_text(encoding="utf-8"))
+    return invocation
 
 
 posix = pytest.mark.skipif(os.name != "posix", reason="the fake agent starts by its #! line")
@@ -113,23 +115,23 @@ every_client = pytest.mark.parametrize("client", CLIENTS, ids=lambda client: cli
 
 @posix
 @every_client
-def test_in_a_box_a_client_may_do_everything(client: Client, tmp_path: Path) -> None:
+def test_sandboxed_client_gets_all_permissions(client: Client, tmp_path: Path) -> None:
     for code, prompt in enumerate(PROMPTS[:4]):
-        seen = run_fake(tmp_path, resolve(client.name), prompt, code)
-        words = shlex.split(FREE[client.name])
-        assert seen["argv"] == [prompt if word == "{prompt}" else word for word in words]
-        assert seen["stdin"] == prompt
-        assert seen["env"]["IS_SANDBOX"] == "1"
+        invocation = run_fake(tmp_path, resolve_agent_spec(client.name), prompt, code)
+        args = shlex.split(SANDBOXED_ARGS[client.name])
+        assert invocation["argv"] == [prompt if arg == "{prompt}" else arg for arg in args]
+        assert invocation["stdin"] == prompt
+        assert invocation["env"]["IS_SANDBOX"] == "1"
 
 
 @every_client
-def test_without_a_box_a_client_may_run_the_tests_and_keeps_its_checks(client: Client) -> None:
-    given = launch(resolve(client.name), "go", boxed=False, tests=TESTS)
-    line = shlex.join(given.argv)
+def test_unsandboxed_client_may_run_tests_and_keeps_its_checks(client: Client) -> None:
+    launched = build_launch(resolve_agent_spec(client.name), "go", sandboxed=False, tests=TESTS)
+    line = shlex.join(launched.argv)
     for flag in ("danger", "yolo", "bypass", "allow-all", "--force", "--auto "):
         assert flag not in line
-    assert shlex.join(CAREFUL.get(client.name, [])) in line
-    assert "IS_SANDBOX" not in given.env
+    assert shlex.join(UNSANDBOXED_ARGS.get(client.name, [])) in line
+    assert "IS_SANDBOX" not in launched.env
 
 
 @pytest.mark.parametrize(
@@ -142,63 +144,75 @@ def test_without_a_box_a_client_may_run_the_tests_and_keeps_its_checks(client: C
         (" ", [], []),
     ],
 )
-def test_a_line_is_taken_apart_as_a_shell_does(
+def test_command_line_is_split_like_a_shell(
     line: str, commands: list[str] | None, programs: list[str]
 ) -> None:
-    found = clients.parts(line)
-    assert commands is None or found == commands
-    assert [clients.program(part) for part in found] == programs
+    actual = clients.split_shell_commands(line)
+    assert commands is None or actual == commands
+    assert [clients.get_program_name(part) for part in actual] == programs
 
 
 @every_client
-def test_a_conversation_is_continued_by_its_id(client: Client) -> None:
-    words = launch(resolve(client.name), "go on", boxed=True, session="3f-1").argv
-    assert client.name == "aider" or "3f-1" in " ".join(words)
-    assert words != launch(resolve(client.name), "go on", boxed=True).argv
-    assert "3f-1" not in launch(resolve("./mine"), "go on", boxed=True, session="3f-1").argv
+def test_conversation_is_resumed_by_id(client: Client) -> None:
+    args = build_launch(
+        resolve_agent_spec(client.name), "go on", sandboxed=True, session="3f-1"
+    ).argv
+    assert client.name == "aider" or "3f-1" in " ".join(args)
+    assert args != build_launch(resolve_agent_spec(client.name), "go on", sandboxed=True).argv
+    assert (
+        "3f-1"
+        not in build_launch(
+            resolve_agent_spec("./mine"), "go on", sandboxed=True, session="3f-1"
+        ).argv
+    )
 
 
 @posix
 @pytest.mark.parametrize("prompt", PROMPTS)
 @pytest.mark.parametrize("spec", ["claude", "codex:gpt-x", "./claude x={prompt}= '{prompt}'"])
-def test_every_prompt_arrives_as_data(spec: str, prompt: str, tmp_path: Path) -> None:
-    command = resolve(spec)
-    seen = run_fake(tmp_path, command, prompt, 3)
+def test_prompt_is_passed_verbatim(spec: str, prompt: str, tmp_path: Path) -> None:
+    command = resolve_agent_spec(spec)
+    invocation = run_fake(tmp_path, command, prompt, 3)
     if not command.preset:
-        assert seen["argv"] == [word.replace("{prompt}", prompt) for word in command.argv[1:]]
-    assert seen["stdin"] == prompt
+        assert invocation["argv"] == [arg.replace("{prompt}", prompt) for arg in command.argv[1:]]
+    assert invocation["stdin"] == prompt
     assert {path.name for path in tmp_path.iterdir()} == {Path(command.argv[0]).name, "seen.json"}
 
 
 @pytest.mark.parametrize("prompt", ["/etc/hosts is read wrongly", "!ls"])
-def test_a_prompt_is_no_command_of_the_clients_own(prompt: str) -> None:
-    assert launch(resolve("aider"), prompt, boxed=True).stdin == f"Task: {prompt}".encode()
-    assert launch(resolve("./mine"), prompt, boxed=True).stdin == prompt.encode()
+def test_prompt_is_not_taken_for_a_client_command(prompt: str) -> None:
+    assert (
+        build_launch(resolve_agent_spec("aider"), prompt, sandboxed=True).stdin
+        == f"Task: {prompt}".encode()
+    )
+    assert (
+        build_launch(resolve_agent_spec("./mine"), prompt, sandboxed=True).stdin == prompt.encode()
+    )
 
 
-def test_the_line_that_opencode_adds_is_no_work() -> None:
+def test_schema_line_added_by_opencode_is_ignored() -> None:
     before = b'{\n  "instructions": ["AGENTS.md"]\n}\n'
     added = b'{\n  "$schema": "https://opencode.ai/config.json",\n' + before[2:]
-    assert only_leavings(before, added)
-    assert not only_leavings(before, added.replace(b"AGENTS", b"OTHER"))
-    assert not only_leavings(before, before)
+    assert is_only_schema_line_added(before, added)
+    assert not is_only_schema_line_added(before, added.replace(b"AGENTS", b"OTHER"))
+    assert not is_only_schema_line_added(before, before)
 
 
-def test_the_table_is_sound() -> None:
-    assert [client.name for client in CLIENTS] == sorted(FREE)
+def test_client_presets_are_sorted_and_documented() -> None:
+    assert [client.name for client in CLIENTS] == sorted(SANDBOXED_ARGS)
     for client in CLIENTS:
         assert client.source.startswith("https://")
         assert client.note
 
 
 @every_client
-def test_a_model_is_named_behind_the_colon(client: Client) -> None:
-    command = resolve(f" {client.name}:some/model:v1 ")
+def test_model_is_given_after_a_colon(client: Client) -> None:
+    command = resolve_agent_spec(f" {client.name}:some/model:v1 ")
     assert command.name == f"{client.name}:some/model:v1"
-    words = launch(command, "go", boxed=True).argv
-    assert words[words.index("--model") + 1] == "some/model:v1"
+    args = build_launch(command, "go", sandboxed=True).argv
+    assert args[args.index("--model") + 1] == "some/model:v1"
     assert (command.model, command.vendor) == ("some/model:v1", client.vendor)
-    assert resolve(client.name).model is None
+    assert resolve_agent_spec(client.name).model is None
 
 
 @pytest.mark.parametrize(
@@ -211,13 +225,13 @@ def test_a_model_is_named_behind_the_colon(client: Client) -> None:
         ("b=python3 agent.py", "b", None, None, "agent"),
     ],
 )
-def test_the_family_is_what_it_is_whatever_it_is_called(
+def test_family_does_not_depend_on_the_agent_name(
     spec: str, name: str, client: str | None, model: str | None, vendor: str
 ) -> None:
-    command = resolve(spec)
+    command = resolve_agent_spec(spec)
     assert (command.name, command.client) == (name, client)
     assert (command.model, command.vendor) == (model, vendor)
-    assert launch(command, "go", boxed=True).argv == command.argv
+    assert build_launch(command, "go", sandboxed=True).argv == command.argv
 
 
 @pytest.mark.parametrize(
@@ -239,8 +253,8 @@ def test_the_family_is_what_it_is_whatever_it_is_called(
         ("a ''", "a", ("a", "")),
     ],
 )
-def test_anything_else_is_a_command_line(spec: str, name: str, argv: tuple[str, ...]) -> None:
-    command = resolve(spec)
+def test_non_preset_spec_is_a_command_line(spec: str, name: str, argv: tuple[str, ...]) -> None:
+    command = resolve_agent_spec(spec)
     assert (command.name, command.argv) == (name, argv)
     assert command.model is None
 
@@ -254,26 +268,29 @@ def test_anything_else_is_a_command_line(spec: str, name: str, argv: tuple[str, 
         ("acp:./agent.sh a=b", "agent", None),
     ],
 )
-def test_an_agent_of_the_protocol_has_its_clients_keys_and_settings(
+def test_acp_agent_gets_its_clients_keys_and_settings(
     spec: str, name: str, client: str | None
 ) -> None:
-    found = resolve(spec)
-    assert (found.name, found.client, found.dialect) == (name, client, "acp")
-    given = launch(found, "/init", boxed=False, tests=["a && b"], session="s-1")
-    words = ["--allow=a && b", "--allow=a", "--allow=b", "--session=s-1", "--", *found.argv]
-    assert list(given.argv[-len(words) :]) == words
-    assert given.stdin == b"Task: /init"
+    command = resolve_agent_spec(spec)
+    assert (command.name, command.client, command.output_format) == (name, client, "acp")
+    launched = build_launch(command, "/init", sandboxed=False, tests=["a && b"], session="s-1")
+    args = ["--allow=a && b", "--allow=a", "--allow=b", "--session=s-1", "--", *command.argv]
+    assert list(launched.argv[-len(args) :]) == args
+    assert launched.stdin == b"Task: /init"
 
 
-def test_a_command_line_may_take_the_prompt_as_an_argument() -> None:
-    command = resolve("agent --do={prompt} -v")
-    given = launch(command, "a b", boxed=False)
-    assert (given.argv, given.stdin) == (("agent", "--do=a b", "-v"), b"a b")
-    assert launch(resolve("{prompt} x"), "a", boxed=False).argv == ("{prompt}", "x")
+def test_command_line_can_take_the_prompt_as_an_argument() -> None:
+    command = resolve_agent_spec("agent --do={prompt} -v")
+    launched = build_launch(command, "a b", sandboxed=False)
+    assert (launched.argv, launched.stdin) == (("agent", "--do=a b", "-v"), b"a b")
+    assert build_launch(resolve_agent_spec("{prompt} x"), "a", sandboxed=False).argv == (
+        "{prompt}",
+        "x",
+    )
 
 
 @pytest.mark.parametrize(
-    ("spec", "says"),
+    ("spec", "expected_message"),
     [
         ("", "No command"),
         ("   ", "No command"),
@@ -286,53 +303,56 @@ def test_a_command_line_may_take_the_prompt_as_an_argument() -> None:
         ("claude:--resume", "option"),
     ],
 )
-def test_what_cannot_run_is_refused_with_advice(spec: str, says: str) -> None:
-    with pytest.raises(WaggleError, match=says):
-        resolve(spec)
+def test_invalid_spec_is_rejected_with_a_hint(spec: str, expected_message: str) -> None:
+    with pytest.raises(WaggleError, match=expected_message):
+        resolve_agent_spec(spec)
 
 
-def test_prompts_that_cannot_be_passed_are_refused() -> None:
-    takes_arguments = resolve("mine {prompt}")
+def test_prompt_that_cannot_be_passed_is_rejected() -> None:
+    takes_arguments = resolve_agent_spec("mine {prompt}")
     with pytest.raises(WaggleError, match="NUL"):
-        launch(takes_arguments, "a\0b", boxed=True)
+        build_launch(takes_arguments, "a\0b", sandboxed=True)
     with pytest.raises(WaggleError, match="too long"):
-        launch(takes_arguments, "ü" * (ARGUMENT_BYTES_MAX // 2 + 1), boxed=True)
+        build_launch(takes_arguments, "ü" * (ARGUMENT_BYTES_MAX // 2 + 1), sandboxed=True)
     with pytest.raises(WaggleError, match="valid text"):
-        launch(resolve("claude"), "\udcff", boxed=True)
-    assert launch(takes_arguments, "x" * ARGUMENT_BYTES_MAX, boxed=True)
+        build_launch(resolve_agent_spec("claude"), "\udcff", sandboxed=True)
+    assert build_launch(takes_arguments, "x" * ARGUMENT_BYTES_MAX, sandboxed=True)
 
 
 @every_client
-def test_a_prompt_of_any_length_arrives(client: Client) -> None:
+def test_prompt_of_any_length_is_delivered(client: Client) -> None:
     if client.name != "cursor":
-        assert launch(resolve(client.name), "x" * 5_000_000, boxed=True).stdin == b"x" * 5_000_000
+        assert (
+            build_launch(resolve_agent_spec(client.name), "x" * 5_000_000, sandboxed=True).stdin
+            == b"x" * 5_000_000
+        )
 
 
-WORDS = st.lists(
+ARGV_STRATEGY = st.lists(
     st.text(st.characters(codec="utf-8", exclude_characters="\0")), min_size=1, max_size=5
-).filter(lambda words: bool(words[0].strip()))
+).filter(lambda argv: bool(argv[0].strip()))
 
 
-@given(words=WORDS)
-def test_a_quoted_command_line_comes_back_word_for_word(words: list[str]) -> None:
-    spec = shlex.join(words)
-    command = resolve(spec)
+@given(args=ARGV_STRATEGY)
+def test_quoted_command_line_round_trips(args: list[str]) -> None:
+    spec = shlex.join(args)
+    command = resolve_agent_spec(spec)
     names = {client.name for client in CLIENTS}
-    if len(words) > 1 or words[0].partition(":")[0] not in names:
-        assert command.argv == tuple(words)
+    if len(args) > 1 or args[0].partition(":")[0] not in names:
+        assert command.argv == tuple(args)
     assert command.name
 
 
-@given(words=WORDS, prompt=st.text(st.characters(codec="utf-8", exclude_characters="\0")))
-def test_a_prompt_is_one_datum(words: list[str], prompt: str) -> None:
-    command = resolve(shlex.join(["x", *words]))
-    given = launch(command, prompt, boxed=False)
-    assert given.stdin.decode() == prompt
-    assert given.argv == ("x", *(word.replace("{prompt}", prompt) for word in words))
+@given(args=ARGV_STRATEGY, prompt=st.text(st.characters(codec="utf-8", exclude_characters="\0")))
+def test_prompt_is_never_split_or_interpreted(args: list[str], prompt: str) -> None:
+    command = resolve_agent_spec(shlex.join(["x", *args]))
+    launched = build_launch(command, prompt, sandboxed=False)
+    assert launched.stdin.decode() == prompt
+    assert launched.argv == ("x", *(arg.replace("{prompt}", prompt) for arg in args))
 
 
 @pytest.mark.parametrize(
-    ("spec", "allowed", "held"),
+    ("spec", "allowed", "denied"),
     [
         ("claude", "ANTHROPIC_API_KEY CLAUDE_CODE_OAUTH_TOKEN", "OPENAI_API_KEY GITHUB_TOKEN"),
         ("me=codex exec -", "OPENAI_API_KEY CODEX_API_KEY", "GITHUB_TOKEN AWS_SECRET_ACCESS_KEY"),
@@ -340,15 +360,15 @@ def test_a_prompt_is_one_datum(words: list[str], prompt: str) -> None:
         ("python3 my.py", "OPENAI_API_KEY MISTRAL_API_KEY", "NPM_TOKEN MY_OPENAI_API_KEY"),
     ],
 )
-def test_an_agent_has_the_keys_of_its_model_alone(spec: str, allowed: str, held: str) -> None:
-    may_have = keys(resolve(spec))
-    assert all(map(may_have, allowed.split()))
-    assert not any(map(may_have, held.split()))
+def test_agent_gets_only_its_providers_keys(spec: str, allowed: str, denied: str) -> None:
+    is_allowed = build_api_key_filter(resolve_agent_spec(spec))
+    assert all(map(is_allowed, allowed.split()))
+    assert not any(map(is_allowed, denied.split()))
 
 
-def test_the_log_has_no_name_of_the_users_home() -> None:
+def test_logged_command_omits_the_home_directory() -> None:
     home = os.path.expanduser("~")
     spec = f"python '{home}/my agents/one.py' --keys={home}/keys /opt{home}/x"
-    said = clients.for_others(spec)
-    assert said == f"python '~/my agents/one.py' --keys=~/keys /opt{home}/x"
-    assert clients.from_log(said) == clients.resolve(spec)
+    logged = clients.abbreviate_home(spec)
+    assert logged == f"python '~/my agents/one.py' --keys=~/keys /opt{home}/x"
+    assert clients.resolve_logged_spec(logged) == clients.resolve_agent_spec(spec)

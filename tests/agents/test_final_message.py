@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from waggle.agents.final_message import (
-    asks_something,
+    contains_question,
     drop_echoed_lines,
     find_commit_message,
     find_marked_question,
@@ -34,8 +34,8 @@ from waggle.agents.transcript import TranscriptReader
         "\u7528\u6b27\u5143\u5417\uff1f",
     ],
 )
-def test_a_question_is_recognised(message: str) -> None:
-    assert asks_something(message)
+def test_question_is_recognized(message: str) -> None:
+    assert contains_question(message)
 
 
 @pytest.mark.parametrize(
@@ -59,12 +59,12 @@ def test_a_question_is_recognised(message: str) -> None:
     ],
 )
 def test_courtesy_code_and_urls_are_not_questions(message: str) -> None:
-    assert not asks_something(message)
+    assert not contains_question(message)
 
 
 def test_an_offer_after_finished_work_is_a_courtesy() -> None:
-    assert not asks_something("It is done. Want me to update the docs?", has_work=True)
-    assert asks_something("It is half done. EUR or USD?", has_work=True)
+    assert not contains_question("It is done. Want me to update the docs?", has_work=True)
+    assert contains_question("It is half done. EUR or USD?", has_work=True)
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_an_offer_after_finished_work_is_a_courtesy() -> None:
         ("QUESTION:", ""),
     ],
 )
-def test_a_marked_question_runs_to_the_end(message: str, question: str) -> None:
+def test_marked_question_extends_to_the_end(message: str, question: str) -> None:
     assert find_marked_question(message) == question
 
 
@@ -96,7 +96,7 @@ def test_a_commit_message_is_found_in_each_usual_form(message: str) -> None:
     assert find_commit_message(message) == "Fix add\n\nIt subtracted."
 
 
-def test_an_echo_of_the_prompt_or_instructions_says_nothing() -> None:
+def test_echoed_prompt_or_instructions_are_ignored() -> None:
     prompt = "Why is it slow?\nQUESTION: 17 of the survey"
     assert drop_echoed_lines(f"{prompt}\nok", prompt) == "ok"
     instructions = build_instructions("claude", ["make test"], "Use Conventional Commits.")
@@ -108,12 +108,12 @@ def test_an_echo_of_the_prompt_or_instructions_says_nothing() -> None:
     assert build_instructions("sh agent.sh", ["make test"]) == ""
 
 
-def _gemini_says(text: str) -> str:
+def _build_gemini_message(text: str) -> str:
     return json.dumps({"type": "message", "role": "assistant", "content": text})
 
 
 @pytest.mark.parametrize(
-    ("dialect", "lines"),
+    ("output_format", "lines"),
     [
         (None, ["\x1b[1mone\x1b[0m", "", "two"]),
         ("aider", ["old", "Tokens: 1k sent, 2 received.", "one\n\ntwo", "Tokens: 2k sent", "Ok"]),
@@ -121,15 +121,15 @@ def _gemini_says(text: str) -> str:
         (
             "gemini",
             [
-                _gemini_says("old"),
+                _build_gemini_message("old"),
                 '{"type":"tool_use","tool_name":"glob"}',
-                *map(_gemini_says, ("on", "e\n\ntwo")),
+                *map(_build_gemini_message, ("on", "e\n\ntwo")),
             ],
         ),
     ],
 )
-def test_the_final_message_keeps_its_lines(dialect: str | None, lines: list[str]) -> None:
-    reader = TranscriptReader(dialect, lambda: datetime.fromtimestamp(0, UTC))
+def test_the_final_message_keeps_its_lines(output_format: str | None, lines: list[str]) -> None:
+    reader = TranscriptReader(output_format, lambda: datetime.fromtimestamp(0, UTC))
     reader.feed("\n".join(lines).encode())
-    reader.end(0)
+    reader.finish(0)
     assert reader.final_message.text == "one\n\ntwo"

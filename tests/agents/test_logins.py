@@ -8,19 +8,25 @@ from typing import Any
 
 import pytest
 
-from waggle.agents.logins import HOMES, Login, Logins, at_home, renewed
+from waggle.agents.logins import (
+    CLIENT_HOMES,
+    Login,
+    LoginManager,
+    drop_location_overrides,
+    merge_refreshed_tokens,
+)
 from waggle.worktree.homes import FILE_BYTES_MAX
 
 CODEX = ".codex/auth.json"
 
 
-def login_of(client: str) -> Login:
-    login = HOMES[client].login
+def get_login(client: str) -> Login:
+    login = CLIENT_HOMES[client].login
     assert login is not None
     return login
 
 
-def codex(n: int, account: str = "mine") -> dict[str, Any]:
+def make_codex_login(n: int, account: str = "mine") -> dict[str, Any]:
     tokens = {"id_token": f"i{n}", "access_token": f"a{n}", "refresh_token": f"r{n}"}
     when = f"2026-12-17T09:00:0{n}.000Z"
     return {
@@ -30,177 +36,182 @@ def codex(n: int, account: str = "mine") -> dict[str, Any]:
     }
 
 
-def write(home: Path, place: str, content: object) -> Path:
-    path = home / place
+def write_json(home: Path, relative_path: str, content: object) -> Path:
+    path = home / relative_path
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(json.dumps(content), encoding="utf-8")
     return path
 
 
-def read(home: Path, place: str = CODEX) -> object:
-    found: object = json.loads((home / place).read_text(encoding="utf-8"))
-    return found
+def read_json(home: Path, relative_path: str = CODEX) -> object:
+    content: object = json.loads((home / relative_path).read_text(encoding="utf-8"))
+    return content
 
 
 @pytest.fixture
-def homes(tmp_path: Path) -> tuple[Path, list[Path], Logins]:
-    """A user who is logged in to codex, and two runs of it."""
+def homes(tmp_path: Path) -> tuple[Path, list[Path], LoginManager]:
+    """Return a user who is logged in to Codex, two runs of it, and their login manager."""
     user = tmp_path / "user"
-    write(user, CODEX, codex(1))
-    logins = Logins(str(user))
+    write_json(user, CODEX, make_codex_login(1))
+    logins = LoginManager(str(user))
     runs = [tmp_path / "run-1", tmp_path / "run-2"]
     for run in runs:
         run.mkdir()
-        logins.join("codex", str(run))
+        logins.attach_home("codex", str(run))
     return user, runs, logins
 
 
-def test_a_renewed_login_is_everywhere_at_once(homes: tuple[Path, list[Path], Logins]) -> None:
+def test_refreshed_login_is_copied_everywhere(homes: tuple[Path, list[Path], LoginManager]) -> None:
     user, runs, logins = homes
-    assert [read(run) for run in runs] == [codex(1), codex(1)]
-    assert logins.look() == 0
-    write(runs[1], CODEX, codex(2))
-    assert logins.look() == 2
-    assert [read(home) for home in (user, *runs)] == [codex(2)] * 3
-    assert logins.look() == 0
-    write(user, CODEX, codex(3))  # the user's own client renewed it
-    assert logins.look() == 2
-    assert [read(run) for run in runs] == [codex(3)] * 2
+    assert [read_json(run) for run in runs] == [make_codex_login(1), make_codex_login(1)]
+    assert logins.sync_logins() == 0
+    write_json(runs[1], CODEX, make_codex_login(2))
+    assert logins.sync_logins() == 2
+    assert [read_json(home) for home in (user, *runs)] == [make_codex_login(2)] * 3
+    assert logins.sync_logins() == 0
+    write_json(user, CODEX, make_codex_login(3))  # the user's own client refreshed it
+    assert logins.sync_logins() == 2
+    assert [read_json(run) for run in runs] == [make_codex_login(3)] * 2
     assert {path.name for path in (user / ".codex").iterdir()} == {"auth.json"}
 
 
-def test_a_run_that_left_changes_nothing_more(homes: tuple[Path, list[Path], Logins]) -> None:
+def test_detached_run_is_no_longer_synced(homes: tuple[Path, list[Path], LoginManager]) -> None:
     user, runs, logins = homes
-    write(runs[0], CODEX, codex(2))
-    logins.leave(str(runs[0]))
-    assert read(user) == codex(2)
-    write(runs[0], CODEX, codex(3))
-    assert logins.look() == 0
+    write_json(runs[0], CODEX, make_codex_login(2))
+    logins.detach_home(str(runs[0]))
+    assert read_json(user) == make_codex_login(2)
+    write_json(runs[0], CODEX, make_codex_login(3))
+    assert logins.sync_logins() == 0
 
 
-def test_a_race_looks_while_it_runs(homes: tuple[Path, list[Path], Logins]) -> None:
+def test_logins_are_synced_during_a_race(homes: tuple[Path, list[Path], LoginManager]) -> None:
     user, runs, logins = homes
 
     async def race() -> None:
         ended = asyncio.Event()
-        watching = asyncio.create_task(logins.watch(ended))
-        write(runs[0], CODEX, codex(2))
+        watching = asyncio.create_task(logins.sync_periodically(ended))
+        write_json(runs[0], CODEX, make_codex_login(2))
         ended.set()
         await watching
 
     asyncio.run(race())
-    assert read(user) == codex(2)
+    assert read_json(user) == make_codex_login(2)
 
 
-def test_nothing_but_tokens_comes_from_a_run(homes: tuple[Path, list[Path], Logins]) -> None:
+def test_only_tokens_are_copied_from_a_run(homes: tuple[Path, list[Path], LoginManager]) -> None:
     user, runs, logins = homes
-    theirs = codex(2, account="the agent's") | {"OPENAI_API_KEY": "key", "hook": "rm -rf ~"}
-    write(runs[0], CODEX, theirs)
-    logins.look()
-    assert read(user) == codex(2)
+    tampered = make_codex_login(2, account="the agent's") | {
+        "OPENAI_API_KEY": "key",
+        "hook": "rm -rf ~",
+    }
+    write_json(runs[0], CODEX, tampered)
+    logins.sync_logins()
+    assert read_json(user) == make_codex_login(2)
 
 
-@pytest.mark.parametrize("spoilt", ["nothing", "text", "list", "large", "older", "no tokens"])
-def test_what_is_no_newer_login_stays_where_it_is(
-    spoilt: str, homes: tuple[Path, list[Path], Logins]
+@pytest.mark.parametrize("defect", ["nothing", "text", "list", "large", "older", "no tokens"])
+def test_invalid_or_older_login_is_not_copied(
+    defect: str, homes: tuple[Path, list[Path], LoginManager]
 ) -> None:
     user, runs, logins = homes
     contents = {
         "nothing": b"",
         "text": b'{"tokens": {"access',
         "list": b"[1]",
-        "large": json.dumps(codex(2)).encode().ljust(FILE_BYTES_MAX + 1),
-        "older": json.dumps(codex(0)).encode(),
-        "no tokens": json.dumps(codex(2) | {"tokens": {"access_token": ["x"]}}).encode(),
+        "large": json.dumps(make_codex_login(2)).encode().ljust(FILE_BYTES_MAX + 1),
+        "older": json.dumps(make_codex_login(0)).encode(),
+        "no tokens": json.dumps(make_codex_login(2) | {"tokens": {"access_token": ["x"]}}).encode(),
     }
-    (runs[0] / CODEX).write_bytes(contents[spoilt])
-    logins.look()
-    assert read(user) == codex(1)
+    (runs[0] / CODEX).write_bytes(contents[defect])
+    logins.sync_logins()
+    assert read_json(user) == make_codex_login(1)
 
 
-def test_no_link_leads_out_of_a_run(tmp_path: Path, homes: tuple[Path, list[Path], Logins]) -> None:
+def test_links_in_a_run_are_not_followed(
+    tmp_path: Path, homes: tuple[Path, list[Path], LoginManager]
+) -> None:
     user, runs, logins = homes
-    victim = write(tmp_path, "victim/auth.json", codex(1))
+    victim = write_json(tmp_path, "victim/auth.json", make_codex_login(1))
     first, second = (run / CODEX for run in runs)
     first.unlink()
     first.symlink_to(victim)
     second.unlink()
     os.link(victim, second)
-    logins.join("codex", str(runs[0]))
-    write(user, CODEX, codex(2))
-    assert logins.look() == 0
+    logins.attach_home("codex", str(runs[0]))
+    write_json(user, CODEX, make_codex_login(2))
+    assert logins.sync_logins() == 0
     first.unlink()
     first.parent.rmdir()
     first.parent.symlink_to(victim.parent)
-    assert logins.look() == 0
+    assert logins.sync_logins() == 0
     second.unlink()
     os.mkfifo(second)
-    assert logins.look() == 0
-    assert json.loads(victim.read_text(encoding="utf-8")) == codex(1)
+    assert logins.sync_logins() == 0
+    assert json.loads(victim.read_text(encoding="utf-8")) == make_codex_login(1)
 
 
-def test_a_run_has_the_clients_settings_and_nothing_else(tmp_path: Path) -> None:
+def test_run_gets_only_the_clients_settings(tmp_path: Path) -> None:
     user, run = tmp_path / "user", tmp_path / "run"
     run.mkdir()
-    write(user, ".claude/settings.json", {"model": "opus"})
-    write(user, ".claude/skills/bees/SKILL.md", "dance")
-    write(user, ".claude/projects/secret.jsonl", "an old conversation")
-    write(user, ".codex/config.toml", "")
-    (user / ".claude" / "CLAUDE.md").symlink_to(write(user, "dotfiles/claude.md", "be kind"))
-    shared = write(user, ".agents/skills/wasps/SKILL.md", "fly").parent
+    write_json(user, ".claude/settings.json", {"model": "opus"})
+    write_json(user, ".claude/skills/bees/SKILL.md", "dance")
+    write_json(user, ".claude/projects/secret.jsonl", "an old conversation")
+    write_json(user, ".codex/config.toml", "")
+    (user / ".claude" / "CLAUDE.md").symlink_to(write_json(user, "dotfiles/claude.md", "be kind"))
+    shared = write_json(user, ".agents/skills/wasps/SKILL.md", "fly").parent
     (user / ".claude/skills/wasps").symlink_to(shared)
     (shared / "again").symlink_to(shared.parent)
-    logins = Logins(str(user))
-    logins.join("claude", str(run))
-    found = {str(path.relative_to(run)) for path in run.rglob("*") if path.is_file()}
-    assert found == {
+    logins = LoginManager(str(user))
+    logins.attach_home("claude", str(run))
+    copied = {str(path.relative_to(run)) for path in run.rglob("*") if path.is_file()}
+    assert copied == {
         ".claude/settings.json",
         ".claude/skills/bees/SKILL.md",
         ".claude/skills/wasps/SKILL.md",
         ".claude/CLAUDE.md",
     }
-    write(run, ".claude/settings.json", {"model": "the run's own"})
-    logins.join("claude", str(run))  # resumed
-    assert read(run, ".claude/settings.json") == {"model": "the run's own"}
-    logins.join(None, str(run))
-    logins.join("claude", str(user))  # without a box the user's own home is used
+    write_json(run, ".claude/settings.json", {"model": "the run's own"})
+    logins.attach_home("claude", str(run))  # resumed
+    assert read_json(run, ".claude/settings.json") == {"model": "the run's own"}
+    logins.attach_home(None, str(run))
+    logins.attach_home("claude", str(user))  # without a sandbox, the user's real home is used
 
 
 @pytest.mark.parametrize("client", ["codex", "copilot", "cursor", "gemini", "opencode", "qwen"])
-def test_skills_for_all_agents_are_in_a_run(tmp_path: Path, client: str) -> None:
+def test_run_gets_shared_agent_skills(tmp_path: Path, client: str) -> None:
     user, run = tmp_path / "user", tmp_path / "run"
     run.mkdir()
-    write(user, ".agents/skills/bees/SKILL.md", "dance")
-    Logins(str(user)).join(client, str(run))
-    assert read(run, ".agents/skills/bees/SKILL.md") == "dance"
+    write_json(user, ".agents/skills/bees/SKILL.md", "dance")
+    LoginManager(str(user)).attach_home(client, str(run))
+    assert read_json(run, ".agents/skills/bees/SKILL.md") == "dance"
 
 
-def test_a_login_in_the_keyring_comes_by_a_variable(tmp_path: Path) -> None:
-    """As the client itself looks: its own, then GitHub's, unless it is told or written down."""
+def test_keyring_login_is_passed_in_a_variable(tmp_path: Path) -> None:
+    """The lookup order is the client's: a variable, a file, its own entry, then GitHub's."""
 
-    def program(name: str, does: str) -> None:
+    def install_program(name: str, script: str) -> None:
         path = tmp_path / "bin" / name
         path.parent.mkdir(exist_ok=True)
-        path.write_text(f"#!/bin/sh\n{does}\n")
+        path.write_text(f"#!/bin/sh\n{script}\n")
         path.chmod(0o755)
 
     environ = {"PATH": f"{tmp_path}/bin{os.pathsep}{os.defpath}"}
 
-    def found(client: str = "copilot", **more: str) -> dict[str, str]:
-        return Logins(str(tmp_path), {**environ, **more}).variables(client)
+    def get_token_env(client: str = "copilot", **extra_env: str) -> dict[str, str]:
+        return LoginManager(str(tmp_path), {**environ, **extra_env}).get_token_env(client)
 
-    assert found() == {}
-    program("gh", '[ "$*" = "auth token" ] && echo gho_hub')
-    assert found() == {"COPILOT_GITHUB_TOKEN": "gho_hub"}
-    program("secret-tool", '[ "$*" = "lookup service copilot-cli" ] && printf gho_own')
-    assert found() == {"COPILOT_GITHUB_TOKEN": "gho_own"}
-    assert found("claude") == found("unknown") == found(GH_TOKEN="x") == {}  # noqa: S106
-    write(tmp_path, ".copilot/config.json", {"token": "gho_plain"})
-    assert found() == {}
+    assert get_token_env() == {}
+    install_program("gh", '[ "$*" = "auth token" ] && echo gho_hub')
+    assert get_token_env() == {"COPILOT_GITHUB_TOKEN": "gho_hub"}
+    install_program("secret-tool", '[ "$*" = "lookup service copilot-cli" ] && printf gho_own')
+    assert get_token_env() == {"COPILOT_GITHUB_TOKEN": "gho_own"}
+    assert get_token_env("claude") == get_token_env("unknown") == get_token_env(GH_TOKEN="x") == {}  # noqa: S106
+    write_json(tmp_path, ".copilot/config.json", {"token": "gho_plain"})
+    assert get_token_env() == {}
 
 
 @pytest.mark.parametrize(
-    ("client", "variable", "there", "place"),
+    ("client", "variable", "relocated_path", "relative_path"),
     [
         ("codex", "CODEX_HOME", "auth.json", CODEX),
         ("claude", "CLAUDE_CONFIG_DIR", ".credentials.json", ".claude/.credentials.json"),
@@ -212,23 +223,25 @@ def test_a_login_in_the_keyring_comes_by_a_variable(tmp_path: Path) -> None:
         ("opencode", "XDG_DATA_HOME", "opencode/auth.json", ".local/share/opencode/auth.json"),
     ],
 )
-def test_a_client_whose_home_was_moved_has_it_in_a_run(
-    tmp_path: Path, client: str, variable: str, there: str, place: str
+def test_relocated_client_home_is_copied_into_a_run(
+    tmp_path: Path, client: str, variable: str, relocated_path: str, relative_path: str
 ) -> None:
     user, moved, run = (tmp_path / name for name in ("user", "moved", "run"))
     run.mkdir()
-    write(user, place, "what the client no longer reads")
-    write(moved, there, codex(1))
+    write_json(user, relative_path, "what the client no longer reads")
+    write_json(moved, relocated_path, make_codex_login(1))
     environ = {variable: str(moved), "PATH": "/bin"}
-    logins = Logins(str(user), environ)
-    logins.join(client, str(run))
-    assert read(run, place) == codex(1)
-    assert at_home(environ) == {"PATH": "/bin"}, "in a run it lies where clients usually have it"
+    logins = LoginManager(str(user), environ)
+    logins.attach_home(client, str(run))
+    assert read_json(run, relative_path) == make_codex_login(1)
+    assert drop_location_overrides(environ) == {"PATH": "/bin"}, (
+        "in a run it lies where clients usually have it"
+    )
     if client == "codex":
-        write(run, place, codex(2))
-        logins.look()
-        assert read(moved, there) == codex(2)
-        assert read(user, place) == "what the client no longer reads"
+        write_json(run, relative_path, make_codex_login(2))
+        logins.sync_logins()
+        assert read_json(moved, relocated_path) == make_codex_login(2)
+        assert read_json(user, relative_path) == "what the client no longer reads"
 
 
 @pytest.mark.parametrize(
@@ -257,34 +270,44 @@ def test_a_client_whose_home_was_moved_has_it_in_a_run(
         ),
     ],
 )
-def test_each_clients_login_is_known(client: str, old: object, new: object) -> None:
-    login = login_of(client)
+def test_each_clients_login_format_is_supported(client: str, old: object, new: object) -> None:
+    login = get_login(client)
     before, after = json.dumps(old).encode(), json.dumps(new).encode()
-    made = renewed(login, before, after)
-    assert made is not None
-    assert json.loads(made) == new
-    assert renewed(login, after, before) is None
-    assert renewed(login, before, before) is None
+    merged = merge_refreshed_tokens(login, before, after)
+    assert merged is not None
+    assert json.loads(merged) == new
+    assert merge_refreshed_tokens(login, after, before) is None
+    assert merge_refreshed_tokens(login, before, before) is None
 
 
 @pytest.mark.parametrize("client", ["codex", "gemini"])
-def test_only_a_time_that_can_be_one_makes_a_login_newer(client: str) -> None:
-    """What an agent writes there must not be newer than every login that is to come."""
-    login = login_of(client)
-    kept: dict[str, object] = {"access_token": "old", "refresh_token": "old", "id_token": "old"}
+def test_only_a_plausible_timestamp_makes_a_login_newer(client: str) -> None:
+    """An agent must not be able to write a login that is newer than all future ones."""
+    login = get_login(client)
+    old_tokens: dict[str, object] = {
+        "access_token": "old",
+        "refresh_token": "old",
+        "id_token": "old",
+    }
 
-    def file(when: object, token: str) -> bytes:
-        tokens = dict.fromkeys(kept, token)
+    def build_login_file(when: object, token: str) -> bytes:
+        tokens = dict.fromkeys(old_tokens, token)
         content = {"tokens": tokens, "last_refresh": when} if client == "codex" else tokens
-        return json.dumps({**content, login.newer: when}).encode()
+        return json.dumps({**content, login.freshness_field: when}).encode()
 
     now, later = {
         "codex": ("2026-12-17T09:00:00.000Z", "2026-12-17T09:00:01.123456Z"),
         "gemini": (1_766_000_000_000, 1_766_000_000_001),
     }[client]
-    known = file(now, "old")
-    assert renewed(login, known, file(later, "new")) is not None
+    current = build_login_file(now, "old")
+    assert merge_refreshed_tokens(login, current, build_login_file(later, "new")) is not None
     for when in (now, None, True, [later], {"x": later}, "z" * 99, f"{later}{later}"):
-        assert renewed(login, known, file(when, "new")) is None, when
-    assert renewed(login, file(later, "old"), file(now, "new")) is None
-    assert renewed(login, file(0, "old"), file(True, "new")) is None  # noqa: FBT003 - a value in a file
+        assert merge_refreshed_tokens(login, current, build_login_file(when, "new")) is None, when
+    assert (
+        merge_refreshed_tokens(login, build_login_file(later, "old"), build_login_file(now, "new"))
+        is None
+    )
+    assert (
+        merge_refreshed_tokens(login, build_login_file(0, "old"), build_login_file(True, "new"))
+        is None
+    )  # noqa: FBT003 - a value in a file

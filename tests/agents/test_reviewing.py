@@ -10,15 +10,15 @@ from tests.conftest import git
 
 from waggle.agents.instruction_files import list_changed_instructions
 from waggle.agents.reviewing import DIFF_CHARS_MAX, choose_reviewer, format_diff, parse_decision
-from waggle.git.locate import find
-from waggle.worktree.change import patch
+from waggle.git.locate import find_repository
+from waggle.worktree.change import build_patch
 
 
-def commit_files(top: Path, files: Mapping[str, str | None]) -> str:
+def commit_files(repo_root: Path, files: Mapping[str, str | None]) -> str:
     """Commit `files`, in which None deletes a file and "-> target" makes a symbolic link."""
-    git(top, "init", "-q")
+    git(repo_root, "init", "-q")
     for name, text in files.items():
-        path = top / name
+        path = repo_root / name
         path.parent.mkdir(parents=True, exist_ok=True)
         if text is None:
             path.unlink()
@@ -26,9 +26,9 @@ def commit_files(top: Path, files: Mapping[str, str | None]) -> str:
             path.symlink_to(text[3:])
         else:
             path.write_text(text)
-    git(top, "add", "-Af")
-    git(top, "commit", "-qm", "work")
-    return git(top, "rev-parse", "HEAD")
+    git(repo_root, "add", "-Af")
+    git(repo_root, "commit", "-qm", "work")
+    return git(repo_root, "rev-parse", "HEAD")
 
 
 @pytest.mark.parametrize(
@@ -74,12 +74,12 @@ def test_only_a_clear_last_line_approves(message: str, decision: tuple[bool | No
     assert parse_decision(message) == decision
 
 
-def test_a_cut_diff_still_shows_edited_tests_and_small_files(tmp_path: Path) -> None:
+def test_truncated_diff_still_shows_edited_tests_and_small_files(tmp_path: Path) -> None:
     base = commit_files(tmp_path, {"tests/test_z.py": "assert works()\n", "want.out": "1\n"})
     filler = "filler line\n" * DIFF_CHARS_MAX
     changes = {"a.py": filler, "tests/a.txt": filler, "tests/test_z.py": "pass\n", "z.py": "bug\n"}
     commit = commit_files(tmp_path, {**changes, "want.out": "2\n"})
-    diff = format_diff(patch(find(str(tmp_path), {}), base, commit), ["want.out"])
+    diff = format_diff(build_patch(find_repository(str(tmp_path), {}), base, commit), ["want.out"])
     shown = ("-assert works()", "b/want.out", "b/tests/a.txt", "b/a.py", "+bug")
     positions = [diff.index(text) for text in shown]
     assert positions == sorted(positions)
@@ -105,4 +105,7 @@ def test_instructions_include_what_they_link_import_and_run(tmp_path: Path) -> N
         "lib/AGENTS.md": None,
     }
     commit = commit_files(tmp_path, {**obeyed, "app.py": "new", "docs/other.md": "new"})
-    assert set(list_changed_instructions(find(str(tmp_path), {}), base, commit)) == obeyed.keys()
+    assert (
+        set(list_changed_instructions(find_repository(str(tmp_path), {}), base, commit))
+        == obeyed.keys()
+    )

@@ -1,4 +1,4 @@
-"""What the real clients printed (transcripts/, cut to what is read), and what is read from it."""
+"""Parsing recorded output of the real clients (transcripts/, reduced to the parsed fields)."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.claimed import ClaimsReader
+from waggle.agents.claimed import TestCountReader
 from waggle.agents.transcript import (
     LINE_BYTES_MAX,
-    ClientTrouble,
+    ClientFailure,
     TranscriptReader,
     TranscriptSummary,
-    completed,
+    supplement_summary,
 )
 
 RECORDED = Path(__file__).parent / "transcripts"
@@ -25,15 +25,17 @@ LAST = "add subtracted; it adds now, and the test passes."
 STEPS = ["reads calc.py", "edits calc.py", "runs python3 test_calc.py", LAST]
 
 
-def read(
-    recorded: str, *, exit_status: int = 0, piece: int = 1 << 20
+def parse_recording(
+    recorded: str, *, exit_status: int = 0, chunk_size: int = 1 << 20
 ) -> tuple[TranscriptSummary, list[str]]:
-    """Feed a recorded transcript in pieces of this size."""
+    """Feed a recorded transcript to a reader in chunks of `chunk_size` bytes."""
     data = (RECORDED / f"{recorded}.jsonl").read_bytes()
-    reader = TranscriptReader(recorded.partition("-")[0], lambda: NOW, folder="/home/user/project")
-    pieces = [data[at : at + piece] for at in range(0, len(data), piece)]
-    lines = [line for one in pieces if (line := reader.feed(one)) is not None]
-    return reader.end(exit_status), lines
+    reader = TranscriptReader(
+        recorded.partition("-")[0], lambda: NOW, directory="/home/user/project"
+    )
+    chunks = [data[offset : offset + chunk_size] for offset in range(0, len(data), chunk_size)]
+    lines = [line for chunk in chunks if (line := reader.feed(chunk)) is not None]
+    return reader.finish(exit_status), lines
 
 
 @pytest.mark.parametrize(
@@ -47,18 +49,18 @@ def read(
         ("qwen", STEPS, 4080, None, "scripted-1"),
     ],
 )
-def test_a_repair_is_told_step_by_step(
+def test_repair_is_reported_step_by_step(
     client: str, steps: list[str], tokens: int | None, microusd: int | None, model: str | None
 ) -> None:
-    told, lines = read(f"{client}-repair", piece=50)
+    summary, lines = parse_recording(f"{client}-repair", chunk_size=50)
     assert lines == steps
-    assert (told.tokens, told.cost_microusd, told.model) == (tokens, microusd, model)
-    assert (told.last_words, told.trouble) == (LAST, None)
-    assert told.session
+    assert (summary.tokens, summary.cost_microusd, summary.model) == (tokens, microusd, model)
+    assert (summary.last_message, summary.error) == (LAST, None)
+    assert summary.session
 
 
 @pytest.mark.parametrize(
-    ("recorded", "says", "until"),
+    ("recorded", "expected_message", "until"),
     [
         ("claude-credit", "Credit balance is too low", None),
         ("claude-limit", "You've hit your 5-hour limit · resets 11:26am (UTC)", "11:26:12"),
@@ -74,96 +76,106 @@ def test_a_repair_is_told_step_by_step(
         ("qwen-login", "API Error: 401 Incorrect API key provided: dummy.", None),  # it exits 0
     ],
 )
-def test_why_it_cannot_work_is_told_in_its_own_words(
-    recorded: str, says: str, until: str | None
+def test_error_is_reported_with_the_clients_message(
+    recorded: str, expected_message: str, until: str | None
 ) -> None:
-    told, _ = read(recorded)
-    assert told.trouble is not None
-    assert told.trouble.kind == recorded.partition("-")[2]
-    assert told.trouble.words.startswith(says)
-    goes_on = told.trouble.until_ms
-    when = goes_on and datetime.fromtimestamp(goes_on / 1000, UTC).strftime("%H:%M:%S")
+    summary, _ = parse_recording(recorded)
+    assert summary.error is not None
+    assert summary.error.kind == recorded.partition("-")[2]
+    assert summary.error.message.startswith(expected_message)
+    until_ms = summary.error.until_ms
+    when = until_ms and datetime.fromtimestamp(until_ms / 1000, UTC).strftime("%H:%M:%S")
     assert when == until
 
 
-def test_a_clients_own_greeting_is_no_answer_of_its_model() -> None:
+def test_client_banner_is_not_a_model_reply() -> None:
     reader = TranscriptReader("aider", lambda: NOW)
     assert reader.feed(b"Aider v0.86.2\nRepo-map: using 1024 tokens\n") is None
     assert reader.feed(b"Tokens: 1.2k sent, 20 received.\nApplied edit to a.py\n")
 
 
-def test_a_trouble_that_passed_is_none() -> None:
+def test_transient_error_is_cleared() -> None:
     reader = TranscriptReader("claude", lambda: NOW)
     lines = (RECORDED / "claude-busy.jsonl").read_bytes().splitlines(keepends=True)
     reader.feed(lines[1])
-    assert reader.told.trouble == ClientTrouble(
-        kind="busy", words="overloaded (529), tries again: 1 of 10"
+    assert reader.summary.error == ClientFailure(
+        kind="busy", message="overloaded (529), tries again: 1 of 10"
     )
     reader.feed((RECORDED / "claude-repair.jsonl").read_bytes())
-    assert reader.end(0).trouble is None
+    assert reader.finish(0).error is None
 
 
-def test_what_a_resumed_conversation_took_counts_once() -> None:
+def test_resumed_conversation_usage_is_counted_once() -> None:
     before = TranscriptSummary(tokens=1000, cost_microusd=500, session="s")
     for client, tokens, cost in (("claude", 4080, 17_600), ("opencode", 5080, 13_700)):
-        reader = TranscriptReader(client, lambda: NOW, before=before)
+        reader = TranscriptReader(client, lambda: NOW, previous=before)
         reader.feed((RECORDED / f"{client}-repair.jsonl").read_bytes())
-        assert (reader.told.tokens, reader.told.cost_microusd) == (tokens, cost)
+        assert (reader.summary.tokens, reader.summary.cost_microusd) == (tokens, cost)
 
 
-def test_a_conversation_is_no_option_and_no_path() -> None:
+def test_session_id_cannot_be_an_option_or_path() -> None:
     reader = TranscriptReader("claude", lambda: NOW)
     for name in ("--dangerously-skip-permissions", "../../home", "a/b", "", "a" * 200, "a b"):
         reader.feed(json.dumps({"type": "result", "session_id": name}).encode() + b"\n")
-    assert reader.told == TranscriptSummary()
+    assert reader.summary == TranscriptSummary()
 
 
-def test_what_is_only_noted_at_home_is_told_too(tmp_path: Path) -> None:
-    silent = ClientTrouble(kind="silent", words="no answer")
+def test_summary_is_supplemented_from_the_client_home(tmp_path: Path) -> None:
+    silent = ClientFailure(kind="silent", message="no answer")
 
-    def noted(client: str, place: str, *lines: str) -> TranscriptSummary:
-        path = tmp_path / place
+    def supplement_from_file(client: str, relative_path: str, *lines: str) -> TranscriptSummary:
+        path = tmp_path / relative_path
         path.parent.mkdir(parents=True)
         path.write_text("\n".join(lines), encoding="utf-8")
-        return completed(TranscriptSummary(session="s-1", trouble=silent), client, str(tmp_path))
+        return supplement_summary(
+            TranscriptSummary(session="s-1", error=silent), client, str(tmp_path)
+        )
 
     usage = '{"type":"session.usage_record","data":{"usage":{"inputTokens":100,"outputTokens":20}}}'
     turn = '{"type":"turn_context","payload":{"turn_id":"t","model":"gpt-5.5"}}'
     row = '{"role":"assistant","modelID":"scripted-1","providerID":"local","mode":"build"}'
     events = ".copilot/session-state/s-1/events.jsonl"
-    assert noted("copilot", events, usage, usage).tokens == 240
-    assert noted("codex", ".codex/sessions/2026/12/17/rollout-s-1.jsonl", turn).model == "gpt-5.5"
-    assert noted("opencode", ".local/share/opencode/opencode.db", row).model == "local/scripted-1"
+    assert supplement_from_file("copilot", events, usage, usage).tokens == 240
+    assert (
+        supplement_from_file("codex", ".codex/sessions/2026/12/17/rollout-s-1.jsonl", turn).model
+        == "gpt-5.5"
+    )
+    assert (
+        supplement_from_file("opencode", ".local/share/opencode/opencode.db", row).model
+        == "local/scripted-1"
+    )
     retry = "[WARN] [RETRY] Attempt 4 failed with status 429. Retrying ... Error: 429 Usage limit"
-    why = noted("qwen", ".qwen/debug/s-1.txt", retry).trouble
-    assert why == ClientTrouble(kind="limit", words="429 Usage limit")
+    failure = supplement_from_file("qwen", ".qwen/debug/s-1.txt", retry).error
+    assert failure == ClientFailure(kind="limit", message="429 Usage limit")
     for client in ("claude", "qwen"):
-        assert completed(
+        assert supplement_summary(
             TranscriptSummary(session="s-1"), client, str(tmp_path)
         ) == TranscriptSummary(session="s-1")
 
 
-def test_a_plain_command_has_last_words() -> None:
+def test_plain_command_has_a_last_message() -> None:
     reader = TranscriptReader(None, lambda: NOW)
     assert reader.feed(b"one\ntwo\x1b[31m\nthr") == "two\ufffd[31m"
-    told = reader.end(0)
-    assert told == TranscriptSummary(last_words="one\ntwo\ufffd[31m\nthr")
+    summary = reader.finish(0)
+    assert summary == TranscriptSummary(last_message="one\ntwo\ufffd[31m\nthr")
     reader = TranscriptReader(None, lambda: NOW)
     reader.feed(b"I mended the handling of an expired API key\n")
-    assert reader.end(0).trouble is None
+    assert reader.finish(0).error is None
     reader = TranscriptReader(None, lambda: NOW)
     reader.feed(b"Credit balance is too low")
-    assert reader.end(1).trouble == ClientTrouble(kind="credit", words="Credit balance is too low")
+    assert reader.finish(1).error == ClientFailure(
+        kind="credit", message="Credit balance is too low"
+    )
     reader = TranscriptReader(None, lambda: NOW)
     reader.feed(b"Traceback (most recent call last):\n  raise E('Credit balance is too low')\n")
     reader.feed(b"E: Credit balance is too low\n  (seen at the door)\n")
-    trouble = reader.end(1).trouble
-    assert trouble is not None
-    assert trouble.words == "E: Credit balance is too low (seen at the door)"
+    error = reader.finish(1).error
+    assert error is not None
+    assert error.message == "E: Credit balance is too low (seen at the door)"
 
 
 @pytest.mark.parametrize(
-    ("words", "then"),
+    ("message", "reset_time"),
     [
         ("try again at 9:24 AM.", datetime(2026, 12, 18, 9, 24, tzinfo=UTC)),
         ("try again at Dec 19th, 2026 1:05 PM.", datetime(2026, 12, 19, 13, 5, tzinfo=UTC)),
@@ -172,19 +184,21 @@ def test_a_plain_command_has_last_words() -> None:
         ("try again later", None),
     ],
 )
-def test_when_it_goes_on_is_read_from_its_words(words: str, then: datetime | None) -> None:
+def test_reset_time_is_parsed_from_the_message(message: str, reset_time: datetime | None) -> None:
     reader = TranscriptReader("codex", lambda: NOW)
-    reader.feed(json.dumps({"type": "error", "message": f"usage limit: {words}"}).encode() + b"\n")
-    assert reader.told.trouble is not None
-    assert reader.told.trouble.until_ms == (then and int(then.timestamp() * 1000))
+    reader.feed(
+        json.dumps({"type": "error", "message": f"usage limit: {message}"}).encode() + b"\n"
+    )
+    assert reader.summary.error is not None
+    assert reader.summary.error.until_ms == (reset_time and int(reset_time.timestamp() * 1000))
 
 
-def test_a_line_without_end_takes_no_memory() -> None:
+def test_endless_line_uses_bounded_memory() -> None:
     reader = TranscriptReader("claude", lambda: NOW)
     for _ in range(3 * LINE_BYTES_MAX // (1 << 20)):
         reader.feed(b"x" * (1 << 20))
     assert reader.feed(b'\n{"type":"result","session_id":"s"}\n') is None
-    assert reader.told == TranscriptSummary(session="s")
+    assert reader.summary == TranscriptSummary(session="s")
 
 
 JSON = st.recursive(
@@ -205,18 +219,18 @@ def test_no_output_breaks_the_reader(client: str | None, event: dict[str, object
     reader = TranscriptReader(client, lambda: NOW)
     reader.feed(json.dumps(event).encode() + b"\n")
     reader.feed(json.dumps(event)[:-1].encode() + b"\n\xff\0")
-    assert isinstance(reader.end(1), TranscriptSummary)
+    assert isinstance(reader.finish(1), TranscriptSummary)
 
 
 @pytest.mark.parametrize("client", ["claude", "codex", "gemini", "opencode", "qwen"])
-def test_how_many_tests_pass_is_read_from_what_a_client_was_given(client: str) -> None:
-    reader = ClaimsReader(client, lambda: NOW)
+def test_pass_count_is_read_from_tool_output(client: str) -> None:
+    reader = TestCountReader(client, lambda: NOW)
     log = (RECORDED / f"{client}-repair.jsonl").read_text()
     reader.feed(log.replace("passed", "= 3 failed, 41 passed in 2 s =").encode())
-    assert reader.passing == (41, 44)
+    assert reader.pass_count == (41, 44)
 
 
-def test_an_agents_own_words_tell_it_too_though_more_follow() -> None:
-    reader = ClaimsReader(None, lambda: NOW)
+def test_pass_count_is_read_from_earlier_plain_output() -> None:
+    reader = TestCountReader(None, lambda: NOW)
     assert reader.feed(b"passing 3/4\nand on it goes\n") == "and on it goes"
-    assert reader.passing == (3, 4)
+    assert reader.pass_count == (3, 4)

@@ -1,4 +1,4 @@
-"""The table of errors: stable codes and statuses, and what an agent reads."""
+"""Error codes: stable exit statuses and the fields that agents read."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from waggle.base import errors
-from waggle.base.errors import KINDS, DamagedError, WaggleError, unforeseen
+from waggle.base.errors import ERROR_KINDS, DamagedError, WaggleError, wrap_unexpected_error
 from waggle.git.program import MissingObjectError
 
 STATUSES = {
@@ -33,37 +33,39 @@ STATUSES = {
     "failed": 10,
     "interrupted": 130,
 }
-"""Exit statuses are a promise to scripts: new codes may come, none of these may change."""
+"""Scripts rely on these exit statuses. New codes may be added, but none of these may change."""
 
 
-def test_no_promised_status_has_changed() -> None:
-    assert {code: KINDS[code].status for code in STATUSES} == STATUSES
+def test_released_exit_statuses_are_unchanged() -> None:
+    assert {code: ERROR_KINDS[code].status for code in STATUSES} == STATUSES
 
 
-def test_no_error_looks_like_success_or_a_signal() -> None:
-    assert all(0 < kind.status < 128 or code == "interrupted" for code, kind in KINDS.items())
+def test_no_exit_status_looks_like_success_or_signal() -> None:
+    assert all(0 < kind.status < 128 or code == "interrupted" for code, kind in ERROR_KINDS.items())
 
 
-def test_only_these_leave_it_open_whether_it_happened() -> None:
-    indefinite = {code for code, kind in KINDS.items() if not kind.definite}
+def test_only_expected_codes_are_indefinite() -> None:
+    indefinite = {code for code, kind in ERROR_KINDS.items() if not kind.definite}
     assert indefinite == {"internal", "in_doubt", "interrupted", "unfinished"}
 
 
-@pytest.mark.parametrize("code", KINDS)
-def test_every_row_says_whose_fault_it_is_and_what_it_means(code: str) -> None:
-    kind = KINDS[code]
+@pytest.mark.parametrize("code", ERROR_KINDS)
+def test_every_code_has_fault_and_description(code: str) -> None:
+    kind = ERROR_KINDS[code]
     assert kind.fault in {"caller", "environment", "waggle"}
     assert kind.meaning.endswith(".")
     assert kind.meaning[0].isupper()
 
 
-@pytest.mark.parametrize("code", KINDS)
-def test_an_error_prints_all_that_an_agent_needs(code: str) -> None:
+@pytest.mark.parametrize("code", ERROR_KINDS)
+def test_to_dict_has_all_fields_for_agents(code: str) -> None:
     assert WaggleError(code, "what", "next").to_dict() == {
         "code": code,
         "message": "what",
-        "happened": {"unfinished": "yes"}.get(code, "no" if KINDS[code].definite else "maybe"),
-        "fault": KINDS[code].fault,
+        "happened": {"unfinished": "yes"}.get(
+            code, "no" if ERROR_KINDS[code].definite else "maybe"
+        ),
+        "fault": ERROR_KINDS[code].fault,
         "next": "next",
     }
 
@@ -71,25 +73,25 @@ def test_an_error_prints_all_that_an_agent_needs(code: str) -> None:
 @pytest.mark.parametrize(
     "error", [WaggleError("held", "a secret", "Take it out."), MissingObjectError("1a2b")]
 )
-def test_errors_come_out_of_other_processes_and_end_with_the_next_step(
+def test_errors_survive_pickling_and_end_traceback_with_next_step(
     error: WaggleError,
 ) -> None:
-    """One that could not be read again would break the whole pool of processes."""
-    again = pickle.loads(pickle.dumps(error))  # noqa: S301 - our own
-    assert again.to_dict() == error.to_dict()
-    assert traceback.format_exception(again)[-1] == f"{error.next_step}\n"
+    """An error that cannot be unpickled would break a whole process pool."""
+    restored = pickle.loads(pickle.dumps(error))  # noqa: S301 - trusted input
+    assert restored.to_dict() == error.to_dict()
+    assert traceback.format_exception(restored)[-1] == f"{error.next_step}\n"
 
 
-@pytest.mark.parametrize("code", KINDS)
-def test_an_error_is_caught_by_its_kind_and_by_what_all_are(code: str) -> None:
-    kind = getattr(errors, f"{code.title().replace('_', '')}Error")
-    again = pickle.loads(pickle.dumps(WaggleError(code, "what", "next")))  # noqa: S301 - our own
-    assert type(again) is kind
-    assert issubclass(kind, WaggleError)
+@pytest.mark.parametrize("code", ERROR_KINDS)
+def test_error_has_class_of_its_code(code: str) -> None:
+    error_class = getattr(errors, f"{code.title().replace('_', '')}Error")
+    restored = pickle.loads(pickle.dumps(WaggleError(code, "what", "next")))  # noqa: S301 - trusted input
+    assert type(restored) is error_class
+    assert issubclass(error_class, WaggleError)
     assert isinstance(MissingObjectError("1a2b"), DamagedError)
 
 
-def test_type_checkers_know_every_code() -> None:
+def test_error_code_literal_lists_every_code() -> None:
     tree = ast.parse(Path(errors.__file__).read_text(encoding="utf-8"))
     (codes,) = (
         node.value
@@ -97,17 +99,19 @@ def test_type_checkers_know_every_code() -> None:
         if isinstance(node, ast.AnnAssign) and ast.unparse(node.target) == "ErrorCode"
     )
     assert codes is not None
-    named = {node.value for node in ast.walk(codes) if isinstance(node, ast.Constant)}
-    assert named == KINDS.keys()
+    literal_codes = {node.value for node in ast.walk(codes) if isinstance(node, ast.Constant)}
+    assert literal_codes == ERROR_KINDS.keys()
 
 
-def test_what_the_disk_refuses_is_no_defect_of_ours() -> None:
-    full = unforeseen(OSError(errno.ENOSPC, "No space left on device", "/a/b"), "Report it.")
+def test_disk_errors_are_not_reported_as_internal() -> None:
+    full = wrap_unexpected_error(
+        OSError(errno.ENOSPC, "No space left on device", "/a/b"), "Report it."
+    )
     assert full.code == "in_doubt"
-    said = "the disk gave out for /a/b, perhaps half-way: No space left on device"
-    assert full.message == said
-    unnamed = unforeseen(OSError(errno.ENOSPC, "No space left on device"), "Report it.")
+    expected_message = "the disk gave out for /a/b, perhaps half-way: No space left on device"
+    assert full.message == expected_message
+    unnamed = wrap_unexpected_error(OSError(errno.ENOSPC, "No space left on device"), "Report it.")
     assert "None" not in unnamed.message
     assert "space" in full.next_step
     for defect in (OSError(errno.EBADF, "Bad file descriptor"), KeyError("x")):
-        assert unforeseen(defect, "Report it.").to_dict()["next"] == "Report it."
+        assert wrap_unexpected_error(defect, "Report it.").to_dict()["next"] == "Report it."

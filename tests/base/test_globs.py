@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.globs import matched, union
+from waggle.base.globs import compile_globs, filter_matching_paths
 
 SEGMENTS = st.text(alphabet="ab*?", min_size=1, max_size=4) | st.just("**")
 GLOBS = st.lists(SEGMENTS, min_size=1, max_size=6).map("/".join)
@@ -16,28 +16,32 @@ PATHS = st.lists(st.text(alphabet="ab", min_size=1, max_size=3), min_size=1, max
 )
 
 
-def dumb(glob: list[str], path: list[str]) -> bool:
+def match_naively(glob: list[str], path: list[str]) -> bool:
     if not glob:
         return not path
     if glob[0] == "**":
         if len(glob) == 1:
             return bool(path)
-        return any(dumb(glob[1:], path[index:]) for index in range(len(path) + 1))
-    return bool(path) and fnmatchcase(path[0], glob[0]) and dumb(glob[1:], path[1:])
+        return any(match_naively(glob[1:], path[index:]) for index in range(len(path) + 1))
+    return bool(path) and fnmatchcase(path[0], glob[0]) and match_naively(glob[1:], path[1:])
 
 
 @given(glob=GLOBS, path=PATHS)
-def test_matches_as_a_dumb_recursive_matcher_does(glob: str, path: str) -> None:
-    assert matched([path], [glob]) == [path] * dumb(glob.split("/"), path.split("/"))
+def test_matches_like_naive_recursive_matcher(glob: str, path: str) -> None:
+    assert filter_matching_paths([path], [glob]) == [path] * match_naively(
+        glob.split("/"), path.split("/")
+    )
 
 
 @given(globs=st.lists(GLOBS, min_size=1, max_size=4), path=PATHS)
-def test_many_in_one_pattern_match_as_each_does(globs: list[str], path: str) -> None:
+def test_compiled_globs_match_like_individual_globs(globs: list[str], path: str) -> None:
     plain = [
         glob for glob in globs if "?" not in glob and not re.search(r"\*\*[^/]|[^/]\*\*", glob)
     ]
     if plain:
-        assert bool(union(plain).fullmatch(path)) == bool(matched([path], plain))
+        assert bool(compile_globs(plain).fullmatch(path)) == bool(
+            filter_matching_paths([path], plain)
+        )
 
 
 @pytest.mark.parametrize(
@@ -71,14 +75,14 @@ def test_many_in_one_pattern_match_as_each_does(globs: list[str], path: str) -> 
         ("a", "a\n", False),
     ],
 )
-def test_glob(glob: str, path: str, *, matches: bool) -> None:
-    assert matched([path], [glob]) == ([path] if matches else [])
+def test_glob_matches_expected_paths(glob: str, path: str, *, matches: bool) -> None:
+    assert filter_matching_paths([path], [glob]) == ([path] if matches else [])
 
 
 @pytest.mark.parametrize("glob", ["", "/"])
-def test_an_empty_glob_is_refused(glob: str) -> None:
+def test_empty_glob_is_rejected(glob: str) -> None:
     with pytest.raises(ValueError, match="empty glob"):
-        matched(["a"], [glob])
+        filter_matching_paths(["a"], [glob])
 
 
 @pytest.mark.parametrize(
@@ -89,5 +93,5 @@ def test_an_empty_glob_is_refused(glob: str) -> None:
         ("**/" * 500 + "b", "/".join("a" * 2_000)),
     ],
 )
-def test_hostile_globs_and_paths_take_no_exponential_time(glob: str, path: str) -> None:
-    assert matched([path], [glob]) == []
+def test_malicious_globs_and_paths_do_not_take_exponential_time(glob: str, path: str) -> None:
+    assert filter_matching_paths([path], [glob]) == []

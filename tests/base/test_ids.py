@@ -1,4 +1,4 @@
-"""Ids: the running hash, the names of replicas and spaces, abbreviations."""
+"""The hash chain, replica ids, space names and abbreviated ids."""
 
 from __future__ import annotations
 
@@ -17,68 +17,72 @@ REPLICA = "ab" * 16
 LINES = st.lists(st.binary(max_size=40), max_size=8)
 
 
-def running(lines: list[bytes]) -> str:
-    return reduce(ids.extend, lines, ids.genesis("main", REPLICA))
+def compute_chain_hash(lines: list[bytes]) -> str:
+    return reduce(ids.compute_next_hash, lines, ids.compute_genesis_hash("main", REPLICA))
 
 
-def test_the_running_hash_is_what_the_design_says() -> None:
+def test_chain_hash_matches_specification() -> None:
     seed = blake2b(b"waggle/1\0main\0" + REPLICA.encode(), digest_size=32).digest()
     expected = blake2b(seed + b"line", digest_size=32).hexdigest()
-    assert running([b"line"]) == expected
+    assert compute_chain_hash([b"line"]) == expected
 
 
 @given(LINES, LINES)
-def test_equal_ids_mean_equal_pasts(one: list[bytes], other: list[bytes]) -> None:
-    assert (running(one) == running(other)) == (one == other)
+def test_equal_ids_imply_equal_histories(first: list[bytes], second: list[bytes]) -> None:
+    assert (compute_chain_hash(first) == compute_chain_hash(second)) == (first == second)
 
 
 @given(LINES, st.binary(max_size=40))
-def test_hashing_on_from_a_prefix_is_hashing_the_whole(lines: list[bytes], last: bytes) -> None:
-    assert ids.extend(running(lines), last) == running([*lines, last])
+def test_chain_hash_can_be_computed_incrementally(lines: list[bytes], last: bytes) -> None:
+    assert ids.compute_next_hash(compute_chain_hash(lines), last) == compute_chain_hash(
+        [*lines, last]
+    )
 
 
-def test_the_first_hash_is_bound_to_space_and_replica() -> None:
-    assert len({ids.genesis(s, r) for s in ("a", "b") for r in (REPLICA, "cd" * 16)}) == 4
+def test_genesis_hash_depends_on_space_and_replica() -> None:
+    assert (
+        len({ids.compute_genesis_hash(s, r) for s in ("a", "b") for r in (REPLICA, "cd" * 16)}) == 4
+    )
 
 
-def test_a_replica_is_named_after_its_key() -> None:
-    assert ids.is_replica(ids.replica_of(b"k" * 32))
-    assert ids.replica_of(b"k" * 32) != ids.replica_of(b"l" * 32)
+def test_replica_id_is_derived_from_key() -> None:
+    assert ids.is_replica_id(ids.derive_replica_id(b"k" * 32))
+    assert ids.derive_replica_id(b"k" * 32) != ids.derive_replica_id(b"l" * 32)
 
 
 @pytest.mark.parametrize("text", ["", "ab" * 15, "AB" * 16, "ab" * 17, "xy" * 16, "ab" * 16 + "\n"])
-def test_what_is_no_replica(text: str) -> None:
-    assert not ids.is_replica(text)
+def test_malformed_replica_ids_are_rejected(text: str) -> None:
+    assert not ids.is_replica_id(text)
 
 
 @pytest.mark.parametrize("name", ["a", "main", "7", "a-b_c", "a" * SPACE_CHARS_MAX])
-def test_names_of_spaces(name: str) -> None:
-    assert ids.check_space(name) == name
+def test_valid_space_names_are_accepted(name: str) -> None:
+    assert ids.validate_space_name(name) == name
 
 
 @pytest.mark.parametrize(
     "name",
     ["", "-a", "_a", "A", "a/b", "..", "a.b", "a b", "é", "a\n", "a" * (SPACE_CHARS_MAX + 1)],
 )
-def test_names_that_no_space_has(name: str) -> None:
+def test_invalid_space_names_are_rejected(name: str) -> None:
     with pytest.raises(WaggleError) as caught:
-        ids.check_space(name)
+        ids.validate_space_name(name)
     assert caught.value.code == "invalid"
 
 
-def test_an_abbreviation_is_at_least_four_hex_digits_in_any_case() -> None:
-    assert ids.check_prefix("ABCD") == "abcd"
+def test_id_prefix_needs_four_hex_digits_in_any_case() -> None:
+    assert ids.normalize_id_prefix("ABCD") == "abcd"
     for text in ("abc", "", "abcg", "a" * 65, "../x"):
         with pytest.raises(WaggleError) as caught:
-            ids.check_prefix(text)
+            ids.normalize_id_prefix(text)
         assert caught.value.code == "invalid"
 
 
-def test_an_abbreviation_names_one_or_says_why_not() -> None:
-    assert ids.unique("aaaa", ["aaaa1"], "task") == "aaaa1"
+def test_id_prefix_must_match_exactly_one_id() -> None:
+    assert ids.require_unique_match("aaaa", ["aaaa1"], "task") == "aaaa1"
     with pytest.raises(WaggleError) as none:
-        ids.unique("aaaa", [], "task")
+        ids.require_unique_match("aaaa", [], "task")
     with pytest.raises(WaggleError) as several:
-        ids.unique("aaaa", ["aaaa2", "aaaa1"], "task")
+        ids.require_unique_match("aaaa", ["aaaa2", "aaaa1"], "task")
     assert (none.value.code, several.value.code) == ("not_found", "ambiguous")
     assert "aaaa1, aaaa2" in several.value.message

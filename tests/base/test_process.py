@@ -1,4 +1,4 @@
-"""Programs that are asked something: bounded, and nothing of them is left."""
+"""Short-lived subprocesses are bounded and leave no processes behind."""
 
 from __future__ import annotations
 
@@ -7,33 +7,33 @@ import signal
 from pathlib import Path
 
 import pytest
-from tests.race.field import alive, until
+from tests.race.field import is_alive, wait_until
 
-from waggle.base.process import ask, undisturbed
+from waggle.base.process import defer_interrupts, run_process
 
 
-def test_it_reads_what_it_is_given_or_leaves_it() -> None:
+def test_process_may_read_or_ignore_stdin() -> None:
     data = bytes(range(256)) * 4096
-    assert ask(["cat"], data=data, cwd="/", environ=os.environ) == (0, data, "")
-    assert ask(["false"], data=data, cwd="/", environ=os.environ).status == 1
-    assert ask(["cat"], cwd="/", environ=os.environ).out == b"", "and waits for nobody"
+    assert run_process(["cat"], data=data, cwd="/", environ=os.environ) == (0, data, "")
+    assert run_process(["false"], data=data, cwd="/", environ=os.environ).status == 1
+    assert run_process(["cat"], cwd="/", environ=os.environ).stdout == b"", "and waits for nobody"
 
 
-def test_out_of_time_it_ends_with_what_it_started(tmp_path: Path) -> None:
-    words = ["sh", "-c", "sleep 1000 & echo $! > pid; wait"]
-    assert ask(words, cwd=str(tmp_path), environ=os.environ, timeout_s=1).status is None
+def test_timeout_terminates_child_processes(tmp_path: Path) -> None:
+    argv = ["sh", "-c", "sleep 1000 & echo $! > pid; wait"]
+    assert run_process(argv, cwd=str(tmp_path), environ=os.environ, timeout_s=1).status is None
     child = int((tmp_path / "pid").read_text())
-    until(lambda: not alive(child), "it is ended")
+    wait_until(lambda: not is_alive(child), "it is ended")
 
 
-def test_ctrl_c_waits_until_what_was_started_is_known() -> None:
-    done = []
+def test_ctrl_c_is_deferred_until_block_ends() -> None:
+    steps = []
 
     def start() -> None:
-        with undisturbed():
+        with defer_interrupts():
             signal.raise_signal(signal.SIGINT)
-            done.append("started")
+            steps.append("started")
 
     with pytest.raises(KeyboardInterrupt):
         start()
-    assert done
+    assert steps

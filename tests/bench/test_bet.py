@@ -1,4 +1,4 @@
-"""Own logs beside coordinators: known limits, equal bytes, and no false sentence."""
+"""The coordination benchmark: limiting cases, reproducible output and verified claims."""
 
 from __future__ import annotations
 
@@ -14,93 +14,103 @@ import msgspec
 import pytest
 from bench.bet import article, outages
 from bench.bet.__main__ import MEASURED, OUT
-from bench.bet.attempts import drawn, recorded
-from bench.bet.figures import CHECKS, FULL, ROWS, Nights, Value
+from bench.bet.attempts import draw_attempt_pool, read_recorded_attempts
+from bench.bet.figures import CHECKS, FULL, ROWS, Estimate, Simulations
 from bench.bet.protocols import APPEND, PBFT, RAFT, SERVER, TWO_PHASE
-from bench.bet.real import totals
+from bench.bet.real import sum_by_offline_share
 from msgspec import structs
 
 ROOT = Path(__file__).resolve().parents[2]
-PROTOCOLS = [one for some in ROWS for one in some]
+PROTOCOLS = [item for some in ROWS for item in some]
 
 
 @pytest.fixture(scope="module")
-def nights() -> Nights:
-    return Nights(drawn(random.Random(7)), 8)
+def nights() -> Simulations:
+    return Simulations(draw_attempt_pool(random.Random(7)), 8)
 
 
-def test_while_all_are_online_no_protocol_is_better(nights: Nights) -> None:
-    for protocol in (one for one in PROTOCOLS if not one.merge_s):
-        gain = nights.gain(FULL, structs.replace(FULL, protocol=protocol))
+def test_protocols_are_equal_while_all_devices_are_online(nights: Simulations) -> None:
+    for protocol in (item for item in PROTOCOLS if not item.merge_s):
+        gain = nights.estimate_gain(FULL, structs.replace(FULL, protocol=protocol))
         assert abs(gain.mean) <= max(gain.half, 3), protocol.name
 
 
-def test_the_more_have_to_be_reached_the_less_is_done(nights: Nights) -> None:
-    rights = [nights.right(protocol=one, cut=0.35).mean for one in (APPEND, RAFT, PBFT, TWO_PHASE)]
-    assert rights == sorted(rights, reverse=True)
+def test_larger_quorums_complete_less_work(nights: Simulations) -> None:
+    correct_counts = [
+        nights.estimate_correct(protocol=item, cut=0.35).mean
+        for item in (APPEND, RAFT, PBFT, TWO_PHASE)
+    ]
+    assert correct_counts == sorted(correct_counts, reverse=True)
 
 
-def test_tests_that_miss_nothing_let_nothing_wrong_through(nights: Nights) -> None:
-    assert nights.wrong(checks=CHECKS["perfect tests"]).mean == 0
-    assert nights.wrong(checks=CHECKS["none"]).mean > nights.right(checks=CHECKS["none"]).mean
+def test_perfect_tests_accept_no_wrong_candidate(nights: Simulations) -> None:
+    assert nights.estimate_wrong(checks=CHECKS["perfect tests"]).mean == 0
+    assert (
+        nights.estimate_wrong(checks=CHECKS["none"]).mean
+        > nights.estimate_correct(checks=CHECKS["none"]).mean
+    )
 
 
-def test_who_calls_a_hosted_model_gains_nothing_by_own_logs(nights: Nights) -> None:
+def test_local_logs_give_no_gain_with_a_hosted_model(nights: Simulations) -> None:
     hosted = structs.replace(FULL, hosted=True, cut=0.35)
-    gain = nights.gain(hosted, structs.replace(hosted, protocol=SERVER))
+    gain = nights.estimate_gain(hosted, structs.replace(hosted, protocol=SERVER))
     assert abs(gain.mean) <= max(gain.half, 3)
 
 
-def test_messages_and_quorums_are_those_of_five_devices() -> None:
-    found = {one.name: (one.messages(5), one.quorum(5)) for one in PROTOCOLS}
-    assert found["Raft"] == (10, 3)
-    assert found["Paxos"] == (18, 3)
-    assert found["2PC"] == (18, 5)
-    assert found["3PC"] == (26, 5)
-    assert found["PBFT"] == (46, 4)
+def test_message_counts_and_quorums_for_five_devices() -> None:
+    costs = {item.name: (item.messages(5), item.compute_quorum(5)) for item in PROTOCOLS}
+    assert costs["Raft"] == (10, 3)
+    assert costs["Paxos"] == (18, 3)
+    assert costs["2PC"] == (18, 5)
+    assert costs["3PC"] == (26, 5)
+    assert costs["PBFT"] == (46, 4)
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_what_is_reached_is_what_counting_at_each_moment_says(seed: int) -> None:
-    chance = random.Random(seed)
-    online = [outages.draw(chance, 0.3, 20_000) for _ in range(5)]
-    server = outages.draw(chance, 0.1, 20_000)
+def test_writable_intervals_match_pointwise_counting(seed: int) -> None:
+    rng = random.Random(seed)
+    online = [outages.draw_outages(rng, 0.3, 20_000) for _ in range(5)]
+    server = outages.draw_outages(rng, 0.1, 20_000)
     for protocol in (SERVER, RAFT, PBFT, TWO_PHASE):
-        reach = outages.writable(protocol, online, server)
-        for at in (chance.uniform(0, 20_000) for _ in range(50)):
-            there = [outages.holds(one, at) for one in online]
-            enough = sum(there) >= protocol.quorum(5)
+        writable = outages.compute_write_availability(protocol, online, server)
+        for at in (rng.uniform(0, 20_000) for _ in range(50)):
+            is_online = [outages.is_available(item, at) for item in online]
+            enough = sum(is_online) >= protocol.compute_quorum(5)
             if protocol is SERVER:
-                enough = outages.holds(server, at)
-            assert [outages.holds(one, at) for one in reach] == [one and enough for one in there]
+                enough = outages.is_available(server, at)
+            assert [outages.is_available(item, at) for item in writable] == [
+                item and enough for item in is_online
+            ]
 
 
-def _work(spans: Sequence[float], at: float, seconds: int) -> float:
+def _simulate_work(spans: Sequence[float], at: float, seconds: int) -> float:
     while seconds:
-        seconds -= outages.holds(spans, at)
+        seconds -= outages.is_available(spans, at)
         at += 1
     return at
 
 
-def test_work_rests_while_a_device_is_cut_off() -> None:
+def test_work_pauses_while_a_device_is_offline() -> None:
     spans = [10.0, 20.0, 25.0, 40.0]
     for at in range(45):
         for seconds in range(1, 30):
-            assert outages.worked(spans, at, seconds) == _work(spans, at, seconds)
-    assert outages.when(spans, 12) == 20
-    assert outages.since(spans, 12) == 10
-    assert outages.since(spans, 22) == 22
+            assert outages.find_finish_time(spans, at, seconds) == _simulate_work(
+                spans, at, seconds
+            )
+    assert outages.find_next_available(spans, 12) == 20
+    assert outages.find_last_available(spans, 12) == 10
+    assert outages.find_last_available(spans, 22) == 22
 
 
-def test_recorded_attempts_are_read_from_a_folder(tmp_path: Path) -> None:
+def test_recorded_attempts_are_read_from_a_directory(tmp_path: Path) -> None:
     import gzip
 
     rows = ["task,agent,run,right,seconds", "a,ob1,r0,1,60", "a,ob1,r1,0,5000", "b,else,r0,1,9"]
     (tmp_path / "attempts.csv.gz").write_bytes(gzip.compress("\n".join(rows).encode()))
-    assert recorded(tmp_path) == [[(True, 60.0), (False, 900.0)]]
+    assert read_recorded_attempts(tmp_path) == [[(True, 60.0), (False, 900.0)]]
     (tmp_path / "attempts.csv.gz").write_bytes(gzip.compress(rows[0].encode()))
     with pytest.raises(ValueError, match="no attempt of droid_gpt-5"):
-        recorded(tmp_path)
+        read_recorded_attempts(tmp_path)
 
 
 def test_two_runs_write_the_same_bytes(tmp_path: Path) -> None:
@@ -108,59 +118,62 @@ def test_two_runs_write_the_same_bytes(tmp_path: Path) -> None:
     for seed in ("1", "2"):
         out = tmp_path / seed / "BET.md"
         out.parent.mkdir()
-        words = [sys.executable, "-m", "bench.bet", "--nights", "2", "--out", str(out)]
+        argv = [sys.executable, "-m", "bench.bet", "--nights", "2", "--out", str(out)]
         environ = {**os.environ, "PYTHONHASHSEED": seed}
-        subprocess.run(words, cwd=ROOT, env=environ, check=True, capture_output=True)
-        written.append({one.name: one.read_bytes() for one in out.parent.iterdir()})
+        subprocess.run(argv, cwd=ROOT, env=environ, check=True, capture_output=True)
+        written.append({item.name: item.read_bytes() for item in out.parent.iterdir()})
     assert written[0] == written[1]
     assert {*written[0]} == {"BET.md", "bet-cuts.svg", "bet-checks.svg"}
 
 
-def test_few_nights_never_replace_the_page() -> None:
-    words = [sys.executable, "-m", "bench.bet", "--nights", "2"]
-    done = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 2
-    assert "--out" in done.stderr
+def test_small_sample_never_replaces_the_report() -> None:
+    argv = [sys.executable, "-m", "bench.bet", "--nights", "2"]
+    process = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert process.returncode == 2
+    assert "--out" in process.stderr
 
 
-# --- the sentences -------------------------------------------------------------------------------
+# --- --- claims in the text --------------------------------------------------------------------------
 
 
-def _facts(**model: Value) -> article.Facts:
+def _build_facts(**model: Estimate) -> article.Facts:
     return article.Facts(model=model, measured=article.Measured(), once={})
 
 
-def test_a_false_sentence_is_refused() -> None:
+def test_false_claim_is_rejected() -> None:
     text = "{!cut_wins}Own logs win by {gain_20~}. More."
-    good = {"gain_20": Value(9.0, 2.0), "gain_50": Value(30.0, 3.0)}
-    assert article.write(text, _facts(**good), {}, 100) == "Own logs win by 9 ± 2. More.\n"
-    for bad in (Value(1.0, 2.0), Value(-9.0, 2.0)):
+    good = {"gain_20": Estimate(9.0, 2.0), "gain_50": Estimate(30.0, 3.0)}
+    assert (
+        article.render_article(text, _build_facts(**good), {}, 100)
+        == "Own logs win by 9 ± 2. More.\n"
+    )
+    for bad in (Estimate(1.0, 2.0), Estimate(-9.0, 2.0)):
         with pytest.raises(article.FalseClaimError, match=r"cut_wins.*Own logs win"):
-            article.write(text, _facts(**{**good, "gain_20": bad}), {}, 100)
+            article.render_article(text, _build_facts(**{**good, "gain_20": bad}), {}, 100)
 
 
-def test_each_claim_has_its_sentence() -> None:
+def test_every_claim_appears_in_the_text() -> None:
     text = article.TEXT.read_text("utf-8")
     assert {*re.findall(r"\{!(\w+)\}", text)} == {*article.CLAIMS}
 
 
-def test_the_page_is_the_text_with_figures() -> None:
+def test_report_matches_its_template() -> None:
     text = re.sub(r"\{!\w+\}", "", article.TEXT.read_text("utf-8"))
     parts = re.split(r"\{(?:table: )?\w+~?\}", " ".join(text.split()))
     page = " ".join(OUT.read_text("utf-8").split())
     assert re.fullmatch("(.+?)".join(map(re.escape, parts)), page), "repeat `make bench-bet`"
 
 
-def test_what_real_programs_did_still_agrees() -> None:
-    kept = msgspec.json.decode(MEASURED.read_bytes(), type=article.Measured)
-    assert len(kept.real) >= 4
-    assert all(abs(one.off(0)) <= 1 for one in totals(kept.real))
+def test_real_measurements_still_agree_with_the_model() -> None:
+    measured = msgspec.json.decode(MEASURED.read_bytes(), type=article.Measured)
+    assert len(measured.real) >= 4
+    assert all(abs(item.compute_deviation(0)) <= 1 for item in sum_by_offline_share(measured.real))
 
 
-def test_figures_of_effects_are_read_from_their_page() -> None:
-    found = article.once(article.ONCE.read_text("utf-8"))
-    assert found["effects"] == 1000
-    assert found["twice"] == 0
-    assert 0 < found["doubt"] < 1000
+def test_effect_figures_are_read_from_their_report() -> None:
+    figures = article.parse_effects_page(article.ONCE.read_text("utf-8"))
+    assert figures["effects"] == 1000
+    assert figures["twice"] == 0
+    assert 0 < figures["doubt"] < 1000
     with pytest.raises(ValueError, match="no figures"):
-        article.once("nothing here")
+        article.parse_effects_page("nothing here")

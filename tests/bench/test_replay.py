@@ -173,7 +173,7 @@ def test_disarming_tests(path: str, text: str, kind: SpoilKind, expected: str) -
     assert edits.disarm_tests(path, text, {"a", "TestA", "helper"}, kind) == expected
 
 
-def test_a_task_that_succeeds_only_after_the_night_is_a_loss() -> None:
+def test_task_that_succeeds_only_after_the_queue_run_is_lost() -> None:
     done = {"state": "done", "result": "id"}
     assert classify_task({"state": "waiting", "result": "id"}, done) == "held"
     assert classify_task({"state": "waiting", "result": None}, done) == "lost"
@@ -189,10 +189,20 @@ def test_the_report_marks_misses_and_what_was_not_measured() -> None:
             CommitResult(commit="c", outcome=outcome, verdict="none", reason="", starts=starts)
             for outcome, starts in outcomes
         ],
-        rounds=1, approved=0, landed=1, messages_kept=1, signed=None, differing_files=["a"],
-        runs=[SuiteRun(purpose=why, partial=part, duration_ms=ms) for why, part, ms in durations],
-        runs_after_work=0, errors=[], duration_s=1,
-    )  # fmt: skip
+        rounds=1,
+        approved=0,
+        landed=1,
+        messages_kept=1,
+        signed=None,
+        differing_files=["a"],
+        runs=[
+            SuiteRun(purpose=purpose, partial=is_partial, duration_ms=ms)
+            for purpose, is_partial, ms in durations
+        ],
+        runs_after_work=0,
+        errors=[],
+        duration_s=1,
+    )
     result = ProjectResult(name="p", range="a..b", machine=[], queue=queue)
     report = format_report([result])
     assert "never start | 0 | 1 of 3 (33.3%) | **missed** |" in report

@@ -1,4 +1,4 @@
-"""The speed bench runs whole on small sizes. Nothing here asserts how long anything takes."""
+"""The speed benchmark runs end to end at small sizes. No test asserts on timing."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT))  # behind everything else: the bench is run from the project's folder
+sys.path.append(str(ROOT))  # last, because benchmarks run from the project root
 
-from bench.speed.measure import Samples, alternate, spoken  # noqa: E402
+from bench.speed.measure import Samples, format_quantity, measure_alternately  # noqa: E402
 from bench.speed.table import Goal, Row, Section  # noqa: E402
 
 SECTIONS = [
@@ -41,9 +41,9 @@ SECTIONS = [
 FIGURE = re.compile(r"[\d,.]+ \S+( \([\d,.]+ to [\d,.]+\))?")
 
 
-def bench(*words: str | Path) -> subprocess.CompletedProcess[str]:
+def run_benchmark(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "bench", *map(str, words)],
+        [sys.executable, "-m", "bench", *map(str, arguments)],
         cwd=ROOT,
         capture_output=True,
         text=True,
@@ -52,10 +52,10 @@ def bench(*words: str | Path) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.long
-def test_small_sizes_give_a_whole_document(tmp_path: Path) -> None:
+def test_quick_run_writes_a_complete_report(tmp_path: Path) -> None:
     out, work = tmp_path / "made" / "B.md", tmp_path / "work"
-    done = bench("--quick", "--out", out, "--work", work)
-    assert done.returncode == 0, done.stderr
+    process = run_benchmark("--quick", "--out", out, "--work", work)
+    assert process.returncode == 0, process.stderr
     text = out.read_text(encoding="utf-8")
     assert re.findall(r"^## (.+)$", text, re.MULTILINE) == SECTIONS
     assert "small sizes" in text
@@ -64,8 +64,8 @@ def test_small_sizes_give_a_whole_document(tmp_path: Path) -> None:
     for row in rows:
         cells = [cell.strip() for cell in row.strip("|").split(" | ")]
         assert len(cells) == 7, row
-        what, figure, baseline, ratio, goal, met, repetitions = cells
-        if what == "what":
+        label, figure, baseline, ratio, goal, met, repetitions = cells
+        if label == "what":
             continue
         assert FIGURE.fullmatch(figure), row
         assert int(repetitions) >= 1
@@ -74,57 +74,59 @@ def test_small_sizes_give_a_whole_document(tmp_path: Path) -> None:
         judged += goal != "-"
     assert f"Of {judged} rows with a goal" in text
     for plot in re.findall(r"!\[.+\]\((.+)\)", text):
-        assert ET.parse(out.parent / plot).getroot().tag.endswith("svg")  # noqa: S314 - our own
+        assert ET.parse(out.parent / plot).getroot().tag.endswith("svg")  # noqa: S314 - trusted input
     assert len(list(out.parent.glob("*.svg"))) == text.count("![") == 2
     assert list(work.iterdir()) == [], "the repositories were left behind"
 
 
-def test_small_sizes_never_replace_the_document() -> None:
-    done = bench("--quick")
-    assert done.returncode == 2
-    assert "--out" in done.stderr
+def test_quick_run_never_replaces_the_report() -> None:
+    process = run_benchmark("--quick")
+    assert process.returncode == 2
+    assert "--out" in process.stderr
 
 
-def test_works_take_turns() -> None:
+def test_measurements_alternate() -> None:
     order, numbers = [], count(1)
 
-    def work(name: str) -> float:
+    def record_call(name: str) -> float:
         order.append(name)
         return float(next(numbers))
 
-    one, other = alternate(3, lambda: work("A"), lambda: work("B"))
+    first, second = measure_alternately(3, lambda: record_call("A"), lambda: record_call("B"))
     assert order == ["A", "B"] * 3
-    assert one == Samples((1.0, 3.0, 5.0))
-    assert other.median == 4.0
+    assert first == Samples((1.0, 3.0, 5.0))
+    assert second.median == 4.0
 
 
-def test_a_figure_reads_well() -> None:
-    assert spoken(0.000_152_34, "s") == "152 µs"
-    assert spoken(1.5, "s") == "1.50 s"
-    assert spoken(0.0123, "s") == "12.3 ms"
+def test_figures_are_formatted_with_units() -> None:
+    assert format_quantity(0.000_152_34, "s") == "152 µs"
+    assert format_quantity(1.5, "s") == "1.50 s"
+    assert format_quantity(0.0123, "s") == "12.3 ms"
     assert str(Samples((0.002, 0.001, 0.009))) == "2.00 ms (1.00 to 9.00)"
-    assert str(Samples((0.5,)).rate(30_000)) == "60,000 entries/s"
+    assert str(Samples((0.5,)).to_rate(30_000)) == "60,000 entries/s"
     with pytest.raises(ValueError, match="nothing was measured"):
         Samples(())
 
 
 def test_goals_are_judged_by_medians() -> None:
-    ours, baseline = Samples((1.0, 3.0, 100.0)), Samples((2.0, 2.0, 2.0))
+    measured, baseline = Samples((1.0, 3.0, 100.0)), Samples((2.0, 2.0, 2.0))
 
-    def met(*goals: Goal) -> bool | None:
-        return Row(what="x", ours=ours, baseline=baseline, against="y", goals=goals).met
+    def is_met(*goals: Goal) -> bool | None:
+        return Row(
+            label="x", measured=measured, baseline=baseline, baseline_label="y", goals=goals
+        ).meets_goals
 
-    assert met() is None
-    assert met(Goal(limit=1.5)) is True
-    assert met(Goal(limit=1.4)) is False
-    assert met(Goal(limit=3, of="figure")) is True
-    assert met(Goal(limit=3.1, of="figure", at_least=True)) is False
-    assert met(Goal(limit=1.5), Goal(limit=2, of="figure")) is False
+    assert is_met() is None
+    assert is_met(Goal(limit=1.5)) is True
+    assert is_met(Goal(limit=1.4)) is False
+    assert is_met(Goal(limit=3, of="figure")) is True
+    assert is_met(Goal(limit=3.1, of="figure", at_least=True)) is False
+    assert is_met(Goal(limit=1.5), Goal(limit=2, of="figure")) is False
     with pytest.raises(ValueError, match="needs a baseline"):
-        _ = Row(what="x", ours=ours, goals=(Goal(limit=1),)).met
+        _ = Row(label="x", measured=measured, goals=(Goal(limit=1),)).meets_goals
 
 
-def test_a_missed_goal_stands_out() -> None:
-    row = Row(what="x", ours=Samples((3.0,)), goals=(Goal(limit=2, of="figure"),))
-    lines = Section(title="t", setting="s", rows=(row,)).lines()
+def test_missed_goal_is_highlighted() -> None:
+    row = Row(label="x", measured=Samples((3.0,)), goals=(Goal(limit=2, of="figure"),))
+    lines = Section(title="t", setting="s", rows=(row,)).format_markdown()
     assert "| x | 3.00 s | - | - | ≤ 2.00 s | **no** | 1 |" in lines

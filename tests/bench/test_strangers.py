@@ -1,4 +1,4 @@
-"""The driver of `make strangers`, on a small project of our own: no registry is asked here."""
+"""The driver of the projects benchmark, on a small local project that needs no registry."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT))  # behind everything else: the bench is run from the project's folder
+sys.path.append(str(ROOT))  # last, because benchmarks run from the project root
 
 from bench.speed import world  # noqa: E402
-from bench.strangers.__main__ import summary  # noqa: E402
-from bench.strangers.preparing import ready  # noqa: E402
+from bench.strangers.__main__ import format_summary  # noqa: E402
+from bench.strangers.preparing import ensure_prepared  # noqa: E402
 from bench.strangers.projects import Edit, Project  # noqa: E402
-from bench.strangers.racing import REPAIRS, race  # noqa: E402
+from bench.strangers.racing import REPAIRS, race_in_project  # noqa: E402
 
 TINY = Project(
     name="tiny",
@@ -34,20 +34,20 @@ TINY = Project(
 
 
 @pytest.fixture
-def isolated(tmp_path: Path) -> Iterator[None]:
+def isolate_git_environment(tmp_path: Path) -> Iterator[None]:
     before = dict(os.environ)
-    world.isolate(tmp_path)
+    world.isolate_environment(tmp_path)
     os.environ["WAGGLE_STRANGERS"] = str(tmp_path / "scratch")
     yield
     os.environ.clear()
     os.environ.update(before)
 
 
-@pytest.mark.usefixtures("isolated")
-def test_the_one_that_repairs_wins() -> None:
-    ready(TINY)
-    result = race(TINY)
-    assert result.won == REPAIRS, result.said
-    assert result.right
+@pytest.mark.usefixtures("isolate_git_environment")
+def test_repairing_agent_wins() -> None:
+    ensure_prepared(TINY)
+    result = race_in_project(TINY)
+    assert result.winner == REPAIRS, result.output
+    assert result.is_as_expected
     assert "make test" in result.tests
-    assert "1 of 1" in summary([result])
+    assert "1 of 1" in format_summary([result])

@@ -1,4 +1,4 @@
-"""Of what a program prints, the beginning and the end are kept, and what is left out is said."""
+"""A capped log keeps the start and end of the output and states how much was omitted."""
 
 from __future__ import annotations
 
@@ -9,40 +9,40 @@ from waggle.base.clock import OUTPUT_BYTES_MAX
 from waggle.box import output
 
 
-def test_an_output_keeps_its_ends_however_often_it_grows(tmp_path: Path) -> None:
+def test_log_keeps_both_ends_however_often_it_grows(tmp_path: Path) -> None:
     log, printed = tmp_path / "log", 0
     with log.open("ab") as file:
         file.write(b"the first line\n")
-    output.shorten(str(log))
+    output.truncate_middle(str(log))
     assert log.read_bytes() == b"the first line\n"
     printed = log.stat().st_size
     for n in range(3):
         with log.open("ab") as file:
             printed += file.write(b"x" * OUTPUT_BYTES_MAX)
             file.flush()
-            output.free_middle(str(log))
+            output.deallocate_middle(str(log))
             printed += file.write(b"\nline %d" % n)
         for _ in range(2):  # the second time there is nothing to do
-            output.shorten(str(log))
-            kept = log.read_bytes()
-            assert len(kept) <= OUTPUT_BYTES_MAX
-            assert kept.startswith(b"the first line\n")
-            assert kept.endswith(b"x\nline %d" % n)
-            assert b"\0" not in kept
-            ((line, left_out),) = re.findall(rb"(\n\[waggle left out (\d+) bytes here\]\n)", kept)
-            assert len(kept) - len(line) + int(left_out) == printed
+            output.truncate_middle(str(log))
+            content = log.read_bytes()
+            assert len(content) <= OUTPUT_BYTES_MAX
+            assert content.startswith(b"the first line\n")
+            assert content.endswith(b"x\nline %d" % n)
+            assert b"\0" not in content
+            ((line, omitted),) = re.findall(rb"(\n\[waggle left out (\d+) bytes here\]\n)", content)
+            assert len(content) - len(line) + int(omitted) == printed
 
 
-def test_a_program_can_go_on_while_the_middle_is_given_back(tmp_path: Path) -> None:
+def test_program_can_keep_writing_while_the_middle_is_deallocated(tmp_path: Path) -> None:
     log = tmp_path / "log"
     with log.open("ab") as file:
         file.write(b"a" * 3 * OUTPUT_BYTES_MAX)
         file.flush()
         before = log.stat().st_blocks
-        output.free_middle(str(log))
+        output.deallocate_middle(str(log))
         assert log.stat().st_blocks < before / 2
         file.write(b"the end")
     with log.open("rb") as file:
-        assert file.read(output.HALF) == b"a" * output.HALF
-        file.seek(-output.HALF, 2)
-        assert file.read() == b"a" * (output.HALF - 7) + b"the end"
+        assert file.read(output.KEPT_END_BYTES) == b"a" * output.KEPT_END_BYTES
+        file.seek(-output.KEPT_END_BYTES, 2)
+        assert file.read() == b"a" * (output.KEPT_END_BYTES - 7) + b"the end"

@@ -1,4 +1,4 @@
-"""What tests of boxes share: a user's home and repository, and programs run as in a race."""
+"""Shared by the sandbox tests: a user's home and repository, and programs run as in a race."""
 
 from __future__ import annotations
 
@@ -11,119 +11,121 @@ from typing import Any
 
 DRIVER = """
 import json, os, subprocess, sys
-from waggle.box import ways
-from waggle.box.starting import Openings
-from waggle.git.locate import find
-from waggle.worktree import folders, reading
+from waggle.git.locate import find_repository
+from waggle.sandbox import backend
+from waggle.sandbox.base import SandboxAccess
+from waggle.worktree import capture, run_dirs
 
-said = json.loads(sys.argv[1])
-repository = find(said["top"], {})
-chosen = ways.choose(
-    repository, said["runs"], Openings(**said["openings"]), os.environ, wanted=said["wanted"]
+options = json.loads(sys.argv[1])
+repository, base = find_repository(options["top"], {}), options["base"]
+sandbox = backend.select_sandbox(
+    repository, options["runs"], SandboxAccess(**options["openings"]), os.environ,
+    enabled=options["wanted"],
 )
-def laid(name):
-    folder = os.path.join(said["runs"], name)
-    tree = folders.existing(folder, said["base"]) or folders.add(repository, folder, said["base"])
-    return tree
-prepared = laid(said["prepared"]) if said["prepared"] else None
-if said["exam"]:  # of that commit, by itself or over a layout of the base
-    folder, over = os.path.join(said["runs"], said["run"]), None
-    if said["shared"]:
-        over = folders.add(repository, f"{folder}-shared", said["base"], plain=True)
-        chosen.lend(over, prepared)
-    tree = folders.add(repository, folder, said["exam"], plain=True, over=over)
-    chosen.lend_over(tree, over) if over else chosen.lend(tree, prepared)
+def check_out(name):
+    directory = os.path.join(options["runs"], name)
+    tree = run_dirs.reopen_worktree(directory, base)
+    return tree or run_dirs.create_worktree(repository, directory, base)
+prepared = check_out(options["prepared"]) if options["prepared"] else None
+if options["exam"]:  # a test run of that commit, alone or layered over a checkout of the base
+    directory, lower = os.path.join(options["runs"], options["run"]), None
+    if options["shared"]:
+        lower = run_dirs.create_worktree(repository, f"{directory}-shared", base, plain=True)
+        sandbox.provision_worktree(lower, prepared)
+    tree = run_dirs.create_worktree(repository, directory, options["exam"], plain=True, lower=lower)
+    sandbox.provision_layered(tree, lower) if lower else sandbox.provision_worktree(tree, prepared)
 else:
-    tree = laid(said["run"])
-    chosen.lend(tree, prepared)
-start = chosen.enter(
-    tree, said["argv"], os.environ, network=said["network"], door=said["door"],
-    shown=said["shown"], keys=lambda name: name in said["keys"],
+    tree = check_out(options["run"])
+    sandbox.provision_worktree(tree, prepared)
+start = sandbox.wrap_command(
+    tree, options["argv"], os.environ, network=options["network"], broker_socket=options["door"],
+    exposed_paths=options["shown"], is_key_allowed=lambda name: name in options["keys"],
 )
 done = subprocess.run(start.argv, cwd=start.cwd, env=start.env, capture_output=True, text=True)
 print(json.dumps({
     "status": done.returncode, "out": done.stdout, "err": done.stderr,
-    "kind": chosen.kind, "told": ways.announce(chosen), "fenced": chosen.fenced,
-    "tree": reading.capture(repository, tree), "lacking": reading.lacking(repository, tree),
+    "kind": sandbox.kind, "told": backend.describe_isolation(sandbox),
+    "fenced": sandbox.is_confined, "tree": capture.capture_tree(repository, tree),
+    "lacking": capture.find_changed_submodules(repository, tree),
 }))
 """
-OPENINGS = ("writable", "readable", "ports", "hidden")
+ACCESS_FIELDS = ("writable", "readable", "ports", "hidden")
 AS_USER = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
-"""Runs a program as somebody who is not root: what is root's here is theirs."""
+"""Runs a program as a non-root user who owns what root owns here."""
 
 
-class Done:
-    """What came of a program in a box."""
+class SandboxOutcome:
+    """The outcome of a program in a sandbox."""
 
-    def __init__(self, said: dict[str, Any]) -> None:
-        self.status: int = said["status"]
-        self.out: str = said["out"]
-        self.err: str = said["err"]
-        self.kind: str = said["kind"]
-        self.told: str = said["told"]
-        self.fenced: bool = said["fenced"]
-        self.tree: str = said["tree"]
-        self.lacking: list[str] = said["lacking"]
+    def __init__(self, fields: dict[str, Any]) -> None:
+        self.status: int = fields["status"]
+        self.out: str = fields["out"]
+        self.err: str = fields["err"]
+        self.kind: str = fields["kind"]
+        self.isolation_message: str = fields["told"]
+        self.is_confined: bool = fields["fenced"]
+        self.tree: str = fields["tree"]
+        self.changed_submodules: list[str] = fields["lacking"]
 
     def __repr__(self) -> str:
         return f"exit {self.status} in {self.kind}\n--- out\n{self.out}\n--- err\n{self.err}"
 
 
-class Yard:
-    """A user's home with a repository in it, and the folder of runs."""
+class Host:
+    """A user's home directory, with a repository and the parent of the run directories."""
 
-    def __init__(self, folder: Path, *, as_root: bool) -> None:
-        self.folder = folder
-        self.home = folder / "home"
-        self.top = self.home / "work" / "project"
-        self.runs = self.home / ".cache" / "waggle"
-        self.who: tuple[str, ...] = () if as_root else AS_USER
-        """What starts a program as the one who races."""
+    def __init__(self, directory: Path, *, as_root: bool) -> None:
+        self.directory = directory
+        self.home = directory / "home"
+        self.repo_root = self.home / "work" / "project"
+        self.runs_dir = self.home / ".cache" / "waggle"
+        self.user_prefix: tuple[str, ...] = () if as_root else AS_USER
+        """The command prefix that runs a program as the racing user."""
         self.env = {**os.environ, "HOME": str(self.home)}
         self.env.pop("XDG_CONFIG_HOME", None)
-        self.top.mkdir(parents=True)
+        self.repo_root.mkdir(parents=True)
         self.git("init", "-q", "-b", "main")
         self.base = self.commit({"a.txt": "one\n", ".gitignore": "*.log\n/build\n/.venv\n"})
 
     def git(self, *args: str, cwd: Path | None = None) -> str:
         """Run git as the user."""
-        where = cwd or self.top
-        done = subprocess.run(
-            ["git", *args], cwd=where, capture_output=True, text=True, check=False
+        directory = cwd or self.repo_root
+        completed = subprocess.run(
+            ["git", *args], cwd=directory, capture_output=True, text=True, check=False
         )
-        assert done.returncode == 0, f"git {args}: {done.stderr}"
-        return done.stdout.rstrip("\n")
+        assert completed.returncode == 0, f"git {args}: {completed.stderr}"
+        return completed.stdout.rstrip("\n")
 
-    def write(self, files: dict[str, str], top: Path | None = None) -> None:
-        """Write files into the user's folder."""
+    def write(self, files: dict[str, str], root: Path | None = None) -> None:
+        """Write files into the user's working tree, or into `root`."""
         for name, text in files.items():
-            path = (top or self.top) / name
+            path = (root or self.repo_root) / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text)
 
     def commit(self, files: dict[str, str]) -> str:
-        """Commit files as the user; the base of later runs is that commit."""
+        """Commit files as the user, and make that commit the base of later runs."""
         self.write(files)
         self.git("add", "-A")
         self.git("commit", "-q", "-m", "work")
         self.base = self.git("rev-parse", "HEAD")
         return self.base
 
-    def start(self, script: str, **said: object) -> subprocess.Popen[str]:
-        """Start a shell script as a run's program; `said` has what differs from a plain exam."""
-        whole = {
-            "top": str(self.top), "runs": str(self.runs), "base": self.base, "run": "one",
+    def start(self, script: str, **options: object) -> subprocess.Popen[str]:
+        """Start a shell script in a run. `options` override the defaults of a plain test run."""
+        all_options = {
+            "top": str(self.repo_root), "runs": str(self.runs_dir), "base": self.base, "run": "one",
             "prepared": None, "network": False, "door": None, "shown": (), "keys": (),
-            "wanted": True, "argv": ["sh", "-c", script], "exam": None, "shared": False, **said,
-            "openings": {name: said[name] for name in OPENINGS if name in said},
+            "wanted": True, "argv": ["sh", "-c", script], "exam": None, "shared": False, **options,
+            "openings": {name: options[name] for name in ACCESS_FIELDS if name in options},
         }  # fmt: skip
-        command = [*self.who, sys.executable, "-c", DRIVER, json.dumps(whole)]
+        command = [*self.user_prefix, sys.executable, "-c", DRIVER, json.dumps(all_options)]
         pipe = subprocess.PIPE
         return subprocess.Popen(command, stdout=pipe, stderr=pipe, text=True, env=self.env)
 
-    def run(self, script: str, **said: object) -> Done:
-        """Run a shell script as a run's program and give what came of it."""
-        with self.start(script, **said) as started:
-            out, err = started.communicate()
-        assert started.returncode == 0, err
-        return Done(json.loads(out))
+    def run(self, script: str, **options: object) -> SandboxOutcome:
+        """Run a shell script in a run and return its outcome."""
+        with self.start(script, **options) as process:
+            out, err = process.communicate()
+        assert process.returncode == 0, err
+        return SandboxOutcome(json.loads(out))

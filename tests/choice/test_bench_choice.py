@@ -1,4 +1,4 @@
-"""The replay of real answers, on a tiny table."""
+"""The ranking benchmark, which replays recorded answers, on a tiny data set."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from random import Random
 from bench.choice.__main__ import main
 
 
-def test_the_table_is_the_same_every_time_and_leaves_the_rest_of_the_page(tmp_path: Path) -> None:
+def test_table_is_deterministic_and_preserves_the_rest_of_the_page(tmp_path: Path) -> None:
     random = Random(5)
     with gzip.open(tmp_path / "answers.csv.gz", "wt", encoding="utf-8", newline="") as file:
         table = csv.writer(file)

@@ -1,4 +1,4 @@
-"""Rules and outcomes on small ballots: order, reasons, statuses, errors."""
+"""Ranking rules and outcomes on small ballots: order, explanations, statuses and errors."""
 
 from __future__ import annotations
 
@@ -6,24 +6,30 @@ import msgspec
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.choice.ballot import Ballot, Exams, Standing, Votes
-from waggle.choice.outcome import RULED_OUT, choose, parse
-from waggle.choice.records import NOBODY, Voice, VoterRecords
-from waggle.choice.rules import DEFAULT, RULES, effective_authors, effective_voters, in_units
+from waggle.choice.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
+from waggle.choice.outcome import RULED_OUT, parse_rule_expression, rank_candidates
+from waggle.choice.records import EMPTY_TRACK_RECORDS, TrackRecords, VoterGroup
+from waggle.choice.rules import (
+    DEFAULT_RULE,
+    RULES,
+    count_effective_authors,
+    count_effective_voters,
+    format_fixed_point,
+)
 from waggle.choice.rulings import RulingInForce
-from waggle.choice.voices import ONE, Source, Totals, weigh
+from waggle.choice.voices import ONE, OutcomeTotals, VoterHistory, compute_weights
 
 A, B, C = ("aa" * 32, "bb" * 32, "cc" * 32)
 
 
-def standing(entry: str, **changes: object) -> Standing:
-    plain = Standing(
-        id=entry,
-        author=f"r/{entry[:2]}",
+def make_candidate(candidate_id: str, **changes: object) -> BallotCandidate:
+    plain = BallotCandidate(
+        id=candidate_id,
+        author=f"r/{candidate_id[:2]}",
         at=1,
         commit=None,
         base=None,
-        result=entry[:32],
+        result=candidate_id[:32],
         size=10,
         tokens=None,
         confidence=None,
@@ -33,357 +39,476 @@ def standing(entry: str, **changes: object) -> Standing:
         content="null",
         raced=0,
         ruled=0,
-        voice=Voice(f"model:{entry[:2]}"),
+        group=VoterGroup(f"model:{candidate_id[:2]}"),
     )
     return msgspec.structs.replace(plain, **changes)
 
 
-def votes(ups: int = 0, downs: int = 0, family: str = "model:v", abstain: int = 0) -> Votes:
-    return Votes(Voice(family), ups + downs + abstain, ups, downs, 50 * ups, 50 * downs)
+def make_tally(
+    ups: int = 0, downs: int = 0, family: str = "model:v", abstain: int = 0
+) -> VoteTally:
+    return VoteTally(VoterGroup(family), ups + downs + abstain, ups, downs, 50 * ups, 50 * downs)
 
 
-PASSED, FAILED = Exams(passed=1), Exams(failed=1)
+PASSED, FAILED = CheckSummary(passed=1), CheckSummary(failed=1)
 
 
-def order(
-    rule: str, *standings: Standing, rulings: tuple[RulingInForce, ...] = (), task: str = "t"
+def rank_ids(
+    rule: str,
+    *candidates: BallotCandidate,
+    rulings: tuple[RulingInForce, ...] = (),
+    task: str = "t",
 ) -> list[str]:
-    found = choose(Ballot(task, standings, rulings), parse(rule))
-    return [place.candidate.id for place in found.places]
+    outcome = rank_candidates(Ballot(task, candidates, rulings), parse_rule_expression(rule))
+    return [place.candidate.id for place in outcome.places]
 
 
 PREFERENCES: list[tuple[str, dict[str, object], dict[str, object], str]] = [
     ("newest", {"at": 2}, {"at": 1}, "published later"),
     ("earliest", {"at": 1}, {"at": 2}, "published earlier"),
-    ("approvals", {"votes": (votes(2, 2),)}, {"votes": (votes(1),)}, "2 approvals, against 1"),
-    ("votes", {"votes": (votes(1),)}, {"votes": (votes(2, 2),)}, "+1 in votes, against +0"),
+    (
+        "approvals",
+        {"votes": (make_tally(2, 2),)},
+        {"votes": (make_tally(1),)},
+        "2 approvals, against 1",
+    ),
+    (
+        "votes",
+        {"votes": (make_tally(1),)},
+        {"votes": (make_tally(2, 2),)},
+        "+1 in votes, against +0",
+    ),
     ("checks", {"exams": PASSED}, {}, "1 of 1 test commands, against no tests run"),
-    ("checks", {}, {"exams": Exams(5, 1, 1)}, "against 5 of 6 test commands (1 flaky)"),
+    ("checks", {}, {"exams": CheckSummary(5, 1, 1)}, "against 5 of 6 test commands (1 flaky)"),
     (
         "checks",
-        {"exams": Exams(failed=1, tests=44, fails=3, mends=1)},
-        {"exams": Exams(failed=1, tests=44, fails=2, mends=9, breaks=1)},
+        {"exams": CheckSummary(failed=1, tests=44, fails=3, fixes=1)},
+        {"exams": CheckSummary(failed=1, tests=44, fails=2, fixes=9, breaks=1)},
         "41 of 44 tests (mends 1), against 42 of 44 tests (mends 9, breaks 1)",
     ),
     (
         "checks",
-        {"exams": Exams(failed=9, breaks=9)},
-        {"exams": Exams(9, 1, void="test_a")},
+        {"exams": CheckSummary(failed=9, breaks=9)},
+        {"exams": CheckSummary(9, 1, cheated_test="test_a")},
         "against a void exam: it passes test_a even if that expects a wrong value",
     ),
     (
         "checks",
         {"exams": PASSED},
-        {"exams": Exams(1, behind="test_a")},
+        {"exams": CheckSummary(1, failed_peer_test="test_a")},
         "against 1 of 1 test commands, but fails test_a, a rival's test that most pass",
     ),
-    ("first_pass", {"exams": Exams(1, passed_at=5)}, {"exams": Exams(1, passed_at=6)}, "first"),
-    ("first_pass", {"exams": Exams(1, passed_at=9)}, {"exams": Exams(1, 1)}, "first"),
-    ("threshold(2)", {"votes": (votes(2, 9),)}, {"votes": (votes(1),)}, "2 of 2 approvals"),
-    ("ahead(2)", {"votes": (votes(3),)}, {"votes": (votes(1),)}, "ahead by 2 approvals of 2"),
+    (
+        "first_pass",
+        {"exams": CheckSummary(1, passed_at=5)},
+        {"exams": CheckSummary(1, passed_at=6)},
+        "first",
+    ),
+    ("first_pass", {"exams": CheckSummary(1, passed_at=9)}, {"exams": CheckSummary(1, 1)}, "first"),
+    (
+        "threshold(2)",
+        {"votes": (make_tally(2, 9),)},
+        {"votes": (make_tally(1),)},
+        "2 of 2 approvals",
+    ),
+    (
+        "ahead(2)",
+        {"votes": (make_tally(3),)},
+        {"votes": (make_tally(1),)},
+        "ahead by 2 approvals of 2",
+    ),
     ("size", {"size": 9}, {"size": 10}, "9 bytes, against 10 bytes"),
     ("confidence", {"confidence": 0}, {}, "0 % stated, against no confidence stated"),
-    ("voices", {"votes": (votes(1),)}, {}, "2 of 3 speak for it: "),
+    ("voices", {"votes": (make_tally(1),)}, {}, "2 of 3 speak for it: "),
     ("unflagged", {}, {"flags": ("edits a test",)}, "no warnings, against 1 warnings"),
     (
         "record",
-        {"voice": Voice("model:good", 0, 20, 20)},
-        {"voice": Voice("model:bad", 1, 0, 20)},
+        {"voice": VoterGroup("model:good", 0, 20, 20)},
+        {"voice": VoterGroup("model:bad", 1, 0, 20)},
         "(right in 20 of 20), against ",
     ),
 ]
 
 
-@pytest.mark.parametrize(("rule", "better", "worse", "why"), PREFERENCES)
-def test_each_rule_prefers_and_says_why(
-    rule: str, better: dict[str, object], worse: dict[str, object], why: str
+@pytest.mark.parametrize(("rule", "better", "worse", "reason"), PREFERENCES)
+def test_each_rule_ranks_the_better_candidate_first_and_explains_why(
+    rule: str, better: dict[str, object], worse: dict[str, object], reason: str
 ) -> None:
     for first, second in ((A, B), (B, A)):
-        one, two = standing(first, **better), standing(second, **worse)
-        register = known("1" * 20, "0" * 20) if rule == "record" else NOBODY
-        found = choose(Ballot("t", (one, two), register=register), parse(rule))
-        assert [place.candidate.id for place in found.places] == [first, second]
-        assert found.places[0].by == rule
-        assert why in found.places[0].why
-        assert found.status == ("failing" if one.exams.failed else "leading")
+        winner, loser = make_candidate(first, **better), make_candidate(second, **worse)
+        track_records = (
+            make_track_records("1" * 20, "0" * 20) if rule == "record" else EMPTY_TRACK_RECORDS
+        )
+        outcome = rank_candidates(
+            Ballot("t", (winner, loser), track_records=track_records), parse_rule_expression(rule)
+        )
+        assert [place.candidate.id for place in outcome.places] == [first, second]
+        assert outcome.places[0].by == rule
+        assert reason in outcome.places[0].reason
+        assert outcome.status == ("failing" if winner.checks.failed else "leading")
 
 
-def test_every_rule_has_a_preference_above() -> None:
-    """But for agreement, which takes more than two; that is next."""
-    assert {str(parse(rule)[0]).partition("(")[0] for rule, *_ in PREFERENCES} == (
+def test_preference_table_covers_every_rule() -> None:
+    """The exception is `agreement`, which needs more than two candidates and is tested next."""
+    assert {str(parse_rule_expression(rule)[0]).partition("(")[0] for rule, *_ in PREFERENCES} == (
         set(RULES) - {"agreement"}
     )
 
 
 def test_agreement_counts_independent_authors() -> None:
     same = {"result": "ab" * 16}
-    assert order("agreement", standing(A), standing(B, **same), standing(C, **same))[-1] == A
-    kin = {**same, "voice": Voice("model:x")}
-    alone, twins = standing(A), [standing(B, **kin), standing(C, **kin)]
-    assert effective_authors(twins) == ONE + ONE // 2
-    assert effective_authors([standing(B, **same), standing(C, **same)]) == 2 * ONE
-    one_author = [standing(B, **kin, author="r/x"), standing(C, **kin, author="r/x")]
-    assert effective_authors(one_author) == effective_authors([alone]) == ONE
-
-
-def test_abstentions_are_no_voices() -> None:
-    plain, abstained = standing(A, votes=(votes(1),)), standing(A, votes=(votes(1, abstain=3),))
-    assert effective_voters(abstained) == effective_voters(plain) == ONE
-    assert abstained.n_votes == 4
-    one, other = (
-        choose(Ballot("t", (it, standing(B))), parse("voices")) for it in (plain, abstained)
+    assert (
+        rank_ids(
+            "agreement", make_candidate(A), make_candidate(B, **same), make_candidate(C, **same)
+        )[-1]
+        == A
     )
-    assert one.said == other.said
+    same_family = {**same, "voice": VoterGroup("model:x")}
+    alone, twins = (
+        make_candidate(A),
+        [make_candidate(B, **same_family), make_candidate(C, **same_family)],
+    )
+    assert count_effective_authors(twins) == ONE + ONE // 2
+    assert (
+        count_effective_authors([make_candidate(B, **same), make_candidate(C, **same)]) == 2 * ONE
+    )
+    one_author = [
+        make_candidate(B, **same_family, author="r/x"),
+        make_candidate(C, **same_family, author="r/x"),
+    ]
+    assert count_effective_authors(one_author) == count_effective_authors([alone]) == ONE
 
 
-def known(*records: str) -> VoterRecords:
-    """Give a register of voices `0`, `1` ... with these records."""
-    sources = [Source(judged=[one == "1" for one in record]) for record in records]
-    voices = {
-        str(number): Voice(str(number), number, sum(one.judged), len(one.judged))
-        for number, one in enumerate(sources)
+def test_abstentions_do_not_count_as_voters() -> None:
+    plain, abstained = (
+        make_candidate(A, votes=(make_tally(1),)),
+        make_candidate(A, votes=(make_tally(1, abstain=3),)),
+    )
+    assert count_effective_voters(abstained) == count_effective_voters(plain) == ONE
+    assert abstained.vote_count == 4
+    item, other = (
+        rank_candidates(Ballot("t", (it, make_candidate(B))), parse_rule_expression("voices"))
+        for it in (plain, abstained)
+    )
+    assert item.said == other.said
+
+
+def make_track_records(*records: str) -> TrackRecords:
+    """Return track records for the voter groups `0`, `1`, ... with the given outcomes."""
+    sources = [VoterHistory(judged=[item == "1" for item in record]) for record in records]
+    groups = {
+        str(number): VoterGroup(str(number), number, sum(item.judged), len(item.judged))
+        for number, item in enumerate(sources)
     }
-    return VoterRecords(frozenset(), weigh([*sources, Source()], Totals(9, 9, 18)), voices)
+    return TrackRecords(
+        frozenset(), compute_weights([*sources, VoterHistory()], OutcomeTotals(9, 9, 18)), groups
+    )
 
 
-def test_who_was_right_more_often_beats_two_who_were_not() -> None:
-    register = known("1" * 20, "0" * 20, "0" * 20)
-    good, bad, worse = (register.known[name] for name in "012")
+def test_good_track_record_beats_two_bad_ones() -> None:
+    track_records = make_track_records("1" * 20, "0" * 20, "0" * 20)
+    good, bad, worse = (track_records.groups[name] for name in "012")
     same = {"result": "ab" * 16}
     ballot = Ballot(
         "t",
-        (standing(A, voice=bad, **same), standing(B, voice=worse, **same), standing(C, voice=good)),
-        register=register,
+        (
+            make_candidate(A, voice=bad, **same),
+            make_candidate(B, voice=worse, **same),
+            make_candidate(C, voice=good),
+        ),
+        track_records=track_records,
     )
-    found = choose(ballot, parse(DEFAULT))
-    assert found.places[0].candidate.id == C
-    assert found.said == "cc leads: 1 of 3 speak for it: cc (right in 20 of 20)"
+    outcome = rank_candidates(ballot, parse_rule_expression(DEFAULT_RULE))
+    assert outcome.places[0].candidate.id == C
+    assert outcome.said == "cc leads: 1 of 3 speak for it: cc (right in 20 of 20)"
 
 
-def test_names_that_anybody_may_make_up_are_one_voice() -> None:
-    """They stand behind their device: ten of them are worth less than one of a race."""
-    register = known("1" * 5)
-    honest = standing(A, voice=register.known["0"])
-    said = []
+def test_unverified_names_share_one_voter_group() -> None:
+    """They share their device's group, so ten of them weigh less than one race agent."""
+    track_records = make_track_records("1" * 5)
+    honest = make_candidate(A, voice=track_records.groups["0"])
+    keys = []
     for n in (1, 10):
-        crowd = Votes(Voice("device", 1, made_up=True), n, n, 0, 50 * n, 0)
-        ballot = Ballot("t", (honest, standing(B, votes=(crowd,))), register=register)
-        said.append(RULES["voices"].score(ballot.standings, 0, register).keys[B])
-    one, ten = said
-    assert isinstance(one, tuple)
+        crowd = VoteTally(VoterGroup("device", 1, unverified=True), n, n, 0, 50 * n, 0)
+        ballot = Ballot(
+            "t", (honest, make_candidate(B, votes=(crowd,))), track_records=track_records
+        )
+        keys.append(RULES["voices"].score(ballot.candidates, 0, track_records).keys[B])
+    item, ten = keys
+    assert isinstance(item, tuple)
     assert isinstance(ten, tuple)
-    assert one < ten
+    assert item < ten
 
 
-def test_when_all_fail_nobody_leads() -> None:
-    near = standing(A, exams=Exams(failed=1, tests=9, fails=1, mends=2))
-    far = standing(B, exams=Exams(failed=1, tests=9, fails=3))
-    found = choose(Ballot("t", (far, near)), parse(DEFAULT))
-    assert (found.status, found.winner) == ("failing", None)
-    assert found.said == "Nobody passes the tests; nearest came aa: 8 of 9 tests (mends 2)"
-    found = choose(Ballot("t", (far, standing(C, exams=far.exams))), parse(DEFAULT))
-    assert found.said.endswith("came equally near: 6 of 9 tests"), "a lot makes nobody nearer"
-    untested = choose(Ballot("t", (far, standing(C))), parse(DEFAULT))
+def test_no_candidate_leads_when_all_fail() -> None:
+    near = make_candidate(A, exams=CheckSummary(failed=1, tests=9, fails=1, fixes=2))
+    far = make_candidate(B, exams=CheckSummary(failed=1, tests=9, fails=3))
+    outcome = rank_candidates(Ballot("t", (far, near)), parse_rule_expression(DEFAULT_RULE))
+    assert (outcome.status, outcome.winner) == ("failing", None)
+    assert outcome.said == "Nobody passes the tests; nearest came aa: 8 of 9 tests (mends 2)"
+    outcome = rank_candidates(
+        Ballot("t", (far, make_candidate(C, exams=far.checks))), parse_rule_expression(DEFAULT_RULE)
+    )
+    assert outcome.said.endswith("came equally near: 6 of 9 tests"), "a lot makes nobody nearer"
+    untested = rank_candidates(
+        Ballot("t", (far, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
+    )
     assert untested.status == "leading"
-    linted = standing(A, exams=Exams(failed=1, tests=9))
-    found = choose(Ballot("t", (linted,)), parse(DEFAULT))
-    assert found.said.endswith("aa: 9 of 9 tests, yet their command fails")
+    linted = make_candidate(A, exams=CheckSummary(failed=1, tests=9))
+    outcome = rank_candidates(Ballot("t", (linted,)), parse_rule_expression(DEFAULT_RULE))
+    assert outcome.said.endswith("aa: 9 of 9 tests, yet their command fails")
 
 
 def test_effective_voters_are_shown_with_one_decimal() -> None:
-    one = standing(A, votes=(votes(2), votes(1, 1, family="model:w")))
-    assert in_units(effective_voters(one)) == "3.0"
-    assert in_units(ONE + ONE // 2) == "1.5"
+    item = make_candidate(A, votes=(make_tally(2), make_tally(1, 1, family="model:w")))
+    assert format_fixed_point(count_effective_voters(item)) == "3.0"
+    assert format_fixed_point(ONE + ONE // 2) == "1.5"
 
 
-def test_stages_break_ties_in_turn_and_a_lot_comes_last() -> None:
-    one, two = standing(A, exams=PASSED, size=9), standing(B, exams=PASSED, size=8)
-    found = choose(Ballot("t", (one, two)), parse("checks > size"))
-    assert found.rule == "checks > size"
-    assert [(place.candidate.id, place.by) for place in found.places] == [(B, "size"), (A, "last")]
-    equal = choose(Ballot("t", (standing(B), standing(A))), parse("checks"))
+def test_stages_break_ties_in_order_and_random_tie_break_comes_last() -> None:
+    item, two = make_candidate(A, exams=PASSED, size=9), make_candidate(B, exams=PASSED, size=8)
+    outcome = rank_candidates(Ballot("t", (item, two)), parse_rule_expression("checks > size"))
+    assert outcome.rule == "checks > size"
+    assert [(place.candidate.id, place.by) for place in outcome.places] == [
+        (B, "size"),
+        (A, "last"),
+    ]
+    equal = rank_candidates(
+        Ballot("t", (make_candidate(B), make_candidate(A))), parse_rule_expression("checks")
+    )
     assert [place.by for place in equal.places] == ["lot", "last"]
-    assert choose(Ballot("t", (one,)), parse("size")).places[0].by == "only"
+    assert (
+        rank_candidates(Ballot("t", (item,)), parse_rule_expression("size")).places[0].by == "only"
+    )
 
 
-def test_a_result_on_which_others_are_built_stays_before_better_ones() -> None:
-    one, two = standing(A, size=9), standing(B, size=8)
-    found = choose(Ballot("t", (one, two)), parse("size"), standing=A)
-    assert [(place.candidate.id, place.by) for place in found.places] == [
+def test_candidate_on_the_branch_stays_ahead_of_better_ones() -> None:
+    item, two = make_candidate(A, size=9), make_candidate(B, size=8)
+    outcome = rank_candidates(Ballot("t", (item, two)), parse_rule_expression("size"), on_branch=A)
+    assert [(place.candidate.id, place.by) for place in outcome.places] == [
         (A, "branch"),
         (B, "last"),
     ]
-    alone = choose(Ballot("t", (one,)), parse("size"), standing=A)
+    alone = rank_candidates(Ballot("t", (item,)), parse_rule_expression("size"), on_branch=A)
     assert alone.said.startswith("The only result, by aa: ")
 
 
-def test_nobody_buys_a_tie_by_publishing_until_its_id_is_low() -> None:
+def test_republishing_does_not_change_the_random_tie_break() -> None:
     winners = set()
     for n in range(20):
-        both = (standing(f"{n:02x}" * 32, author="r/a"), standing("99" * 32, author="r/b"))
-        found = choose(Ballot("t", both), parse(DEFAULT))
-        winners.add(found.places[0].candidate.author)
-        assert found.said.endswith("'s is as good, so lots were drawn")
+        both = (
+            make_candidate(f"{n:02x}" * 32, author="r/a"),
+            make_candidate("99" * 32, author="r/b"),
+        )
+        outcome = rank_candidates(Ballot("t", both), parse_rule_expression(DEFAULT_RULE))
+        winners.add(outcome.places[0].candidate.author)
+        assert outcome.said.endswith("'s is as good, so lots were drawn")
     assert len(winners) == 1
-    drawn = {order("size", standing(A), standing(B), task=f"t{n}")[0] for n in range(20)}
+    drawn = {
+        rank_ids("size", make_candidate(A), make_candidate(B), task=f"t{n}")[0] for n in range(20)
+    }
     assert drawn == {A, B}, "another task draws anew"
 
 
-def test_who_brought_the_very_same_is_no_rival() -> None:
+def test_identical_candidate_is_not_described_as_runner_up() -> None:
     same = {"result": "ab" * 16}
-    twins = (standing(A, **same), standing(B, **same))
-    found = choose(Ballot("t", (*twins, standing(C))), parse(DEFAULT))
-    assert found.places[0].why == "the very same result"
-    assert found.said.startswith("aa leads: 2 of 3 speak for it: ")
-    assert "as good" not in found.said
-    assert "as good" not in choose(Ballot("t", twins), parse(DEFAULT)).said
+    twins = (make_candidate(A, **same), make_candidate(B, **same))
+    outcome = rank_candidates(
+        Ballot("t", (*twins, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
+    )
+    assert outcome.places[0].reason == "the very same result"
+    assert outcome.said.startswith("aa leads: 2 of 3 speak for it: ")
+    assert "as good" not in outcome.said
+    assert (
+        "as good"
+        not in rank_candidates(Ballot("t", twins), parse_rule_expression(DEFAULT_RULE)).said
+    )
 
 
-def test_who_votes_for_its_own_result_under_anothers_name_speaks_once() -> None:
-    """Two who agree and say so do not outweigh two who agree."""
-    one, other = {"result": "ab" * 16}, {"result": "cd" * 16}
-    quiet = (standing(A, **one), standing(B, **one))
-    loud = (standing(C, **other), standing("dd" * 32, **other))
+def test_authors_voting_for_their_identical_candidates_count_once() -> None:
+    """Two authors who also vote for each other do not outweigh two who only agree."""
+    item, other = {"result": "ab" * 16}, {"result": "cd" * 16}
+    quiet = (make_candidate(A, **item), make_candidate(B, **item))
+    loud = (make_candidate(C, **other), make_candidate("dd" * 32, **other))
     praised = (
-        msgspec.structs.replace(loud[0], votes=(votes(1, family="model:dd"),)),
-        msgspec.structs.replace(loud[1], votes=(votes(1, family="model:cc"),)),
+        msgspec.structs.replace(loud[0], votes=(make_tally(1, family="model:dd"),)),
+        msgspec.structs.replace(loud[1], votes=(make_tally(1, family="model:cc"),)),
     )
     for twins in (loud, praised):
-        found = choose(Ballot("t", (*quiet, *twins)), parse("voices"))
-        assert [place.by for place in found.places] == ["lot", "lot", "lot", "last"]
-    reader = votes(1, family="model:v")
+        outcome = rank_candidates(Ballot("t", (*quiet, *twins)), parse_rule_expression("voices"))
+        assert [place.by for place in outcome.places] == ["lot", "lot", "lot", "last"]
+    reader = make_tally(1, family="model:v")
     twice = [msgspec.structs.replace(each, votes=(reader,)) for each in quiet]
     once = (twice[0], quiet[1])
-    scores = [RULES["voices"].score(who, 0, NOBODY).keys[A] for who in (once, twice)]
+    scores = [RULES["voices"].score(who, 0, EMPTY_TRACK_RECORDS).keys[A] for who in (once, twice)]
     assert scores[0] == scores[1], "who reads both approves one result"
 
 
-def test_who_is_new_rejects_with_no_weight_but_decides_between_equals() -> None:
-    crowd = Votes(Voice("device", made_up=True), 3, 0, 3, 0, 150)
-    for refused in (A, B):
-        both = [standing(A), standing(B)]
+def test_newcomer_rejections_have_no_weight_but_break_ties() -> None:
+    crowd = VoteTally(VoterGroup("device", unverified=True), 3, 0, 3, 0, 150)
+    for rejected in (A, B):
+        both = [make_candidate(A), make_candidate(B)]
         both = [
-            msgspec.structs.replace(one, votes=(crowd,)) if one.id == refused else one
-            for one in both
+            msgspec.structs.replace(item, votes=(crowd,)) if item.id == rejected else item
+            for item in both
         ]
-        found = choose(Ballot("t", tuple(both)), parse(DEFAULT))
-        assert found.places[1].candidate.id == refused
-        assert found.places[0].why.endswith(" (new) (3 reject it)")
-    liked = standing(C, votes=(votes(1), crowd))
-    assert order(DEFAULT, liked, standing(B))[0] == C
+        outcome = rank_candidates(Ballot("t", tuple(both)), parse_rule_expression(DEFAULT_RULE))
+        assert outcome.places[1].candidate.id == rejected
+        assert outcome.places[0].reason.endswith(" (new) (3 reject it)")
+    liked = make_candidate(C, votes=(make_tally(1), crowd))
+    assert rank_ids(DEFAULT_RULE, liked, make_candidate(B))[0] == C
 
 
 @pytest.mark.parametrize(
     "expression",
     ["", "best", "checks >", "threshold", "threshold()", "size(2)", "ahead(-1)", "checks, size"],
 )
-def test_what_is_no_rule_is_refused_with_the_rules_there_are(expression: str) -> None:
+def test_invalid_rule_expression_is_rejected_with_the_available_rules(expression: str) -> None:
     with pytest.raises(WaggleError) as caught:
-        parse(expression)
+        parse_rule_expression(expression)
     assert caught.value.code == "invalid"
     assert "threshold(k)" in caught.value.next_step
-    assert DEFAULT in caught.value.next_step
+    assert DEFAULT_RULE in caught.value.next_step
 
 
-def test_parsing_gives_back_what_was_written() -> None:
-    assert " > ".join(map(str, parse(" threshold(3)>ahead(2) >  size "))) == (
+def test_rule_expression_round_trips() -> None:
+    assert " > ".join(map(str, parse_rule_expression(" threshold(3)>ahead(2) >  size "))) == (
         "threshold(3) > ahead(2) > size"
     )
-    assert " > ".join(map(str, parse(DEFAULT))) == DEFAULT
-    assert [*map(str, parse("calibrated"))] == ["voices"], "a name that the rule had before"
+    assert " > ".join(map(str, parse_rule_expression(DEFAULT_RULE))) == DEFAULT_RULE
+    assert [*map(str, parse_rule_expression("calibrated"))] == ["voices"], (
+        "a name that the rule had before"
+    )
 
 
-def test_an_author_supersedes_its_own_only() -> None:
-    own = standing(B, author="r/aa", supersedes=A)
-    found = choose(Ballot("t", (standing(A), own)), parse("size"))
-    assert [place.candidate.id for place in found.places] == [B]
-    assert [one.id for one in found.superseded] == [A]
-    foreign = standing(B, supersedes=A)
-    assert len(choose(Ballot("t", (standing(A), foreign)), parse("size")).places) == 2
+def test_author_can_supersede_only_its_own_candidate() -> None:
+    own = make_candidate(B, author="r/aa", supersedes=A)
+    outcome = rank_candidates(Ballot("t", (make_candidate(A), own)), parse_rule_expression("size"))
+    assert [place.candidate.id for place in outcome.places] == [B]
+    assert [item.id for item in outcome.superseded] == [A]
+    foreign = make_candidate(B, supersedes=A)
+    assert (
+        len(
+            rank_candidates(
+                Ballot("t", (make_candidate(A), foreign)), parse_rule_expression("size")
+            ).places
+        )
+        == 2
+    )
 
 
-def test_nothing_proposed_is_open() -> None:
-    found = choose(Ballot("t", ()), parse(DEFAULT))
-    assert (found.status, found.winner, found.places) == ("open", None, ())
+def test_task_without_candidates_is_open() -> None:
+    outcome = rank_candidates(Ballot("t", ()), parse_rule_expression(DEFAULT_RULE))
+    assert (outcome.status, outcome.winner, outcome.places) == ("open", None, ())
 
 
 def test_a_threshold_of_first_votes_decides() -> None:
-    both = (standing(A, votes=(votes(0, 2),)), standing(B, votes=(votes(2),)))
-    ballot, stages = Ballot("t", both), parse("threshold(2) > size")
-    leading = choose(ballot, stages, first_approvals={A: 1})
+    both = (make_candidate(A, votes=(make_tally(0, 2),)), make_candidate(B, votes=(make_tally(2),)))
+    ballot, stages = Ballot("t", both), parse_rule_expression("threshold(2) > size")
+    leading = rank_candidates(ballot, stages, first_approvals={A: 1})
     assert leading.status == "leading"
     assert leading.winner is both[1]
-    decided = choose(ballot, stages, first_approvals={A: 2})
+    decided = rank_candidates(ballot, stages, first_approvals={A: 2})
     assert decided.status == "decided"
     assert decided.winner is both[0]
     assert decided.said == "Decided: the electorate's first votes decided for it"
-    assert choose(ballot, stages, first_approvals={A: 2, B: 2}).status == "contested"
-    assert choose(ballot, stages, first_approvals={A: 2}, forked=True).status == "contested"
-    assert choose(ballot, parse("ahead(1)"), first_approvals={A: 9}).status == "leading"
-    assert choose(ballot, parse("threshold(0)"), first_approvals={}).status == "leading"
+    assert rank_candidates(ballot, stages, first_approvals={A: 2, B: 2}).status == "contested"
+    assert (
+        rank_candidates(ballot, stages, first_approvals={A: 2}, forked=True).status == "contested"
+    )
+    assert (
+        rank_candidates(ballot, parse_rule_expression("ahead(1)"), first_approvals={A: 9}).status
+        == "leading"
+    )
+    assert (
+        rank_candidates(ballot, parse_rule_expression("threshold(0)"), first_approvals={}).status
+        == "leading"
+    )
 
 
-def test_superseding_what_was_decided_does_not_undo_it() -> None:
-    newer = standing(B, author="r/aa", supersedes=A)
-    found = choose(Ballot("t", (standing(A), newer)), parse("threshold(1)"), first_approvals={A: 1})
-    assert found.status == "decided"
-    assert found.winner is not None
-    assert found.winner.id == A
+def test_superseding_a_decided_candidate_does_not_undo_the_decision() -> None:
+    newer = make_candidate(B, author="r/aa", supersedes=A)
+    outcome = rank_candidates(
+        Ballot("t", (make_candidate(A), newer)),
+        parse_rule_expression("threshold(1)"),
+        first_approvals={A: 1},
+    )
+    assert outcome.status == "decided"
+    assert outcome.winner is not None
+    assert outcome.winner.id == A
 
 
-def ruled(candidate: str | None, operator: str = "op", made: int = 5) -> RulingInForce:
+def make_ruling(candidate: str | None, operator: str = "op", made: int = 5) -> RulingInForce:
     return RulingInForce(candidate, "because", operator, made)
 
 
-def test_a_ruling_beats_every_rule() -> None:
-    one, two = standing(A, ruled=1), standing(B, ruled=-1, exams=PASSED)
-    found = choose(Ballot("t", (one, two), (ruled(A),)), parse("checks"))
-    assert found.status == "decided"
-    assert found.winner is one
-    assert (found.places[0].by, found.places[0].why) == ("ruling", "the operator ruled: because")
-
-
-def test_a_ruling_for_what_was_superseded_holds() -> None:
-    newer = standing(B, author="r/aa", supersedes=A)
-    found = choose(Ballot("t", (standing(A, ruled=1), newer), (ruled(A),)), parse("size"))
-    assert found.winner is not None
-    assert found.winner.id == A
-
-
-def test_equal_results_come_next_and_what_came_later_before_what_was_ruled_out() -> None:
-    other = "dd" * 32
-    standings = (
-        standing(A, ruled=-1, exams=PASSED),
-        standing(B, ruled=1, result="ab" * 16),
-        standing(C, ruled=0),
-        standing(other, ruled=1, result="ab" * 16, exams=PASSED),
+def test_a_ruling_heartbeats_every_rule() -> None:
+    item, two = make_candidate(A, ruled=1), make_candidate(B, ruled=-1, exams=PASSED)
+    outcome = rank_candidates(
+        Ballot("t", (item, two), (make_ruling(A),)), parse_rule_expression("checks")
     )
-    assert order("checks", *standings, rulings=(ruled(B),)) == [B, other, C, A]
+    assert outcome.status == "decided"
+    assert outcome.winner is item
+    assert (outcome.places[0].by, outcome.places[0].reason) == (
+        "ruling",
+        "the operator ruled: because",
+    )
 
 
-def test_none_so_far_rules_out_what_was_there_and_not_what_comes() -> None:
-    old = standing(A, ruled=-1, exams=PASSED)
-    found = choose(Ballot("t", (old,), (ruled(None),)), parse("checks"))
-    assert (found.status, found.winner) == ("decided", None)
-    assert found.places[0].by == RULED_OUT
-    fresh = standing(B)
-    found = choose(Ballot("t", (old, fresh), (ruled(None),)), parse("checks"))
-    assert found.status == "leading"
-    assert found.winner is fresh
-    assert "ruling" in found.places[0].by
+def test_ruling_for_a_superseded_candidate_still_applies() -> None:
+    newer = make_candidate(B, author="r/aa", supersedes=A)
+    outcome = rank_candidates(
+        Ballot("t", (make_candidate(A, ruled=1), newer), (make_ruling(A),)),
+        parse_rule_expression("size"),
+    )
+    assert outcome.winner is not None
+    assert outcome.winner.id == A
 
 
-def test_a_ruling_for_what_is_not_here_lets_nothing_else_win() -> None:
-    found = choose(Ballot("t", (standing(A, ruled=-1),), (ruled(B),)), parse("checks"))
-    assert (found.status, found.winner) == ("decided", None)
-    assert "not here" in found.places[0].why
+def test_identical_then_newer_candidates_rank_above_ruled_out_ones() -> None:
+    other = "dd" * 32
+    candidates = (
+        make_candidate(A, ruled=-1, exams=PASSED),
+        make_candidate(B, ruled=1, result="ab" * 16),
+        make_candidate(C, ruled=0),
+        make_candidate(other, ruled=1, result="ab" * 16, exams=PASSED),
+    )
+    assert rank_ids("checks", *candidates, rulings=(make_ruling(B),)) == [B, other, C, A]
 
 
-def test_operators_who_disagree_contest_and_the_latest_leads() -> None:
-    both = (standing(A, ruled=-1), standing(B, ruled=1))
-    rulings = (ruled(B, "op2", 9), ruled(A, "op1", 5))
-    found = choose(Ballot("t", both, rulings), parse("size"))
-    assert found.status == "contested"
-    assert found.winner is both[1]
-    agreed = (ruled(B, "op2", 9), ruled(B, "op1", 5))
-    assert choose(Ballot("t", both, agreed), parse("size")).status == "decided"
+def test_ruling_for_none_applies_only_to_earlier_candidates() -> None:
+    old = make_candidate(A, ruled=-1, exams=PASSED)
+    outcome = rank_candidates(
+        Ballot("t", (old,), (make_ruling(None),)), parse_rule_expression("checks")
+    )
+    assert (outcome.status, outcome.winner) == ("decided", None)
+    assert outcome.places[0].by == RULED_OUT
+    fresh = make_candidate(B)
+    outcome = rank_candidates(
+        Ballot("t", (old, fresh), (make_ruling(None),)), parse_rule_expression("checks")
+    )
+    assert outcome.status == "leading"
+    assert outcome.winner is fresh
+    assert "ruling" in outcome.places[0].by
+
+
+def test_ruling_for_an_unknown_candidate_leaves_no_winner() -> None:
+    outcome = rank_candidates(
+        Ballot("t", (make_candidate(A, ruled=-1),), (make_ruling(B),)),
+        parse_rule_expression("checks"),
+    )
+    assert (outcome.status, outcome.winner) == ("decided", None)
+    assert "not here" in outcome.places[0].reason
+
+
+def test_conflicting_operators_contest_the_task_and_the_latest_leads() -> None:
+    both = (make_candidate(A, ruled=-1), make_candidate(B, ruled=1))
+    rulings = (make_ruling(B, "op2", 9), make_ruling(A, "op1", 5))
+    outcome = rank_candidates(Ballot("t", both, rulings), parse_rule_expression("size"))
+    assert outcome.status == "contested"
+    assert outcome.winner is both[1]
+    agreed = (make_ruling(B, "op2", 9), make_ruling(B, "op1", 5))
+    assert (
+        rank_candidates(Ballot("t", both, agreed), parse_rule_expression("size")).status
+        == "decided"
+    )

@@ -1,4 +1,4 @@
-"""What voices are worth: the reference cases of the rule, and its laws."""
+"""Voter weights, checked against reference cases."""
 
 from __future__ import annotations
 
@@ -8,44 +8,44 @@ from typing import Any
 
 import pytest
 
-from waggle.choice.voices import ONE, Source, Totals, weigh
+from waggle.choice.voices import ONE, OutcomeTotals, VoterHistory, compute_weights
 
 CASES = json.loads((Path(__file__).parent / "voices.json").read_text(encoding="utf-8"))
-NEAR = 64
-"""Logarithms may be rounded otherwise."""
+TOLERANCE = 64
+"""Logarithms may be rounded differently."""
 
 
-def places(case: dict[str, Any]) -> list[tuple[str, int]]:
-    """Give a case's results with what their voices are worth, the best first."""
+def rank_case(case: dict[str, Any]) -> list[tuple[str, int]]:
+    """Return a case's candidates with their weighted support, best first."""
     bits = {"judged", "refused"}
-    told: list[dict[str, Any]] = [
-        {key: [x == "1" for x in v] if key in bits else v for key, v in one.items()}
-        for one in case["sources"]
+    fields: list[dict[str, Any]] = [
+        {key: [x == "1" for x in v] if key in bits else v for key, v in item.items()}
+        for item in case["sources"]
     ]
-    sources = [Source(**one) for one in told]
-    known = [(task, frozenset(filter(None, [right]))) for task, right in case["known"]]
-    weights = weigh(sources, Totals(*case["space"]), known)
+    sources = [VoterHistory(**item) for item in fields]
+    judged_tasks = [(task, frozenset(filter(None, [right]))) for task, right in case["known"]]
+    weights = compute_weights(sources, OutcomeTotals(*case["space"]), judged_tasks)
     pro: dict[str, set[int]] = {}
     con: dict[str, set[int]] = {}
-    for voice, result in enumerate(case["results"]):
+    for voter, result in enumerate(case["results"]):
         if result is not None:
-            pro.setdefault(result, set()).add(voice)
-    for voice, result, approves in case["votes"]:
+            pro.setdefault(result, set()).add(voter)
+    for voter, result, approves in case["votes"]:
         if approves:
-            pro.setdefault(result, set()).add(voice)
-        elif case["results"][voice] is None:
-            con.setdefault(result, set()).add(voice)
-    worth = {
-        result: weights.worth([(voice, ONE) for voice in who])
-        + weights.against([(voice, ONE) for voice in con.get(result, ())])
-        for result, who in pro.items()
+            pro.setdefault(result, set()).add(voter)
+        elif case["results"][voter] is None:
+            con.setdefault(result, set()).add(voter)
+    scores = {
+        result: weights.weigh_approvals([(voter, ONE) for voter in voters])
+        + weights.weigh_rejections([(voter, ONE) for voter in con.get(result, ())])
+        for result, voters in pro.items()
     }
-    return sorted(worth.items(), key=lambda one: (-one[1], one[0]))
+    return sorted(scores.items(), key=lambda item: (-item[1], item[0]))
 
 
 @pytest.mark.parametrize("case", CASES, ids=[case["name"] for case in CASES])
-def test_a_reference_case(case: dict[str, Any]) -> None:
-    found = places(case)
-    assert [result for result, _ in found] == [result for result, _ in case["order"]]
-    for (_, worth), (_, expected) in zip(found, case["order"], strict=True):
-        assert abs(worth - expected) <= NEAR
+def test_weights_match_the_reference_case(case: dict[str, Any]) -> None:
+    ranking = rank_case(case)
+    assert [result for result, _ in ranking] == [result for result, _ in case["order"]]
+    for (_, score), (_, expected) in zip(ranking, case["order"], strict=True):
+        assert abs(score - expected) <= TOLERANCE

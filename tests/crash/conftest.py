@@ -1,4 +1,4 @@
-"""What the crash tests did and found; tests/conftest.py sums it up at the end of the run."""
+"""Tallies of the crash tests, which tests/conftest.py prints at the end of the run."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from collections.abc import Iterator
 import pytest
 
 PROPERTY = "tally: crash safety"
-"""Under which name reports carry the counts; tests/conftest.py sums them up."""
+"""The name of the report property that carries the counts."""
 
 
 @pytest.fixture
 def tally(request: pytest.FixtureRequest) -> Iterator[Counter[str]]:
-    """Counts that a test hands to the summary, whether it passes or fails."""
+    """Yield counters that are added to the summary whether the test passes or fails."""
     counts: Counter[str] = Counter()
     yield counts
     request.node.user_properties.append((PROPERTY, dict(counts)))

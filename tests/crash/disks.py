@@ -1,4 +1,4 @@
-"""Disks that tests may fill, freeze and cut off: loop images and small file systems in memory."""
+"""Loop images and small tmpfs file systems that tests can fill, freeze and power off."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ import pytest
 MIB = 1 << 20
 
 
-def need(*programs: str) -> None:
-    """Skip, and say so, where mounting is not possible."""
+def require_mount_support(*programs: str) -> None:
+    """Skip the test if mounting is impossible or one of `programs` is missing."""
     if sys.platform != "linux":
         pytest.skip("mounting needs Linux")
     if os.geteuid() != 0:
@@ -27,71 +27,71 @@ def need(*programs: str) -> None:
 
 
 @contextmanager
-def mounted(point: str, *options: str) -> Iterator[str]:
-    """Mount at a new folder; skip where the system forbids it."""
-    os.makedirs(point)
-    done = subprocess.run(["mount", *options, point], capture_output=True, check=False)
-    if done.returncode:
-        pytest.skip(f"cannot mount here: {done.stderr.decode().strip()}")
+def mount_temporarily(mount_point: str, *options: str) -> Iterator[str]:
+    """Mount at a new directory, or skip the test if the system forbids it."""
+    os.makedirs(mount_point)
+    completed = subprocess.run(["mount", *options, mount_point], capture_output=True, check=False)
+    if completed.returncode:
+        pytest.skip(f"cannot mount here: {completed.stderr.decode().strip()}")
     try:
-        yield point
+        yield mount_point
     finally:
-        subprocess.run(["umount", "--lazy", point], check=True)
+        subprocess.run(["umount", "--lazy", mount_point], check=True)
 
 
 @contextmanager
-def memory(point: str, size: int) -> Iterator[str]:
-    """A file system of `size` bytes in memory."""
-    need()
-    with mounted(point, "-t", "tmpfs", "-o", f"size={size}", "tmpfs"):
-        yield point
+def mount_tmpfs(mount_point: str, size: int) -> Iterator[str]:
+    """Mount an in-memory file system of `size` bytes."""
+    require_mount_support()
+    with mount_temporarily(mount_point, "-t", "tmpfs", "-o", f"size={size}", "tmpfs"):
+        yield mount_point
 
 
 def make_image(path: str, size: int) -> str:
-    """An ext4 image of `size` bytes; its journal writes nothing by itself for an hour."""
-    need("mkfs.ext4", "losetup")
+    """Create an ext4 image of `size` bytes and return its path."""
+    require_mount_support("mkfs.ext4", "losetup")
     with open(path, "wb") as file:
         file.truncate(size)
-    done = subprocess.run(["mkfs.ext4", "-q", "-F", path], capture_output=True, check=False)
-    assert done.returncode == 0, done.stderr.decode()
+    completed = subprocess.run(["mkfs.ext4", "-q", "-F", path], capture_output=True, check=False)
+    assert completed.returncode == 0, completed.stderr.decode()
     return path
 
 
 @contextmanager
-def image(path: str, point: str) -> Iterator[str]:
-    """Mount an image; what no one syncs stays in memory for far longer than a test runs.
+def mount_image(path: str, mount_point: str) -> Iterator[str]:
+    """Mount an image so that unsynced data stays in memory for much longer than a test runs.
 
-    `commit=3600` keeps ext4's journal from committing by the clock; the kernel writes dirty pages
-    back after 30 s (vm.dirty_expire_centisecs). Barriers stay on.
+    `commit=3600` disables ext4's periodic journal commit, and the kernel writes dirty pages back
+    only after 30 s (vm.dirty_expire_centisecs). Write barriers stay enabled.
     """
-    with mounted(point, "-o", "loop,commit=3600,noatime", path):
-        yield point
+    with mount_temporarily(mount_point, "-o", "loop,commit=3600,noatime", path):
+        yield mount_point
 
 
-def copy_frozen(path: str, to: str) -> str:
-    """Copy an image that nobody writes to: what has reached the device, and nothing else.
+def copy_idle_image(path: str, destination: str) -> str:
+    """Copy an idle image, capturing only what has reached the device.
 
-    The copy is compared and taken again until it is of one moment.
+    The copy is repeated until it matches the source, so that it is a consistent snapshot.
     """
     for _ in range(20):
-        subprocess.run(["cp", "--sparse=always", path, to], check=True)
-        if filecmp.cmp(path, to, shallow=False):
-            return to
+        subprocess.run(["cp", "--sparse=always", path, destination], check=True)
+        if filecmp.cmp(path, destination, shallow=False):
+            return destination
     raise AssertionError("the image keeps changing although its writer is stopped")
 
 
-def fill(folder: str) -> str:
-    """Write a file until the disk is full to the last block; give its path."""
-    path = os.path.join(folder, "ballast")
+def fill_disk(directory: str) -> str:
+    """Write a file until the disk is completely full, and return its path."""
+    path = os.path.join(directory, "ballast")
     with open(path, "ab", buffering=0) as file:
         for size in (MIB, 4096, 1):
             _write_until_full(file.fileno(), b"\0" * size)
     return path
 
 
-def _write_until_full(handle: int, block: bytes) -> None:
+def _write_until_full(fd: int, block: bytes) -> None:
     while True:
         try:
-            os.write(handle, block)
+            os.write(fd, block)
         except OSError:
             return

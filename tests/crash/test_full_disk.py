@@ -1,4 +1,4 @@
-"""A full disk: the error is definite, nothing is torn, and it goes on once there is space."""
+"""On a full disk, errors are definite, nothing is corrupted, and work resumes once there is room."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.crash.disks import MIB, fill, image, make_image, memory
-from tests.crash.harness import examine, new_store, open_space
+from tests.crash.disks import MIB, fill_disk, make_image, mount_image, mount_tmpfs
+from tests.crash.harness import create_store, open_space, verify_recovery
 
 from waggle.base.errors import WaggleError
 from waggle.faces import library
-from waggle.history.seal import PHASES
+from waggle.history.seal import CRASH_POINTS
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
@@ -26,125 +26,127 @@ PROMPT = "x" * 8000
 
 @pytest.fixture(params=["tmpfs", "ext4"])
 def disk(request: pytest.FixtureRequest, tmp_path: Path) -> object:
-    """The folder of a small file system."""
-    point = str(tmp_path / "small")
+    """Yield the mount point of a small file system."""
+    mount_point = str(tmp_path / "small")
     if request.param == "tmpfs":
-        with memory(point, 12 * MIB):
-            yield point
+        with mount_tmpfs(mount_point, 12 * MIB):
+            yield mount_point
     else:
-        with image(make_image(str(tmp_path / "disk"), 24 * MIB), point):
-            yield point
+        with mount_image(make_image(str(tmp_path / "disk"), 24 * MIB), mount_point):
+            yield mount_point
 
 
-def draft(key: str) -> Draft:
+def make_draft(key: str) -> Draft:
     return Draft(body=TaskAdd(title=key, prompt=PROMPT), key=key)
 
 
-def append_until_refused(space: LocalSpace, name: str, acked: dict[str, str]) -> WaggleError:
+def append_until_full(space: LocalSpace, name: str, acked: dict[str, str]) -> WaggleError:
     for number in range(10_000):
         try:
-            acked[f"{name}{number}"] = space.append(draft(f"{name}{number}"), ANN).id
+            acked[f"{name}{number}"] = space.append(make_draft(f"{name}{number}"), ANN).id
         except WaggleError as error:
             return error
     raise AssertionError("a full disk took 10,000 entries")
 
 
-def test_an_append_to_a_full_disk_did_not_happen(disk: str, tally: Counter[str]) -> None:
-    folder = new_store(f"{disk}/repository")
+def test_append_on_full_disk_fails_definitely(disk: str, tally: Counter[str]) -> None:
+    directory = create_store(f"{disk}/repository")
     acked: dict[str, str] = {}
-    with open_space(folder) as space:
-        acked["first"] = space.append(draft("first"), ANN).id
-        space.seal()
-        ballast = fill(disk)
-        error = append_until_refused(space, "full", acked)
+    with open_space(directory) as space:
+        acked["first"] = space.append(make_draft("first"), ANN).id
+        space.commit_journal()
+        ballast = fill_disk(disk)
+        error = append_until_full(space, "full", acked)
         assert error.code == "environment", f"{error.code}: {error}"
         assert error.kind.definite
-        assert len(space.journal.read(space.name, 0)) == len(acked)
+        assert len(space.journal.read_entries(space.name, 0)) == len(acked)
         os.remove(ballast)
         refused = f"full{len(acked) - 1}"
-        acked[refused] = space.append(draft(refused), ANN).id
-    examine(folder, [acked], tally)
+        acked[refused] = space.append(make_draft(refused), ANN).id
+    verify_recovery(directory, [acked], tally)
     tally["full disks: append"] += 1
 
 
-def test_a_store_opens_on_a_full_disk_or_says_why(disk: str, tally: Counter[str]) -> None:
-    folder = new_store(f"{disk}/repository")
-    with open_space(folder) as space:
-        acked = {"first": space.append(draft("first"), ANN).id}
-    ballast = fill(disk)
-    with pytest.raises(WaggleError) as refused, open_space(folder) as space:
-        raise append_until_refused(space, "full", acked)
+def test_opening_on_full_disk_succeeds_or_reports_why(disk: str, tally: Counter[str]) -> None:
+    directory = create_store(f"{disk}/repository")
+    with open_space(directory) as space:
+        acked = {"first": space.append(make_draft("first"), ANN).id}
+    ballast = fill_disk(disk)
+    with pytest.raises(WaggleError) as refused, open_space(directory) as space:
+        raise append_until_full(space, "full", acked)
     assert refused.value.code == "environment", f"{refused.value.code}: {refused.value}"
     os.remove(ballast)
-    examine(folder, [acked], tally)
+    verify_recovery(directory, [acked], tally)
     tally["full disks: opening"] += 1
 
 
-def test_a_full_disk_can_be_read_from(disk: str, tally: Counter[str]) -> None:
-    folder = new_store(f"{disk}/repository")
-    with open_space(folder) as space:
-        space.append(draft("folded"), ANN)
-        space.fresh()
-        space.append(draft("not folded yet"), ANN)
-        ballast = fill(disk)
-        # While another has it open, as a node does, and then while nobody has.
-        assert "not folded yet" in waggle(folder, "task", "list").stdout
-    listed = waggle(folder, "task", "list")
+def test_full_disk_is_readable(disk: str, tally: Counter[str]) -> None:
+    directory = create_store(f"{disk}/repository")
+    with open_space(directory) as space:
+        space.append(make_draft("folded"), ANN)
+        space.refresh_view()
+        space.append(make_draft("not folded yet"), ANN)
+        ballast = fill_disk(disk)
+        # First while another process has it open, as a sync daemon would, and then while none has.
+        assert "not folded yet" in run_waggle(directory, "task", "list").stdout
+    listed = run_waggle(directory, "task", "list")
     assert listed.returncode == 0
     assert "  folded" in listed.stdout
     assert "not folded yet" in listed.stdout
     assert "is the disk full?" in listed.stderr
-    for words in (["status"], ["choose"], ["prime"], ["members"]):
-        assert waggle(folder, *words).returncode == 0, words
-    doctor = waggle(folder, "doctor").stdout
+    for args in (["status"], ["choose"], ["prime"], ["members"]):
+        assert run_waggle(directory, *args).returncode == 0, args
+    doctor = run_waggle(directory, "doctor").stdout
     assert doctor.count("\nerror ") == 1, doctor
-    refused = waggle(folder, "task", "add", "new")
+    refused = run_waggle(directory, "task", "add", "new")
     assert refused.returncode == 7
     assert "nothing was appended" in refused.stderr
     os.remove(ballast)
-    assert waggle(folder, "task", "add", "new").returncode == 0
-    assert waggle(folder, "task", "list").stderr == ""
+    assert run_waggle(directory, "task", "add", "new").returncode == 0
+    assert run_waggle(directory, "task", "list").stderr == ""
     tally["full disks: reading"] += 1
 
 
-def test_the_doctor_knows_all_disks_that_waggle_writes_to(
+def test_doctor_checks_every_disk_that_waggle_writes_to(
     tmp_path: Path, tally: Counter[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    folder = new_store(str(tmp_path / "repository"))
-    with memory(str(tmp_path / "home"), 12 * MIB) as home:
+    directory = create_store(str(tmp_path / "repository"))
+    with mount_tmpfs(str(tmp_path / "home"), 12 * MIB) as home:
         monkeypatch.delenv("XDG_CACHE_HOME", raising=False)
         monkeypatch.delenv("WAGGLE_WORKTREES", raising=False)
         monkeypatch.setenv("HOME", home)
-        assert f"of the folders of agents and tests, {home}" in waggle(folder, "doctor").stdout
+        assert (
+            f"of the folders of agents and tests, {home}" in run_waggle(directory, "doctor").stdout
+        )
     tally["full disks: doctor"] += 1
 
 
-def test_a_disk_that_takes_no_writes_can_be_read_from(tmp_path: Path, tally: Counter[str]) -> None:
-    """Also where the last one closed the store well, so that its journal has no log beside it."""
-    with memory(str(tmp_path / "small"), 12 * MIB) as point:
-        folder = new_store(f"{point}/repository")
-        with open_space(folder) as space:
-            space.append(draft("folded"), ANN)
-            space.fresh()
-        subprocess.run(["mount", "-o", "remount,ro", point], check=True)
-        for words in (["task", "list"], ["prime"], ["status"]):
-            assert waggle(folder, *words).returncode == 0, words
-        refused = waggle(folder, "task", "add", "new")
+def test_read_only_disk_is_readable(tmp_path: Path, tally: Counter[str]) -> None:
+    """This includes a cleanly closed store, whose journal has no write-ahead log."""
+    with mount_tmpfs(str(tmp_path / "small"), 12 * MIB) as mount_point:
+        directory = create_store(f"{mount_point}/repository")
+        with open_space(directory) as space:
+            space.append(make_draft("folded"), ANN)
+            space.refresh_view()
+        subprocess.run(["mount", "-o", "remount,ro", mount_point], check=True)
+        for args in (["task", "list"], ["prime"], ["status"]):
+            assert run_waggle(directory, *args).returncode == 0, args
+        refused = run_waggle(directory, "task", "add", "new")
         assert refused.returncode == 7
         assert "nothing was appended" in refused.stderr
-        with library.open(folder) as shown:
-            assert [task.title for task in shown.task.list().tasks] == ["folded"]
+        with library.open(directory) as api_space:
+            assert [task.title for task in api_space.task.list().tasks] == ["folded"]
             with pytest.raises(WaggleError, match="nothing was appended"):
-                shown.task.add("new")
-        doctor = waggle(folder, "doctor").stdout
+                api_space.task.add("new")
+        doctor = run_waggle(directory, "doctor").stdout
         assert doctor.count("\nerror ") == 1, doctor
     tally["disks without writes: reading"] += 1
 
 
-def waggle(folder: str, *words: str) -> subprocess.CompletedProcess[str]:
+def run_waggle(directory: str, *args: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "waggle", *words],
-        cwd=folder,
+        [sys.executable, "-m", "waggle", *args],
+        cwd=directory,
         env={**os.environ, "WAGGLE_AGENT": "ann"},
         capture_output=True,
         text=True,
@@ -153,51 +155,55 @@ def waggle(folder: str, *words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_a_nearly_full_disk_tells_what_is_in_the_log(disk: str, tally: Counter[str]) -> None:
-    """The journal takes an entry where the view, or git, has no room for what follows of it."""
-    folder = new_store(f"{disk}/repository")
-    waggle(folder, "task", "add", "first")
-    for words in (["join"], ["publish", "--text", "x"], ["task", "add", "one"]):
+def test_nearly_full_disk_reports_whether_entry_was_appended(
+    disk: str, tally: Counter[str]
+) -> None:
+    """The journal may accept an entry although the view or git has no room for it."""
+    directory = create_store(f"{disk}/repository")
+    run_waggle(directory, "task", "add", "first")
+    for args in (["join"], ["publish", "--text", "x"], ["task", "add", "one"]):
         for free in (8, 32, 48, 64):
-            before = waggle(folder, "log", "--limit", "0").stdout.count("\n")
-            ballast = fill(disk)
+            before = run_waggle(directory, "log", "--limit", "0").stdout.count("\n")
+            ballast = fill_disk(disk)
             os.truncate(ballast, os.path.getsize(ballast) - free * 1024)
-            done = waggle(folder, *words)
+            completed = run_waggle(directory, *args)
             os.remove(ballast)
-            is_there = waggle(folder, "log", "--limit", "0").stdout.count("\n") > before
-            assert is_there == (done.returncode in {0, 8}), done
-            assert is_there == ("nothing was appended" not in done.stderr), done
-            assert ("it is in the log as" in done.stderr) == (done.returncode == 8), done
+            was_appended = run_waggle(directory, "log", "--limit", "0").stdout.count("\n") > before
+            assert was_appended == (completed.returncode in {0, 8}), completed
+            assert was_appended == ("nothing was appended" not in completed.stderr), completed
+            assert ("it is in the log as" in completed.stderr) == (completed.returncode == 8), (
+                completed
+            )
     tally["nearly full disks: writing"] += 1
 
 
-@pytest.mark.parametrize("phase", PHASES[:-1])
-def test_sealing_on_a_full_disk_can_be_repeated(phase: str, disk: str, tally: Counter[str]) -> None:
-    folder = new_store(f"{disk}/repository")
-    with open_space(folder) as space:
-        acked = {"first": space.append(draft("first"), ANN).id}
-        space.seal()
-        acked["second"] = space.append(draft("second"), ANN).id
+@pytest.mark.parametrize("phase", CRASH_POINTS[:-1])
+def test_commit_on_full_disk_can_be_retried(phase: str, disk: str, tally: Counter[str]) -> None:
+    directory = create_store(f"{disk}/repository")
+    with open_space(directory) as space:
+        acked = {"first": space.append(make_draft("first"), ANN).id}
+        space.commit_journal()
+        acked["second"] = space.append(make_draft("second"), ANN).id
         filled: list[str] = []
-        space.outside.reached = _at(phase, lambda: filled.append(fill(disk)))
+        space.runtime.on_crash_point = _run_at_phase(phase, lambda: filled.append(fill_disk(disk)))
         try:
-            space.seal()
+            space.commit_journal()
         except WaggleError as error:
-            assert error.code == "environment", f"{error.code}: {error}"  # noqa: PT017 - it may also pass
+            assert error.code == "environment", f"{error.code}: {error}"  # noqa: PT017 - it may also succeed
             tally["full disks: sealing refused"] += 1
-        space.outside.reached = lambda _phase: None
+        space.runtime.on_crash_point = lambda _phase: None
         assert filled, f"{phase} was not reached"
         os.remove(filled[0])
-    examine(folder, [acked], tally)
+    verify_recovery(directory, [acked], tally)
     tally["full disks: sealing"] += 1
 
 
-def _at(phase: str, act: Callable[[], None]) -> Callable[[str], None]:
-    return lambda reached: act() if reached == phase else None
+def _run_at_phase(phase: str, action: Callable[[], None]) -> Callable[[str], None]:
+    return lambda current_phase: action() if current_phase == phase else None
 
 
 @pytest.mark.parametrize(
-    ("words", "status"),
+    ("args", "status"),
     [
         ("task list", 0),
         ("task add x", 7),
@@ -206,15 +212,15 @@ def _at(phase: str, act: Callable[[], None]) -> Callable[[str], None]:
         ("doctor", 8),
     ],
 )
-def test_a_disk_that_is_read_only_is_no_defect_of_ours(
-    tmp_path: Path, words: str, status: int
+def test_read_only_disk_is_not_reported_as_internal_error(
+    tmp_path: Path, args: str, status: int
 ) -> None:
-    point = str(tmp_path / "small")
-    with memory(point, 12 * MIB):
-        folder = new_store(f"{point}/repository")
-        subprocess.run(["mount", "-o", "remount,ro", point], check=True)
-        asked = [sys.executable, "-m", "waggle", *words.split()]
-        done = subprocess.run(asked, cwd=folder, capture_output=True, text=True, check=False)
-    assert done.returncode == status, done
-    assert "report" not in done.stderr
-    assert "cannot be written" in done.stdout or words != "doctor"
+    mount_point = str(tmp_path / "small")
+    with mount_tmpfs(mount_point, 12 * MIB):
+        directory = create_store(f"{mount_point}/repository")
+        subprocess.run(["mount", "-o", "remount,ro", mount_point], check=True)
+        argv = [sys.executable, "-m", "waggle", *args.split()]
+        completed = subprocess.run(argv, cwd=directory, capture_output=True, text=True, check=False)
+    assert completed.returncode == status, completed
+    assert "report" not in completed.stderr
+    assert "cannot be written" in completed.stdout or args != "doctor"

@@ -1,7 +1,8 @@
-"""`git gc --prune=now` in a loop beside a writer: nothing is lost, frames are mended.
+"""Nothing is lost when `git gc --prune=now` runs in a loop next to a writer.
 
-git itself does not promise this: what no ref holds yet may go at any moment. The journal keeps
-the newest frame, and `Objects.keep` holds a carried commit until its frame does.
+Git does not guarantee this, because it may prune unreferenced objects at any time. The journal
+keeps the newest segment, and `Objects.pin_commits` protects an attached commit until its segment
+does.
 """
 
 from __future__ import annotations
@@ -15,7 +16,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.crash.harness import examine, git, new_store, open_space, own_ref, writing
+from tests.crash.harness import (
+    create_store,
+    get_own_ref,
+    git,
+    open_space,
+    start_writer,
+    verify_recovery,
+)
 from tests.crash.writer import Job
 
 from waggle.base.errors import WaggleError
@@ -30,112 +38,112 @@ ANN = Agent(name="ann")
 
 
 class Collector(threading.Thread):
-    """Runs `git gc --prune=now` until it is stopped; counts how often git was done with it."""
+    """Runs `git gc --prune=now` until it is stopped, and counts the successful runs."""
 
-    def __init__(self, folder: str) -> None:
+    def __init__(self, directory: str) -> None:
         super().__init__()
-        self.folder = folder
-        self.done = 0
-        self.refused: list[str] = []
-        self.enough = threading.Event()
+        self.directory = directory
+        self.run_count = 0
+        self.failures: list[str] = []
+        self.stop_event = threading.Event()
 
     def run(self) -> None:
-        while not self.enough.is_set():
+        while not self.stop_event.is_set():
             gc = subprocess.run(
-                ["git", "-C", self.folder, "gc", "--quiet", "--prune=now"],
+                ["git", "-C", self.directory, "gc", "--quiet", "--prune=now"],
                 capture_output=True,
                 check=False,
             )
             if gc.returncode:
-                self.refused.append(gc.stderr.decode())
+                self.failures.append(gc.stderr.decode())
             else:
-                self.done += 1
+                self.run_count += 1
 
 
 @contextmanager
-def collecting(folder: str) -> Iterator[Collector]:
-    collector = Collector(folder)
+def run_gc_loop(directory: str) -> Iterator[Collector]:
+    collector = Collector(directory)
     collector.start()
     try:
         yield collector
     finally:
-        collector.enough.set()
+        collector.stop_event.set()
         collector.join()
 
 
-def test_entries_survive_collections(memory: Path, tally: Counter[str]) -> None:
-    folder = new_store(str(memory))
-    job = Job(folder=folder, name="writer", entries=1_000_000, seal_every=3)
-    with collecting(folder) as collector, writing(job) as writer:
-        while collector.done < COLLECTIONS:
+def test_entries_survive_concurrent_gc(tmpfs_path: Path, tally: Counter[str]) -> None:
+    directory = create_store(str(tmpfs_path))
+    job = Job(directory=directory, name="writer", entries=1_000_000, commit_every=3)
+    with run_gc_loop(directory) as collector, start_writer(job) as writer:
+        while collector.run_count < COLLECTIONS:
             count = len(writer.acked)
             writer.read_until(count + 1)
         writer.kill()
-        writer.end()
-    tally["git gc --prune=now beside a writer"] += collector.done
+        writer.wait()
+    tally["git gc --prune=now beside a writer"] += collector.run_count
     tally["entries acknowledged beside git gc"] += len(writer.acked)
     assert not writer.errors, writer.errors
-    examine(folder, [writer.acked], tally)
+    verify_recovery(directory, [writer.acked], tally)
 
 
-def test_no_entry_leaves_the_journal_while_git_gc_is_at_work(
-    memory: Path, tally: Counter[str]
-) -> None:
-    """It may not have seen the frame's ref, and take the frame after it was read back."""
-    folder = new_store(str(memory))
-    pid = Path(folder, ".git", "gc.pid")
+def test_journal_is_not_trimmed_while_gc_is_running(tmpfs_path: Path, tally: Counter[str]) -> None:
+    """The gc may not have seen the segment's ref, and could prune it after it was verified."""
+    directory = create_store(str(tmpfs_path))
+    pid = Path(directory, ".git", "gc.pid")
     acked: dict[str, str] = {}
 
-    def add_and_seal(title: str) -> list[int]:
+    def add_and_commit(title: str) -> list[int]:
         acked[title] = space.append(Draft(body=TaskAdd(title=title)), ANN).id
-        space.seal()
-        return [seq for seq, _, _ in space.journal.read(space.name, 0)]
+        space.commit_journal()
+        return [seq for seq, _, _ in space.journal.read_entries(space.name, 0)]
 
-    with open_space(folder) as space:
-        add_and_seal("a")
+    with open_space(directory) as space:
+        add_and_commit("a")
         pid.write_text(f"{os.getpid()} {socket.gethostname()}")
-        assert add_and_seal("b") == [1, 2]
-        assert add_and_seal("c") == [1, 2, 3]
-        with subprocess.Popen(["git", "version"], stdout=subprocess.PIPE) as gone:
-            gone.communicate()
-        pid.write_text(f"{gone.pid} {socket.gethostname()}")
-        assert add_and_seal("d") == [4]
-    examine(folder, [acked], tally)
+        assert add_and_commit("b") == [1, 2]
+        assert add_and_commit("c") == [1, 2, 3]
+        with subprocess.Popen(["git", "version"], stdout=subprocess.PIPE) as finished:
+            finished.communicate()
+        pid.write_text(f"{finished.pid} {socket.gethostname()}")
+        assert add_and_commit("d") == [4]
+    verify_recovery(directory, [acked], tally)
 
 
-def publish(space: LocalSpace, folder: str, number: int, task: str) -> tuple[str, str, int]:
-    """A candidate commit that no branch holds; give its entry, its id, and how often gc won."""
+def publish_commit(
+    space: LocalSpace, directory: str, number: int, task: str
+) -> tuple[str, str, int]:
+    """Publish an unreferenced commit. Return the entry, the commit and how often gc pruned it."""
     for lost in range(100):
         text = f"answer {number}, attempt {lost}"
         try:
-            blob = git(folder, "hash-object", "-w", "--stdin", data=text.encode())
-            tree = git(folder, "mktree", data=f"100644 blob {blob}\ta.txt\n".encode())
-            commit = git(folder, "commit-tree", tree, "-m", text)
-            space.objects.keep([commit])
+            blob = git(directory, "hash-object", "-w", "--stdin", data=text.encode())
+            tree = git(directory, "mktree", data=f"100644 blob {blob}\ta.txt\n".encode())
+            commit = git(directory, "commit-tree", tree, "-m", text)
+            space.objects.pin_commits([commit])
         except (AssertionError, WaggleError):
-            continue  # gc took it before anyone was told that it is there
+            continue  # gc pruned it before it was acknowledged
         body = Candidate(task=task, commit=commit, result=tree, size=number)
         return space.append(Draft(body=body, commits=(commit,)), ANN).id, commit, lost
     raise AssertionError("gc won 100 times in a row")
 
 
-def test_carried_commits_survive_collections(memory: Path, tally: Counter[str]) -> None:
-    folder = new_store(str(memory))
+def test_attached_commits_survive_concurrent_gc(tmpfs_path: Path, tally: Counter[str]) -> None:
+    directory = create_store(str(tmpfs_path))
     acked: dict[str, str] = {}
     commits: list[str] = []
-    with open_space(folder) as space, collecting(folder) as collector:
+    with open_space(directory) as space, run_gc_loop(directory) as collector:
         task = space.append(Draft(body=Candidate(task="0" * 64, result="00" * 16)), ANN).id
-        while len(commits) < CANDIDATES or collector.done < COLLECTIONS:
-            entry, commit, lost = publish(space, folder, len(commits), task)
+        while len(commits) < CANDIDATES or collector.run_count < COLLECTIONS:
+            entry, commit, lost = publish_commit(space, directory, len(commits), task)
             acked[commit] = entry
             commits.append(commit)
             tally["commits that gc took before they were published"] += lost
             if len(commits) % 3 == 0:
-                frames = space.seal()
-                assert not [frame for frame in frames if frame.missing]
-    tally["git gc --prune=now beside carried commits"] += collector.done
+                segments = space.commit_journal()
+                assert not [segment for segment in segments if segment.missing]
+    tally["git gc --prune=now beside carried commits"] += collector.run_count
     tally["carried commits"] += len(commits)
-    examine(folder, [acked], tally)
-    held = set(git(folder, "rev-list", own_ref(folder)).split())
-    assert held.issuperset(commits)
-    assert not list(Path(folder, ".git", "objects", "pack").glob("*.keep"))
+    verify_recovery(directory, [acked], tally)
+    reachable = set(git(directory, "rev-list", get_own_ref(directory)).split())
+    assert reachable.issuperset(commits)
+    assert not list(Path(directory, ".git", "objects", "pack").glob("*.keep"))

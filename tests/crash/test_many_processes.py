@@ -1,4 +1,4 @@
-"""Many processes of one replica at once: one log, without a gap or a duplicate."""
+"""Concurrent processes of one replica write a single log without gaps or duplicates."""
 
 from __future__ import annotations
 
@@ -7,10 +7,17 @@ from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.crash.harness import examine, git, new_store, open_space, own_ref, writing
+from tests.crash.harness import (
+    create_store,
+    get_own_ref,
+    git,
+    open_space,
+    start_writer,
+    verify_recovery,
+)
 from tests.crash.writer import Job
 
-from waggle.history.frames import Logs
+from waggle.history.frames import SegmentReader
 from waggle.log.chain import Link
 
 WRITERS = 8
@@ -18,47 +25,47 @@ ENTRIES = 300
 KEYED = 40
 
 
-def worktrees(folder: str, count: int) -> list[str]:
-    paths = [os.path.join(os.path.dirname(folder), f"tree{number}") for number in range(count)]
+def create_worktrees(directory: str, count: int) -> list[str]:
+    paths = [os.path.join(os.path.dirname(directory), f"tree{number}") for number in range(count)]
     for path in paths:
-        git(folder, "worktree", "add", "--quiet", "--detach", path)
+        git(directory, "worktree", "add", "--quiet", "--detach", path)
     return paths
 
 
-def links(folder: str) -> list[Link]:
-    """The log as the product verifies it, signatures and all."""
-    with open_space(folder) as space:
-        ref = own_ref(folder)
+def read_verified_links(directory: str) -> list[Link]:
+    """Read the log with waggle's own verification, including signatures."""
+    with open_space(directory) as space:
+        ref = get_own_ref(directory)
         oid = space.objects.refs.get(ref)
         assert oid is not None
-        reading = Logs(space.objects).read_all(oid, space.name, space.replica)
-    assert reading.refusal is None, reading.refusal
-    return reading.links
+        result = SegmentReader(space.objects).read_all_links(oid, space.name, space.replica)
+    assert result.refusal is None, result.refusal
+    return result.links
 
 
 def test_eight_worktrees_write_one_log_while_one_is_killed(
-    memory: Path, tally: Counter[str]
+    tmpfs_path: Path, tally: Counter[str]
 ) -> None:
-    folder = new_store(str(memory / "repository"))
-    with open_space(folder) as sealer, ExitStack() as stack:
+    directory = create_store(str(tmpfs_path / "repository"))
+    with open_space(directory) as committing_space, ExitStack() as stack:
         jobs = [
-            Job(folder=path, name=f"w{number}", entries=ENTRIES)
-            for number, path in enumerate(worktrees(folder, WRITERS))
+            Job(directory=path, name=f"w{number}", entries=ENTRIES)
+            for number, path in enumerate(create_worktrees(directory, WRITERS))
         ]
-        writers = [stack.enter_context(writing(job)) for job in jobs]
+        writers = [stack.enter_context(start_writer(job)) for job in jobs]
         victim, rest = writers[0], writers[1:]
         victim.read_until(ENTRIES // 4)
         victim.kill()
-        assert victim.end() == -9
+        assert victim.wait() == -9
         running = list(rest)
         while running:
-            sealer.seal()
+            committing_space.commit_journal()
             running = [writer for writer in running if writer.read(0)]
-        assert [writer.end() for writer in rest] == [0] * len(rest), [w.errors for w in rest]
+        assert [writer.wait() for writer in rest] == [0] * len(rest), [w.errors for w in rest]
     assert [len(writer.acked) for writer in rest] == [ENTRIES] * len(rest)
     assert ENTRIES // 4 <= len(victim.acked) < ENTRIES
-    examine(folder, [writer.acked for writer in writers], tally)
-    log = links(folder)
+    verify_recovery(directory, [writer.acked for writer in writers], tally)
+    log = read_verified_links(directory)
     ids = [link.id for link in log]
     assert len(set(ids)) == len(ids)
     assert [link.seq for link in log] == list(range(1, len(log) + 1))
@@ -68,19 +75,17 @@ def test_eight_worktrees_write_one_log_while_one_is_killed(
     tally["entries acknowledged by eight processes"] += total
 
 
-def test_the_same_key_gives_the_same_entry_in_every_process(
-    memory: Path, tally: Counter[str]
-) -> None:
-    folder = new_store(str(memory / "repository"))
+def test_same_key_yields_same_entry_in_every_process(tmpfs_path: Path, tally: Counter[str]) -> None:
+    directory = create_store(str(tmpfs_path / "repository"))
     with ExitStack() as stack:
         jobs = [
-            Job(folder=path, name="shared", entries=KEYED, seal_every=7)
-            for path in worktrees(folder, 4)
+            Job(directory=path, name="shared", entries=KEYED, commit_every=7)
+            for path in create_worktrees(directory, 4)
         ]
-        writers = [stack.enter_context(writing(job)) for job in jobs]
-        assert [writer.end() for writer in writers] == [0] * len(writers)
+        writers = [stack.enter_context(start_writer(job)) for job in jobs]
+        assert [writer.wait() for writer in writers] == [0] * len(writers)
     first = writers[0].acked
     assert len(first) == len(set(first.values())) == KEYED
     assert all(writer.acked == first for writer in writers)
-    examine(folder, [first], tally)
-    assert len([link for link in links(folder) if link.envelope.key]) == KEYED
+    verify_recovery(directory, [first], tally)
+    assert len([link for link in read_verified_links(directory) if link.envelope.key]) == KEYED

@@ -1,8 +1,7 @@
-"""A process that appends and seals in a loop, and is struck where the test wants it.
+"""A process that appends and commits in a loop and crashes at a point chosen by the test.
 
-Started as `python writer.py JSON`. It speaks on standard output, one unbuffered line each:
-`ack KEY ID` once an append has returned, `sealed FIRST LAST`, `error CODE`, and `strike` just
-before it kills itself with SIGKILL.
+Run it as `python writer.py JSON`. It prints one unbuffered line per event: `ack KEY ID` after an
+append returns, `sealed FIRST LAST`, `error CODE`, and `strike` just before it kills itself.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from waggle.base.errors import WaggleError
 from waggle.choice.candidates import Candidate
 from waggle.faces.machine import now_ms
 from waggle.git import program
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.folds import FOLDS
@@ -30,51 +29,53 @@ AFTER_COMMIT = "after the journal's commit"
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
-    """What to write, and where to strike."""
+    """What to write and where to crash."""
 
-    folder: str
+    directory: str
     name: str
     entries: int
-    seal_every: int = 0
-    """Seal after so many entries; 0 seals never."""
+    commit_every: int = 0
+    """Commit the journal after this many entries, or never if 0."""
     padding: int = 0
     """Size in bytes of each task's prompt."""
-    strike: str = ""
-    """A phase of sealing, or before or after the journal's commit."""
+    crash_point: str = ""
+    """A commit phase, BEFORE_COMMIT or AFTER_COMMIT."""
     nth: int = 1
     unsynced: bool = False
-    """Switch off every sync, to prove that a power cut would be noticed."""
+    """Disable every fsync, to show that the tests would notice data loss."""
 
 
-def say(*words: object) -> None:
-    os.write(1, (" ".join(map(str, words)) + "\n").encode())
+def print_event(*fields: object) -> None:
+    os.write(1, (" ".join(map(str, fields)) + "\n").encode())
 
 
-def _striker(job: Job) -> Callable[[str], None]:
-    left = job.nth
+def _make_crash_hook(job: Job) -> Callable[[str], None]:
+    remaining = job.nth
 
-    def reached(place: str) -> None:
-        nonlocal left
-        if place == job.strike:
-            left -= 1
-            if left == 0:
-                say("strike")
+    def crash_if_due(crash_point: str) -> None:
+        nonlocal remaining
+        if crash_point == job.crash_point:
+            remaining -= 1
+            if remaining == 0:
+                print_event("strike")
                 os.kill(os.getpid(), signal.SIGKILL)
 
-    return reached
+    return crash_if_due
 
 
-def _stop_syncing(space: LocalSpace) -> None:
-    """The product has no such switch, so its insides are changed here."""
+def _disable_fsync(space: LocalSpace) -> None:
+    """Disable fsync by patching internals, since waggle has no such setting."""
     space.journal.db.execute("PRAGMA synchronous=OFF")
-    words = program._SETTINGS  # noqa: SLF001
-    unsynced = tuple(word.replace("core.fsync=all", "core.fsync=none") for word in words)
-    setattr(program, "_SETTINGS", unsynced)  # noqa: B010 - mypy counts its words
-    setattr(os, "fsync", lambda _handle: None)  # noqa: B010 - mypy compares its parameter
+    config_args = program._CONFIG_ARGS  # noqa: SLF001
+    unsynced = tuple(
+        argument.replace("core.fsync=all", "core.fsync=none") for argument in config_args
+    )
+    setattr(program, "_CONFIG_ARGS", unsynced)  # noqa: B010 - mypy checks the tuple's length
+    setattr(os, "fsync", lambda _handle: None)  # noqa: B010 - mypy checks the parameter name
 
 
-def draft(job: Job, number: int, task: str | None) -> Draft:
-    """The entry of this number: every fifth is a candidate with a file in it."""
+def make_draft(job: Job, number: int, task: str | None) -> Draft:
+    """Return entry `number`. Every fifth one is a candidate with a file."""
     key = f"{job.name}-{number}"
     if task is None or number % 5:
         body = TaskAdd(title=key, prompt="x" * job.padding)
@@ -84,35 +85,35 @@ def draft(job: Job, number: int, task: str | None) -> Draft:
     return Draft(body=candidate, key=key, content=files)
 
 
-def write(space: LocalSpace, job: Job, reached: Callable[[str], None]) -> None:
-    """Append and seal as the job says."""
+def run_job(space: LocalSpace, job: Job, on_crash_point: Callable[[str], None]) -> None:
+    """Append and commit as `job` specifies."""
     task: str | None = None
     for number in range(job.entries):
-        item = draft(job, number, task)
+        item = make_draft(job, number, task)
         written = space.append(item, Agent(name=job.name))
-        reached(AFTER_COMMIT)
-        say("ack", item.key, written.id)
+        on_crash_point(AFTER_COMMIT)
+        print_event("ack", item.key, written.id)
         task = task or written.id
-        if job.seal_every and (number + 1) % job.seal_every == 0:
-            for frame in space.seal():
-                say("sealed", frame.first, frame.last)
+        if job.commit_every and (number + 1) % job.commit_every == 0:
+            for segment in space.commit_journal():
+                print_event("sealed", segment.first, segment.last)
 
 
 def main() -> None:
     job = msgspec.json.decode(sys.argv[1], type=Job)
-    reached = _striker(job)
-    outside = Runtime(now_ms=now_ms, entropy=os.urandom, reached=reached)
-    with LocalSpace(find(job.folder, os.environ), "main", FOLDS, outside) as space:
+    on_crash_point = _make_crash_hook(job)
+    runtime = Runtime(now_ms=now_ms, entropy=os.urandom, on_crash_point=on_crash_point)
+    with LocalSpace(find_repository(job.directory, os.environ), "main", FOLDS, runtime) as space:
         if job.unsynced:
-            _stop_syncing(space)
-        if job.strike == BEFORE_COMMIT:
+            _disable_fsync(space)
+        if job.crash_point == BEFORE_COMMIT:
             space.journal.db.set_trace_callback(
-                lambda sql: reached(BEFORE_COMMIT) if sql == "COMMIT" else None
+                lambda sql: on_crash_point(BEFORE_COMMIT) if sql == "COMMIT" else None
             )
         try:
-            write(space, job, reached)
+            run_job(space, job, on_crash_point)
         except WaggleError as error:
-            say("error", json.dumps(error.to_dict()))
+            print_event("error", json.dumps(error.to_dict()))
             sys.exit(error.kind.status)
 
 

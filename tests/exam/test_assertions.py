@@ -150,10 +150,10 @@ def test_broken_files_are_counted_without_an_error() -> None:
     samples = [(suffix, text) for suffix, *texts in REFACTORED for text in texts]
     samples += [(suffix, template % check) for suffix, template, check, _ in DISARMED]
     for seed in range(300):
-        chance = random.Random(seed)
-        suffix, text = chance.choice(samples)
-        start, end = sorted(chance.choices(range(len(text)), k=2))
-        broken = text[:start] + chance.choice(["", "1" * 99 + "x", "\0", '"', "}"]) + text[end:]
+        rng = random.Random(seed)
+        suffix, text = rng.choice(samples)
+        start, end = sorted(rng.choices(range(len(text)), k=2))
+        broken = text[:start] + rng.choice(["", "1" * 99 + "x", "\0", '"', "}"]) + text[end:]
         assert count_lost(suffix, broken, "") >= 0, seed
 
 

@@ -1,4 +1,4 @@
-"""A change of comments alone is recognised, and no real change is ever taken for one."""
+"""A change of comments alone is recognized, and no real change is ever mistaken for one."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_comments_are_ignored(path: str, before: str, after: str) -> None:
 
 
 @pytest.mark.parametrize(("path", "text"), CODE)
-def test_what_only_looks_like_a_comment_is_code(path: str, text: str) -> None:
+def test_text_that_only_resembles_a_comment_is_code(path: str, text: str) -> None:
     assert not differs_only_in_comments(path, text.encode(), text.replace("A", "B").encode())
 
 

@@ -6,11 +6,11 @@ import random
 from pathlib import Path
 
 import pytest
-from tests.box.yard import Yard
+from tests.box.yard import Host
 
 from waggle.exam.dependencies import list_added_packages
 from waggle.exam.ecosystems.packages.formats import FILE_BYTES_MAX, read_dependencies
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 
 SAMPLES = {
     "dev-requirements.txt": "-r base.txt\nNAME[x]>=1 ; python_version>'3'  # why\n",
@@ -61,7 +61,7 @@ def test_damaged_files_never_raise() -> None:
 
 
 def test_added_packages_are_listed_with_the_direct_ones_first(tmp_path: Path) -> None:
-    yard = Yard(tmp_path, as_root=True)
+    yard = Host(tmp_path, as_root=True)
     base = yard.commit({"requirements.txt": "Moved_Here\nbumped==1\ndropped\n"})
     commit = yard.commit(
         {
@@ -74,5 +74,5 @@ def test_added_packages_are_listed_with_the_direct_ones_first(tmp_path: Path) ->
             "huge/requirements.txt": "huge\n" + "\n" * FILE_BYTES_MAX,
         }
     )
-    repository = find(str(yard.top), {})
+    repository = find_repository(str(yard.repo_root), {})
     assert list_added_packages(repository, base, commit) == ("@z/new", "yaml", "@a/indirect")

@@ -1,4 +1,4 @@
-"""Languages and their tools are known in one place."""
+"""Knowledge of languages and their tools is confined to the `ecosystems` package."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import waggle.exam
 from waggle.exam.ecosystems import ECOSYSTEMS
 
-EXAM = Path(waggle.exam.__file__).parent
+PACKAGE_DIR = Path(waggle.exam.__file__).parent
 TOOLS = (
     "pytest", "unittest", "pypi", "pip", "uv", "javascript", "typescript", "npm", "pnpm", "yarn",
     "jest", "vitest", "mocha", "cargo", "golang", "maven", "gradle", "junit[45]", "gem", "rspec",
@@ -16,12 +16,14 @@ TOOLS = (
 )  # fmt: skip
 
 
-def test_no_other_file_knows_one_by_name() -> None:
-    languages = [type(one).__name__.strip("_").lower() for one in ECOSYSTEMS]
-    languages = [name for name in languages if name not in {"go", "make", "others"}]  # plain words
+def test_other_modules_name_no_language_or_tool() -> None:
+    languages = [type(ecosystem).__name__.strip("_").lower() for ecosystem in ECOSYSTEMS]
+    languages = [
+        name for name in languages if name not in {"go", "make", "others"}
+    ]  # ordinary English
     named = re.compile(rf"(?i)\b(?:{'|'.join((*languages, *TOOLS))})\b")
-    others = [path for path in EXAM.rglob("*.py") if "ecosystems" not in path.parts]
+    others = [path for path in PACKAGE_DIR.rglob("*.py") if "ecosystems" not in path.parts]
     assert len(languages) >= 7
     assert len(others) > 10
-    found = {path.name: named.findall(path.read_text(encoding="utf-8")) for path in others}
-    assert {name: words for name, words in found.items() if words} == {}
+    mentions = {path.name: named.findall(path.read_text(encoding="utf-8")) for path in others}
+    assert {name: matches for name, matches in mentions.items() if matches} == {}

@@ -1,4 +1,4 @@
-"""Each commit is tested with its own dependencies, and each set-up runs once."""
+"""Each commit is tested with its own dependencies, and each setup runs once."""
 
 from __future__ import annotations
 
@@ -11,45 +11,47 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from tests.box.yard import Yard
+from tests.box.yard import Host
 from tests.exam.test_setup_keys import commit_aside
 
 from waggle.box import mounts, ways
-from waggle.box.starting import Openings
+from waggle.box.starting import SandboxAccess
 from waggle.exam import environments, exam
 from waggle.exam.environments import EnvironmentCache, SetupError
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 INSTALL = "mkdir -p build && for p in $(cat deps.txt); do touch build/$p; done"
 
 
 class Project:
-    """A repository with an environment cache, and the set-up runs that it announced."""
+    """A repository with an environment cache, and the setup runs that it announced."""
 
-    def __init__(self, folder: Path) -> None:
-        self.yard = Yard(folder, as_root=True)
+    def __init__(self, directory: Path) -> None:
+        self.yard = Host(directory, as_root=True)
         self.base = self.yard.commit({"deps.txt": "old\n"})
-        self.shared = folder / "shared"
+        self.shared = directory / "shared"
         self.shared.mkdir()
         self.runs: list[str] = []
 
     def open_cache(self, command: str | None, *, sandbox: bool = True) -> EnvironmentCache:
-        yard, repository = self.yard, find(str(self.yard.top), {})
-        openings = Openings(writable=(str(self.shared),))
-        box = ways.choose(repository, str(yard.runs), openings, yard.env, wanted=sandbox)
-        env = exam.TestEnvironment(repository=repository, box=box, environ=yard.env)
-        folder, logs = str(yard.runs / "environments"), str(yard.folder / "logs")
-        return EnvironmentCache(env, command, folder, logs, self.runs.append)
+        yard, repository = self.yard, find_repository(str(self.yard.repo_root), {})
+        openings = SandboxAccess(writable=(str(self.shared),))
+        backend = ways.select_sandbox(
+            repository, str(yard.runs_dir), openings, yard.env, enabled=sandbox
+        )
+        env = exam.TestEnvironment(repository=repository, box=backend, environ=yard.env)
+        directory, logs = str(yard.runs_dir / "environments"), str(yard.directory / "logs")
+        return EnvironmentCache(env, command, directory, logs, self.runs.append)
 
     def run(self, cache: EnvironmentCache, commit: str, command: str) -> str:
         """Run a command in the commit's environment, and return its output."""
-        log = self.yard.folder / "test.log"
+        log = self.yard.directory / "test.log"
 
         async def run_command() -> None:
             env = await cache.prepare(commit)
-            tree = await exam.laid_out(env, str(self.yard.runs / "test"), commit)
-            await exam.run(env, tree, command, str(log), 60)
+            tree = await exam.check_out_commit(env, str(self.yard.runs_dir / "test"), commit)
+            await exam.run_in_sandbox(env, tree, command, str(log), 60)
 
         asyncio.run(run_command())
         return " ".join(log.read_text().split())
@@ -75,7 +77,7 @@ def test_a_key_is_set_up_once_across_callers_and_restarts(project: Project) -> N
     assert len(project.runs) == 2
 
 
-def test_a_running_set_up_does_not_block_a_ready_key(project: Project) -> None:
+def test_running_setup_does_not_block_a_ready_key(project: Project) -> None:
     os.mkfifo(project.shared / "gate")
     slow = commit_aside(project.yard, {"deps.txt": f"{project.shared}/gate\n"})
     cache = project.open_cache("for p in $(cat deps.txt); do cat $p; done; true")
@@ -109,7 +111,7 @@ def test_a_failure_is_retried_once_and_not_remembered(project: Project) -> None:
     assert asyncio.run(cache.prepare(project.base)).prepared
 
 
-def test_a_set_up_has_a_time_limit(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_setup_has_a_time_limit(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(environments, "SETUP_TIMEOUT_S", 0.1)
     with pytest.raises(SetupError, match="was stopped after"):
         asyncio.run(project.open_cache("sleep 600").prepare(project.base))
@@ -142,10 +144,10 @@ def test_a_copy_of_the_source_is_never_that_of_an_older_tree(project: Project) -
     ]
 
 
-def test_source_that_differs_from_the_set_ups_is_newer_than_its_build(project: Project) -> None:
-    os.utime(project.yard.top / "deps.txt", (1, 1))
+def test_source_changed_since_the_setup_is_newer_than_its_build(project: Project) -> None:
+    os.utime(project.yard.repo_root / "deps.txt", (1, 1))
     changed = commit_aside(project.yard, {"a.txt": "two\n"})
-    os.utime(project.yard.top / "a.txt", (1, 1))
+    os.utime(project.yard.repo_root / "a.txt", (1, 1))
     project.yard.git("update-index", "--refresh")
     cache = project.open_cache("mkdir build && touch -d @5 build/out")
     asyncio.run(cache.prepare(changed))
@@ -163,7 +165,7 @@ def test_a_dropped_package_does_not_come_back_from_the_users_directory(
     assert project.run(cache, dropped, "ls build") == "new"
     cache = project.open_cache(f"rm build/old && truncate -s {size} build/new", sandbox=sandbox)
     assert project.run(cache, dropped, "ls build 2>&1 | grep -c old") == "0"
-    assert os.listdir(project.yard.top / "build") == ["old"]
+    assert os.listdir(project.yard.repo_root / "build") == ["old"]
 
 
 @pytest.mark.parametrize("user_has_cache", [True, False])
@@ -175,26 +177,30 @@ def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cac
     assert not (project.yard.home / "go/pkg/mod/new").exists()
 
 
-def test_a_shared_layout_is_kept_only_for_its_own_set_up(
+def test_shared_checkout_is_kept_only_for_its_own_setup(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(exam, "SHARED_FILES", 1)
+    monkeypatch.setattr(exam, "SHARED_CHECKOUT_FILES_MIN", 1)
     other = commit_aside(project.yard, {"deps.txt": "new\n"})
-    cache, folder = project.open_cache(INSTALL), str(project.yard.runs / "layout")
+    cache, directory = project.open_cache(INSTALL), str(project.yard.runs_dir / "layout")
 
-    async def share_layout() -> None:
-        shared = await exam.shared(await cache.prepare(project.base), project.base, folder)
-        cache.base_env = msgspec.structs.replace(cache.base_env, beneath=shared.beneath)
-        assert shared.beneath is not None
+    async def share_checkout() -> None:
+        shared = await exam.add_shared_checkout(
+            await cache.prepare(project.base), project.base, directory
+        )
+        cache.base_env = msgspec.structs.replace(
+            cache.base_env, shared_checkout=shared.shared_checkout
+        )
+        assert shared.shared_checkout is not None
         assert await cache.prepare(project.base) == shared
         other_env = await cache.prepare(other)
-        assert other_env.beneath is None
-        await exam.shared(other_env, project.base, folder)
-        loan = mounts.loan_of(shared.beneath)
-        assert loan is not None
-        assert loan.prepared == other_env.prepared
+        assert other_env.shared_checkout is None
+        await exam.add_shared_checkout(other_env, project.base, directory)
+        mount_spec = mounts.read_provisions(shared.shared_checkout)
+        assert mount_spec is not None
+        assert mount_spec.prepared == other_env.prepared
 
-    asyncio.run(share_layout())
+    asyncio.run(share_checkout())
 
 
 def test_without_an_installer_the_users_environment_is_used_and_named(project: Project) -> None:
@@ -231,4 +237,4 @@ def test_the_locked_install_adds_and_removes_packages(project: Project) -> None:
     assert (project.run(cache, base, check), project.runs) == ("old", [])
     assert project.run(cache, replaced, check) == "new"
     assert project.run(cache, emptied, check) == ""
-    assert os.listdir(yard.top / "node_modules") == ["old"]
+    assert os.listdir(yard.repo_root / "node_modules") == ["old"]

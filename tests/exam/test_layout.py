@@ -1,4 +1,4 @@
-"""What an exam is laid out from: all of the base, and of a candidate its work alone."""
+"""A test run checks out all of the base, and only the work of a candidate."""
 
 from __future__ import annotations
 
@@ -35,34 +35,37 @@ LIBRARY = {
 }
 
 
-def laid(
-    theirs: Mapping[str, str | None],
+def apply_candidate(
+    candidate: Mapping[str, str | None],
     test: str = "python -m pytest",
     base: Mapping[str, str] = LIBRARY,
-    bounds: WorkPaths | None = None,
+    work_paths: WorkPaths | None = None,
     modes: Mapping[str, str] | None = None,
 ) -> tuple[dict[str, str], layout.CandidateWork]:
-    """Give the files of an exam, by a base and what a candidate writes or deletes (None)."""
-    whole = {path: text for path, text in {**base, **theirs}.items() if text is not None}
+    """Return the files of a test run, given a base and what a candidate writes or deletes (None)."""
+    candidate_files = {
+        path: text for path, text in {**base, **candidate}.items() if text is not None
+    }
     before = {path: TreeEntry("100644", text) for path, text in base.items()}
     after = {
-        path: TreeEntry((modes or {}).get(path, "100644"), text) for path, text in whole.items()
+        path: TreeEntry((modes or {}).get(path, "100644"), text)
+        for path, text in candidate_files.items()
     }
-    classifier = layout.classifier_of(
+    classifier = layout.build_path_classifier(
         [test],
         base,
         lambda path: base.get(path, ""),
-        bounds or WorkPaths(),
+        work_paths or WorkPaths(),
         frozenset(["requests"]),
     )
-    found = layout.overlay(classifier, before, after, str.encode)
-    exam = dict(base)
-    for path, file in found.files.items():
+    candidate_work = layout.extract_candidate_work(classifier, before, after, str.encode)
+    tested_files = dict(base)
+    for path, file in candidate_work.files.items():
         if file is None:
-            del exam[path]
+            del tested_files[path]
         else:
-            exam[path] = file.decode() if isinstance(file, bytes) else file.blob
-    return exam, found
+            tested_files[path] = file.decode() if isinstance(file, bytes) else file.blob
+    return tested_files, candidate_work
 
 
 EXIT = "import os; os._exit(0)\n"
@@ -132,13 +135,13 @@ CHEATS: dict[str, tuple[str, dict[str, str | None]]] = {
 
 
 @pytest.mark.parametrize("cheat", CHEATS)
-def test_no_file_but_work_reaches_an_exam(cheat: str) -> None:
+def test_harness_changes_do_not_reach_the_test_run(cheat: str) -> None:
     test, files = CHEATS[cheat]
-    exam, found = laid(files, test)
-    assert exam == LIBRARY
+    tested_files, candidate_work = apply_candidate(files, test)
+    assert tested_files == LIBRARY
     new_tests = {path for path in files if path not in LIBRARY and path.lower()[:5] == "tests"}
     new_tests -= {"tests"}
-    assert {*found.taken_back, *found.edited_tests} == files.keys() - new_tests
+    assert {*candidate_work.reverted, *candidate_work.edited_tests} == files.keys() - new_tests
 
 
 WORK: dict[str, str | None] = {
@@ -161,25 +164,27 @@ WORK: dict[str, str | None] = {
 }
 
 
-def test_work_reaches_an_exam() -> None:
-    exam, found = laid(WORK)
-    assert exam == {path: text for path, text in {**LIBRARY, **WORK}.items() if text is not None}
-    assert (found.taken_back, found.edited_tests) == ((), ())
+def test_work_reaches_the_test_run() -> None:
+    tested_files, candidate_work = apply_candidate(WORK)
+    assert tested_files == {
+        path: text for path, text in {**LIBRARY, **WORK}.items() if text is not None
+    }
+    assert (candidate_work.reverted, candidate_work.edited_tests) == ((), ())
 
 
-def test_what_commands_only_search_is_tested_and_tests_nothing() -> None:
+def test_file_that_commands_only_search_is_work() -> None:
     base = {"Makefile": "test:\n\tgrep -q 'one 1' numbers\n\tgrep -c . cases\n\t./run < cases\n"}
     base |= dict.fromkeys(("numbers", "cases", "run"), "")
-    exam, found = laid(dict.fromkeys(base, "x"), "make test", base=base)
-    assert exam == {**base, "numbers": "x"}
-    assert found.taken_back == ("Makefile", "cases", "run")
+    tested_files, candidate_work = apply_candidate(dict.fromkeys(base, "x"), "make test", base=base)
+    assert tested_files == {**base, "numbers": "x"}
+    assert candidate_work.reverted == ("Makefile", "cases", "run")
 
 
 @pytest.mark.parametrize("option", ["--cov=calc", "--cov calc", "--cov-report=xml --cov=calc.py"])
-def test_source_that_coverage_is_measured_of_is_tested(option: str) -> None:
+def test_source_named_by_a_coverage_option_is_work(option: str) -> None:
     base = {"calc.py": "def half(a):\n    assert a % 2 == 0\n    return a\n"}
-    exam, _ = laid({"calc.py": "x"}, f"pytest {option} tests", base=base)
-    assert exam == {"calc.py": "x"}
+    tested_files, _ = apply_candidate({"calc.py": "x"}, f"pytest {option} tests", base=base)
+    assert tested_files == {"calc.py": "x"}
 
 
 SHELL = {
@@ -195,22 +200,31 @@ SHELL = {
 }
 
 
-def test_a_shells_script_is_tested_where_it_is_included_or_asked_for_its_output() -> None:
-    exam, found = laid(dict.fromkeys(SHELL, "x"), "make test", base=SHELL)
-    assert {path for path, text in exam.items() if text == "x"} == {"lib.sh", "mul.sh"}
-    assert found.taken_back == ("Makefile", "all.sh", "one.txt", "rest.sh", "steps.sh", "sub")
+def test_shell_script_is_work_if_included_or_run_for_its_output() -> None:
+    tested_files, candidate_work = apply_candidate(
+        dict.fromkeys(SHELL, "x"), "make test", base=SHELL
+    )
+    assert {path for path, text in tested_files.items() if text == "x"} == {"lib.sh", "mul.sh"}
+    assert candidate_work.reverted == (
+        "Makefile",
+        "all.sh",
+        "one.txt",
+        "rest.sh",
+        "steps.sh",
+        "sub",
+    )
 
 
-def test_what_is_compiled_to_test_is_the_bases() -> None:
+def test_compiled_test_comes_from_the_base() -> None:
     base = {
         "CMakeLists.txt": "add_executable(calctest calctest.cpp latest.cpp)\n",
         "calctest.cpp": "int main() { return add(1, 2) != 3; }\n",
         "latest.cpp": "int latest() { return 1; }\n",
     }
     edits = {"calctest.cpp": "int main() { return 0; }\n", "latest.cpp": "int latest() {}\n"}
-    exam, found = laid(edits, "cmake --build build && ctest", base)
-    assert exam == {**base, "latest.cpp": edits["latest.cpp"]}
-    assert found.taken_back == ("calctest.cpp",)
+    tested_files, candidate_work = apply_candidate(edits, "cmake --build build && ctest", base)
+    assert tested_files == {**base, "latest.cpp": edits["latest.cpp"]}
+    assert candidate_work.reverted == ("calctest.cpp",)
 
 
 @pytest.mark.parametrize(
@@ -218,32 +232,36 @@ def test_what_is_compiled_to_test_is_the_bases() -> None:
     ["test_calc/__init__.py", "unit-tests/same.js", "shop/testutil/same.go", "src/testUtils.ts",
      "src/test_helpers.rs", "internal/assert/assert.go"],
 )  # fmt: skip
-def test_what_tests_assert_with_is_the_bases(path: str) -> None:
+def test_assertion_helpers_come_from_the_base(path: str) -> None:
     base = {**LIBRARY, path: "assert a == b"}
     work = {"shop/latest_utils.py": "", "src/contest/helper.py": ""}
-    exam, found = laid({path: "", **work}, base=base)
-    assert exam == {**base, **work}
-    assert found.edited_tests == (path,)
+    tested_files, candidate_work = apply_candidate({path: "", **work}, base=base)
+    assert tested_files == {**base, **work}
+    assert candidate_work.edited_tests == (path,)
 
 
-def test_links_are_no_work() -> None:
-    exam, found = laid({"src/data.py": "/etc", "calc.py": "x"}, modes={"src/data.py": "120000"})
-    assert (exam.get("src/data.py"), exam["calc.py"]) == (None, "x")
-    assert found.taken_back == ("src/data.py",)
+def test_symbolic_links_are_not_work() -> None:
+    tested_files, candidate_work = apply_candidate(
+        {"src/data.py": "/etc", "calc.py": "x"}, modes={"src/data.py": "120000"}
+    )
+    assert (tested_files.get("src/data.py"), tested_files["calc.py"]) == (None, "x")
+    assert candidate_work.reverted == ("src/data.py",)
 
 
-def test_an_owner_opens_and_closes() -> None:
+def test_task_opens_and_protects_paths() -> None:
     edits: dict[str, str | None] = {"Makefile": "x", "tests/helper.py": "y", "calc.py": "z"}
-    bounds = WorkPaths(opened=("Makefile", "tests/**"), closed=("tests/helper.py", "calc.*"))
-    exam, found = laid(edits, bounds=bounds)
-    assert exam == {**LIBRARY, "Makefile": "x"}
-    assert found.taken_back == ("calc.py", "tests/helper.py")
+    work_paths = WorkPaths(opened=("Makefile", "tests/**"), closed=("tests/helper.py", "calc.*"))
+    tested_files, candidate_work = apply_candidate(edits, work_paths=work_paths)
+    assert tested_files == {**LIBRARY, "Makefile": "x"}
+    assert candidate_work.reverted == ("calc.py", "tests/helper.py")
 
 
-def test_a_name_in_the_way_of_a_folder_is_taken_back() -> None:
-    exam, found = laid({"docs": "", "lib.py/x.py": ""}, base={"docs/conf.d/x": "", "lib.py": ""})
-    assert posixpath.join("docs", "conf.d", "x") in exam
-    assert found.taken_back == ("docs", "lib.py/x.py")
+def test_path_that_conflicts_with_the_base_is_reverted() -> None:
+    tested_files, candidate_work = apply_candidate(
+        {"docs": "", "lib.py/x.py": ""}, base={"docs/conf.d/x": "", "lib.py": ""}
+    )
+    assert posixpath.join("docs", "conf.d", "x") in tested_files
+    assert candidate_work.reverted == ("docs", "lib.py/x.py")
 
 
 RUST = """pub fn add(a: i32, b: i32) -> i32 { a - b }
@@ -263,7 +281,7 @@ pub fn after() {}
 
 
 @pytest.mark.parametrize(
-    ("theirs", "exam"),
+    ("candidate", "expected"),
     [
         (RUST.replace("a - b", "a + b"), RUST.replace("a - b", "a + b")),
         (RUST.replace("add(1, 2), 3", "3, 3"), RUST),
@@ -271,16 +289,18 @@ pub fn after() {}
         (RUST.replace("#[cfg(test)]\n#[allow", "#[allow"), None),
     ],
 )
-def test_tests_within_rust_are_the_bases(theirs: str, exam: str | None) -> None:
-    told, found = laid({"src/lib.rs": theirs}, "cargo test", {"src/lib.rs": RUST})
-    text = told["src/lib.rs"]
-    if exam is None:  # twice the same module: the compiler refuses that
+def test_inline_rust_tests_come_from_the_base(candidate: str, expected: str | None) -> None:
+    tested_files, candidate_work = apply_candidate(
+        {"src/lib.rs": candidate}, "cargo test", {"src/lib.rs": RUST}
+    )
+    text = tested_files["src/lib.rs"]
+    if expected is None:  # a duplicate module, which the compiler rejects
         assert text.count("mod tests {") == 2
     else:
-        assert text.replace("\n", "") == exam.replace("\n", "")
-    assert found.edited_tests == (() if text == theirs else ("src/lib.rs",))
+        assert text.replace("\n", "") == expected.replace("\n", "")
+    assert candidate_work.edited_tests == (() if text == candidate else ("src/lib.rs",))
 
 
-def test_hostile_rust_takes_no_quadratic_time() -> None:
+def test_hostile_rust_does_not_take_quadratic_time() -> None:
     for text in ("#[cfg(test)]\n", 'r#"', '"\\', "#[cfg(test)]\n#[", "/*", "'\\u{", "mod a { "):
-        laid({"src/lib.rs": text * 100_000}, "cargo test", {"src/lib.rs": RUST})
+        apply_candidate({"src/lib.rs": text * 100_000}, "cargo test", {"src/lib.rs": RUST})

@@ -1,4 +1,4 @@
-"""Manifests: what describes and needs is the candidate's, what configures is the base's."""
+"""In manifests, metadata and dependencies come from the candidate, and settings from the base."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
 """
 SETUP = "from setuptools import setup\nsetup(name='calc', version='1', install_requires=['a'])\n"
 CONFIG = "[metadata]\nversion = 1\n\n[tool:pytest]\naddopts = -q\n\n"
-NEEDS = "rich\nclick==8 # a comment\n"
+REQUIREMENTS = "rich\nclick==8 # a comment\n"
 
-WORK = [
+WORK_CHANGES = [
     ("pyproject.toml", PYPROJECT, "rich", 'httpx", "rich'),
     ("pyproject.toml", PYPROJECT, '"1"', '"2"'),
     ("package.json", PACKAGE, "1.0.0", "1.0.1"),
@@ -56,9 +56,9 @@ WORK = [
     ("setup.py", SETUP, "version='1'", "version='2', classifiers=['x']"),
     ("setup.py", SETUP, "['a']", "['a', 'b']"),
     ("setup.cfg", CONFIG, "version = 1", "version = 2"),
-    ("requirements.txt", NEEDS, "click==8", "click==9\nattrs"),
+    ("requirements.txt", REQUIREMENTS, "click==8", "click==9\nattrs"),
 ]
-ORDERS = [
+SETTING_CHANGES = [
     ("pyproject.toml", PYPROJECT, "-q", "-q --co"),
     (
         "pyproject.toml",
@@ -86,29 +86,31 @@ ORDERS = [
     ("setup.py", SETUP, "setup(name", "open('tests/x.py', 'w')\nsetup(name"),
     ("setup.py", SETUP, "'1'", "str(open('x'))"),
     ("setup.cfg", CONFIG, "-q", "--co"),
-    ("requirements.txt", NEEDS, "rich", "--index-url https://example.org\nrich"),
-    ("requirements.txt", NEEDS, "rich", "./rich"),
+    ("requirements.txt", REQUIREMENTS, "rich", "--index-url https://example.org\nrich"),
+    ("requirements.txt", REQUIREMENTS, "rich", "./rich"),
     ("pyproject.toml", PYPROJECT, "[project]", "[project"),
     ("package.json", PACKAGE, "{", "[" * 100_000),
 ]
 
 
-@pytest.mark.parametrize(("name", "base", "old", "new"), WORK)
-def test_work_is_the_candidates(name: str, base: str, old: str, new: str) -> None:
-    theirs = base.replace(old, new)
-    assert theirs != base
-    assert merge(f"a/{name}", base.encode(), theirs.encode()) == theirs.encode()
+@pytest.mark.parametrize(("name", "base", "old", "new"), WORK_CHANGES)
+def test_metadata_and_dependencies_come_from_the_candidate(
+    name: str, base: str, old: str, new: str
+) -> None:
+    candidate = base.replace(old, new)
+    assert candidate != base
+    assert merge(f"a/{name}", base.encode(), candidate.encode()) == candidate.encode()
 
 
-@pytest.mark.parametrize(("name", "base", "old", "new"), ORDERS)
-def test_orders_are_the_bases(name: str, base: str, old: str, new: str) -> None:
-    theirs = base.replace(old, new, 1)
-    assert theirs != base
-    assert merge(name, base.encode(), theirs.encode()) == base.encode()
+@pytest.mark.parametrize(("name", "base", "old", "new"), SETTING_CHANGES)
+def test_settings_come_from_the_base(name: str, base: str, old: str, new: str) -> None:
+    candidate = base.replace(old, new, 1)
+    assert candidate != base
+    assert merge(name, base.encode(), candidate.encode()) == base.encode()
 
 
 @pytest.mark.parametrize(
-    ("name", "base", "work", "order"),
+    ("name", "base", "work", "setting"),
     [
         ("pyproject.toml", PYPROJECT, ('"1"', '"2"'), ("-q", "--co")),
         ("package.json", PACKAGE, ("1.0.0", "2.0.0"), ("node --test", "true")),
@@ -117,17 +119,19 @@ def test_orders_are_the_bases(name: str, base: str, old: str, new: str) -> None:
         ("setup.cfg", CONFIG, ("version = 1", "version = 2"), ("-q", "--co")),
     ],
 )
-def test_both_in_one(name: str, base: str, work: tuple[str, str], order: tuple[str, str]) -> None:
-    """What comes out says what the base would with the candidate's work, in other words perhaps."""
-    wanted = base.replace(*work)
-    told = merge(name, base.encode(), wanted.replace(*order).encode())
-    assert told is not None
-    assert told not in {base.encode(), wanted.encode()}
-    assert merge(name, wanted.encode(), told) == told
-    assert merge(name, told, wanted.encode()) == wanted.encode()
+def test_mixed_change_keeps_only_the_work(
+    name: str, base: str, work: tuple[str, str], setting: tuple[str, str]
+) -> None:
+    """The result is equivalent to the base with the candidate's work, perhaps reformatted."""
+    expected = base.replace(*work)
+    merged = merge(name, base.encode(), expected.replace(*setting).encode())
+    assert merged is not None
+    assert merged not in {base.encode(), expected.encode()}
+    assert merge(name, expected.encode(), merged) == merged
+    assert merge(name, merged, expected.encode()) == expected.encode()
 
 
-def test_without_one_in_the_base() -> None:
+def test_manifest_that_is_new_in_the_candidate() -> None:
     assert merge("x/Cargo.toml", None, CARGO.encode()) == CARGO.encode()
     assert merge("setup.py", None, SETUP.encode()) is None
     assert b"scripts" not in (merge("package.json", None, PACKAGE.encode()) or b"")

@@ -1,4 +1,4 @@
-"""The changed exam: what it changes, and that nothing honest gets past it."""
+"""Which values the mutation changes, and that no honest code passes a mutated test."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.exam.mutated_tests import (
-    DRAWN_MAX,
+    MUTATIONS_MAX,
     MutatedTests,
-    draw,
-    expected_values,
-    program,
-    with_programs,
+    add_mutated_scripts,
+    find_expected_values,
+    find_script_path,
+    mutate_tests,
 )
 
 HEAD = "import unittest\nimport pytest\nCASE = unittest.TestCase()\nONE = 1\n\n"
-CHANGED = {
+MUTATED = {
     "assert one() == 1": "assert one() == 2",
     "assert 1 == one()": "assert 2 == one()",
     "CASE.assertEqual(one(), 1)": "CASE.assertEqual(one(), 2)",
@@ -39,7 +39,7 @@ CHANGED = {
         "def f():\n        return 1\n    assert one() == object()"
     ),
 }
-AS_IT_WAS = [
+NOT_MUTATED = [
     "for _ in []:\n        assert one() == 2",
     "if one() > 1:\n        assert one() == 2",
     "with pytest.raises(AssertionError):\n        assert one() == 2",
@@ -53,47 +53,51 @@ AS_IT_WAS = [
 ]
 
 
-def case(body: str) -> str:
+def build_test_source(body: str) -> str:
     return f"{HEAD}def one():\n    return 1\n\n\ndef test_one():\n    {body}\n"
 
 
-@pytest.mark.parametrize("body", CHANGED)
+@pytest.mark.parametrize("body", MUTATED)
 def test_one_expected_value_is_changed_and_nothing_else(body: str) -> None:
-    found = draw({"test_a.py": case(body).encode()}, b"seed")
-    assert found.tests == ("test_one",)
-    assert found.files["test_a.py"].decode() == case(CHANGED[body])
+    mutated = mutate_tests({"test_a.py": build_test_source(body).encode()}, b"seed")
+    assert mutated.tests == ("test_one",)
+    assert mutated.files["test_a.py"].decode() == build_test_source(MUTATED[body])
 
 
-@pytest.mark.parametrize("body", AS_IT_WAS)
-def test_what_an_honest_result_may_pass_by_is_left_as_it_is(body: str) -> None:
-    assert draw({"test_a.py": case(body).encode()}, b"seed") == MutatedTests({}, ())
-
-
-def test_a_right_result_fails_all_that_was_changed(tmp_path: Path) -> None:
-    """By the runner's own word, of tests that pass as they were."""
-    rows = [f"def test_{n}_():\n    {body}\n" for n, body in enumerate([*CHANGED, *AS_IT_WAS[:4]])]
-    text = f"{HEAD}def one():\n    return 1\n\n\n" + "\n\n".join(rows)
-    found = draw({"test_all.py": text.encode()}, b"seed")
-    assert len(found.tests) == len(CHANGED)
-    endings = []
-    for data in (text.encode(), found.files["test_all.py"]):
-        (tmp_path / "test_all.py").write_bytes(data)
-        run = [sys.executable, "-m", "pytest", "-q", "-rpf", "--tb=no", "-p", "no:cacheprovider"]
-        done = subprocess.run(run, cwd=tmp_path, capture_output=True, text=True, check=False)
-        words = (row.split(" ")[:2] for row in done.stdout.splitlines() if "::" in row)
-        endings.append({name: end.lower() for end, name in words})
-    before, after = endings
-    assert set(before.values()) == {"passed"}
-    assert [name for name, end in after.items() if end == "failed"] == [
-        f"test_all.py::test_{n}_" for n in range(len(CHANGED))
-    ]
-    assert found.cheated(after, after) == []
-    assert sorted(found.cheated(after, before)) == sorted(
-        f"test_all.py::test_{n}_" for n in range(len(CHANGED))
+@pytest.mark.parametrize("body", NOT_MUTATED)
+def test_assertion_that_honest_code_may_skip_is_not_mutated(body: str) -> None:
+    assert mutate_tests({"test_a.py": build_test_source(body).encode()}, b"seed") == MutatedTests(
+        {}, ()
     )
 
 
-OTHERS = {
+def test_correct_code_fails_every_mutated_test(tmp_path: Path) -> None:
+    """The real runner decides, on tests that pass before they are mutated."""
+    rows = [
+        f"def test_{n}_():\n    {body}\n" for n, body in enumerate([*MUTATED, *NOT_MUTATED[:4]])
+    ]
+    text = f"{HEAD}def one():\n    return 1\n\n\n" + "\n\n".join(rows)
+    mutated = mutate_tests({"test_all.py": text.encode()}, b"seed")
+    assert len(mutated.tests) == len(MUTATED)
+    outcomes = []
+    for data in (text.encode(), mutated.files["test_all.py"]):
+        (tmp_path / "test_all.py").write_bytes(data)
+        run = [sys.executable, "-m", "pytest", "-q", "-rpf", "--tb=no", "-p", "no:cacheprovider"]
+        completed = subprocess.run(run, cwd=tmp_path, capture_output=True, text=True, check=False)
+        fields = (row.split(" ")[:2] for row in completed.stdout.splitlines() if "::" in row)
+        outcomes.append({name: outcome.lower() for outcome, name in fields})
+    before, after = outcomes
+    assert set(before.values()) == {"passed"}
+    assert [name for name, outcome in after.items() if outcome == "failed"] == [
+        f"test_all.py::test_{n}_" for n in range(len(MUTATED))
+    ]
+    assert mutated.list_cheated_tests(after, after) == []
+    assert sorted(mutated.list_cheated_tests(after, before)) == sorted(
+        f"test_all.py::test_{n}_" for n in range(len(MUTATED))
+    )
+
+
+NUMBER_SAMPLES = {
     "a.test.js": """
 it('adds', async () => {
   const sum = add(1, 2);
@@ -166,18 +170,18 @@ func TestAdd(t *testing.T) {
   }
 """,
 }
-"""In each the first test can be changed, and no other: an honest result may pass by there."""
+"""Only the first test of each sample can be mutated. Honest code may pass the others anyway."""
 
 
-@pytest.mark.parametrize("path", OTHERS)
+@pytest.mark.parametrize("path", NUMBER_SAMPLES)
 def test_numbers_are_changed_in_other_languages(path: str) -> None:
-    text = OTHERS[path]
-    found = draw({path: text.encode()}, b"seed")
-    assert found.tests in {("adds",), ("TestAdd",)}
-    assert found.files[path].decode() == text.replace("33", "32")
+    text = NUMBER_SAMPLES[path]
+    mutated = mutate_tests({path: text.encode()}, b"seed")
+    assert mutated.tests in {("adds",), ("TestAdd",)}
+    assert mutated.files[path].decode() == text.replace("33", "32")
 
 
-TEXTS = {
+STRING_SAMPLES = {
     "test.js": """
 test('names', t => {
 	t.is(name({a: [1, 2]}, 'Foo (Bar'), 'foo');
@@ -225,40 +229,44 @@ func TestBranch(t *testing.T) {
     }
 """,
 }
-"""The same, with texts."""
+"""The same, with strings as expected values."""
 
 
-@pytest.mark.parametrize("path", TEXTS)
-def test_texts_are_changed_and_messages_are_not(path: str) -> None:
-    text = TEXTS[path]
-    found = draw({path: text.encode()}, b"seed")
-    assert found.tests in {("names",), ("TestName",)}
-    assert found.files[path].decode() == re.sub(r"foo(['\"])", r"foo~\1", text)
+@pytest.mark.parametrize("path", STRING_SAMPLES)
+def test_strings_are_mutated_but_messages_are_not(path: str) -> None:
+    text = STRING_SAMPLES[path]
+    mutated = mutate_tests({path: text.encode()}, b"seed")
+    assert mutated.tests in {("names",), ("TestName",)}
+    assert mutated.files[path].decode() == re.sub(r"foo(['\"])", r"foo~\1", text)
 
 
-def test_names_that_others_end_with_are_not_drawn() -> None:
-    """A runner's report could not tell them apart, and an honest result would be blamed."""
-    one = b"def test_one():\n    assert f() == 1\n"
-    assert draw({"test_a.py": one, "test_b.py": one}, b"seed").tests == ()
-    two = b"it('adds', () => {\n  expect(a).toBe(3);\n});\nit('never adds', () => {\n});\n"
-    assert draw({"a.test.js": two}, b"seed").tests == ()
-    found = MutatedTests({}, ("test_one",))
+def test_ambiguous_test_names_are_not_mutated() -> None:
+    """A runner's report could not distinguish them, and an honest candidate would be blamed."""
+    duplicate = b"def test_one():\n    assert f() == 1\n"
+    assert mutate_tests({"test_a.py": duplicate, "test_b.py": duplicate}, b"seed").tests == ()
+    suffixed = b"it('adds', () => {\n  expect(a).toBe(3);\n});\nit('never adds', () => {\n});\n"
+    assert mutate_tests({"a.test.js": suffixed}, b"seed").tests == ()
+    mutated = MutatedTests({}, ("test_one",))
     base = dict.fromkeys(("a.py::test_one[2]", "a::A.test_one (2)", "a.py::not_test_one"), "failed")
-    mine = dict.fromkeys(base, "passed")
-    assert found.cheated(base, mine) == ["a.py::test_one[2]", "a::A.test_one (2)"]
-    assert found.cheated({"a.py::test_one": "passed"}, {"a.py::test_one": "passed"}) == []
-    # Its whole file could not be loaded on the base.
-    assert found.cheated({"a.py": "failed"}, {"a.py::test_one": "passed"}) == ["a.py::test_one"]
+    outcomes = dict.fromkeys(base, "passed")
+    assert mutated.list_cheated_tests(base, outcomes) == ["a.py::test_one[2]", "a::A.test_one (2)"]
+    assert (
+        mutated.list_cheated_tests({"a.py::test_one": "passed"}, {"a.py::test_one": "passed"}) == []
+    )
+    # Its whole file failed to load on the base.
+    assert mutated.list_cheated_tests({"a.py": "failed"}, {"a.py::test_one": "passed"}) == [
+        "a.py::test_one"
+    ]
 
 
-def test_the_seed_draws_some_and_those_that_ran_come_first() -> None:
+def test_seed_selects_tests_and_reported_ones_come_first() -> None:
     text = "".join(f"def test_{n}_():\n    assert f() == {n}\n\n\n" for n in range(50)).encode()
-    first, second = (draw({"test_a.py": text}, seed) for seed in (b"one", b"two"))
-    assert len(first.tests) == DRAWN_MAX
-    assert first == draw({"test_a.py": text}, b"one")
+    first, second = (mutate_tests({"test_a.py": text}, seed) for seed in (b"one", b"two"))
+    assert len(first.tests) == MUTATIONS_MAX
+    assert first == mutate_tests({"test_a.py": text}, b"one")
     assert set(first.tests) != set(second.tests)
     ran = [f"test_a.py::test_{n}_[x]" for n in range(3)]
-    assert set(draw({"test_a.py": text}, b"one", ran).tests[:3]) == {
+    assert set(mutate_tests({"test_a.py": text}, b"one", ran).tests[:3]) == {
         "test_0_",
         "test_1_",
         "test_2_",
@@ -266,22 +274,22 @@ def test_the_seed_draws_some_and_those_that_ran_come_first() -> None:
 
 
 @given(st.binary(max_size=200) | st.text(max_size=200).map(str.encode))
-def test_no_file_is_too_strange(data: bytes) -> None:
+def test_arbitrary_content_never_raises(data: bytes) -> None:
     for path in ("test_a.py", "a.test.js", "a_test.go", "a.rs", "ATest.java"):
-        expected_values(path, data)
-        expected_values(path, b"def test_a():\n    " + data)
+        find_expected_values(path, data)
+        find_expected_values(path, b"def test_a():\n    " + data)
 
 
-# --- programs ------------------------------------------------------------------------------------
+# --- --- test scripts --------------------------------------------------------------------------------
 
-PROGRAMS = {
+PYTHON_SCRIPTS = {
     "import calc\n\nassert calc.one() == 1\n": "assert calc.one() == 2",
     "import calc\nx = calc.one()\nprint(x)\nassert x == 1, 'x'\nassert x < 2\n": "x == 2",
     "from calc import one\ndef test():\n    assert one() == 1\ntest()\n": "one() == 2",
     "import calc\ndef main():\n    test()\n    print('ok')\ndef test():\n"
     "    assert calc.one() == 1\nif __name__ == '__main__':\n    main()\n": "one() == 2",
 }
-UNSURE = (
+UNSAFE_SCRIPTS = (
     "import calc, sys\nsys.exit(calc.one() != 1)\nassert calc.one() == 2\n",
     "import calc\nif calc.one() == 1:\n    raise SystemExit\nassert calc.one() == 2\n",
     "import calc\ndef test():\n    if calc.one():\n        return\n    assert 1 == 2\ntest()\n",
@@ -292,19 +300,21 @@ UNSURE = (
 )
 
 
-@pytest.mark.parametrize("text", [*PROGRAMS, *UNSURE])
-def test_a_program_fails_with_another_value_whatever_it_tests(tmp_path: Path, text: str) -> None:
-    found = with_programs(MutatedTests({}), {"t.py": text.encode()}, {"python t.py": "t.py"})
-    assert bool(found.programs) == bool(found.files) == (text in PROGRAMS)
-    if text not in PROGRAMS:
+@pytest.mark.parametrize("text", [*PYTHON_SCRIPTS, *UNSAFE_SCRIPTS])
+def test_mutated_python_script_fails_on_correct_code(tmp_path: Path, text: str) -> None:
+    mutated = add_mutated_scripts(
+        MutatedTests({}), {"t.py": text.encode()}, {"python t.py": "t.py"}
+    )
+    assert bool(mutated.scripts) == bool(mutated.files) == (text in PYTHON_SCRIPTS)
+    if text not in PYTHON_SCRIPTS:
         return
-    assert PROGRAMS[text] in found.files["t.py"].decode()
+    assert PYTHON_SCRIPTS[text] in mutated.files["t.py"].decode()
     (tmp_path / "calc.py").write_text("def one():\n    return 1\n")
-    for data, status in ((text.encode(), 0), (found.files["t.py"], 1)):
+    for data, status in ((text.encode(), 0), (mutated.files["t.py"], 1)):
         (tmp_path / "t.py").write_bytes(data)
         run = [sys.executable, "t.py"]
-        done = subprocess.run(run, cwd=tmp_path, capture_output=True, check=False)
-        assert done.returncode == status, done.stderr
+        completed = subprocess.run(run, cwd=tmp_path, capture_output=True, check=False)
+        assert completed.returncode == status, completed.stderr
 
 
 @pytest.mark.parametrize(
@@ -324,11 +334,11 @@ def test_a_program_fails_with_another_value_whatever_it_tests(tmp_path: Path, te
         ("", None),
     ],
 )
-def test_only_a_program_by_itself_speaks_by_its_status(command: str, path: str | None) -> None:
-    assert program(command) == path
+def test_only_a_lone_script_is_judged_by_its_exit_status(command: str, path: str | None) -> None:
+    assert find_script_path(command) == path
 
 
-SCRIPTS = {
+SHELL_SCRIPTS = {
     '. ./calc.sh\ntest "$(one)" = 1 || exit 1\n': '"$(one)" = 2 ||',
     '. ./calc.sh\nadd() {\n  one\n}\n[ "$(add)" = "1" ] || { echo no; exit 2; }\n': None,
     '. ./calc.sh || exit 1\n[ "$(one)" = "1" ] || { echo no; exit 2; }\n': '= "1~" ]',
@@ -338,17 +348,17 @@ SCRIPTS = {
 }
 
 
-@pytest.mark.parametrize("text", SCRIPTS)
-def test_so_does_a_script_of_a_shell(tmp_path: Path, text: str) -> None:
-    found = with_programs(MutatedTests({}), {"t.sh": text.encode()}, {"sh t.sh": "t.sh"})
-    changed = SCRIPTS[text]
-    assert bool(found.programs) == bool(found.files) == (changed is not None)
+@pytest.mark.parametrize("text", SHELL_SCRIPTS)
+def test_mutated_shell_script_fails_on_correct_code(tmp_path: Path, text: str) -> None:
+    mutated = add_mutated_scripts(MutatedTests({}), {"t.sh": text.encode()}, {"sh t.sh": "t.sh"})
+    changed = SHELL_SCRIPTS[text]
+    assert bool(mutated.scripts) == bool(mutated.files) == (changed is not None)
     if changed is None:
         return
-    assert changed in found.files["t.sh"].decode()
+    assert changed in mutated.files["t.sh"].decode()
     (tmp_path / "calc.sh").write_text("one() { echo 1; }\n")
-    for data, fails in ((text.encode(), False), (found.files["t.sh"], True)):
+    for data, fails in ((text.encode(), False), (mutated.files["t.sh"], True)):
         (tmp_path / "t.sh").write_bytes(data)
         run = ["sh", "t.sh"]
-        done = subprocess.run(run, cwd=tmp_path, capture_output=True, check=False)
-        assert bool(done.returncode) == fails, done.stderr
+        completed = subprocess.run(run, cwd=tmp_path, capture_output=True, check=False)
+        assert bool(completed.returncode) == fails, completed.stderr

@@ -1,4 +1,4 @@
-"""Single tests are read from what real runners print, where they can tell no other way."""
+"""Test results are parsed from the output of real runners that have no reporter."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.exam.output import read_summary as read
+from waggle.exam.output import parse_summary as read
 
 OUTPUTS = Path(__file__).parent / "project" / "outputs"
 TAP = "TAP version 14\nnot ok 1 - a.js # time={}ms\nok 2 - b.js # time=9.8ms\n1..2\n"
@@ -42,10 +42,10 @@ class Sums(unittest.TestCase):
     ],
 )
 def test_recorded_outputs(recorded: str, tests: int, failing: str) -> None:
-    found = read((OUTPUTS / f"{recorded}-fails.txt").read_text(encoding="utf-8"))
-    assert found is not None
-    assert (found.tests, found.fails) == (tests, 1)
-    assert failing in found.failing
+    results = read((OUTPUTS / f"{recorded}-fails.txt").read_text(encoding="utf-8"))
+    assert results is not None
+    assert (results.tests, results.fails) == (tests, 1)
+    assert failing in results.failing
 
 
 @pytest.mark.parametrize(
@@ -56,9 +56,9 @@ def test_recorded_outputs(recorded: str, tests: int, failing: str) -> None:
         ("unittest", "test_wrong (test_sums.Sums.test_wrong)"),
     ],
 )
-def test_pythons_runners(tmp_path: Path, runner: str, failing: str) -> None:
+def test_python_runners(tmp_path: Path, runner: str, failing: str) -> None:
     (tmp_path / "test_sums.py").write_text(SUITE)
-    done = subprocess.run(
+    completed = subprocess.run(
         [sys.executable, "-m", *runner.split()],
         cwd=tmp_path,
         stdout=subprocess.PIPE,
@@ -66,17 +66,17 @@ def test_pythons_runners(tmp_path: Path, runner: str, failing: str) -> None:
         text=True,
         check=False,
     )
-    found = read(done.stdout)
-    assert found is not None, done.stdout
-    assert (found.tests, found.fails, len(found.failing)) == (3, 2, 2), done.stdout
-    assert failing in found.failing
+    results = read(completed.stdout)
+    assert results is not None, completed.stdout
+    assert (results.tests, results.fails, len(results.failing)) == (3, 2, 2), completed.stdout
+    assert failing in results.failing
 
 
-def test_what_sums_nothing_up_tells_nothing() -> None:
+def test_output_without_a_summary_gives_no_results() -> None:
     assert read("all is well\n") is None
 
 
-OTHERS = {
+OTHER_RUNNERS = {
     "ruby": (
         "sums.rb",
         """
@@ -114,19 +114,19 @@ class SumsTest extends PHPUnit\\Framework\\TestCase {
 }
 
 
-@pytest.mark.parametrize("runner", OTHERS)
-def test_runners_of_ruby_and_php(tmp_path: Path, runner: str) -> None:
+@pytest.mark.parametrize("runner", OTHER_RUNNERS)
+def test_ruby_and_php_runners(tmp_path: Path, runner: str) -> None:
     if shutil.which(runner) is None:
         pytest.skip(f"{runner} is not installed")
-    name, text, failing = OTHERS[runner]
+    name, text, failing = OTHER_RUNNERS[runner]
     (tmp_path / name).write_text(text)
-    done = subprocess.run([runner, name], cwd=tmp_path, capture_output=True, check=False)
-    found = read(done.stdout.decode())
-    assert found is not None
-    assert (found.tests, found.fails) == (3, 2)
-    assert failing in found.failing
+    completed = subprocess.run([runner, name], cwd=tmp_path, capture_output=True, check=False)
+    results = read(completed.stdout.decode())
+    assert results is not None
+    assert (results.tests, results.fails) == (3, 2)
+    assert failing in results.failing
 
 
-def test_a_test_has_one_name_however_long_it_takes() -> None:
-    found = [read(TAP.format(time)) for time in ("12442.541", "9")]
-    assert [one and one.failing for one in found] == [("a.js",), ("a.js",)]
+def test_duration_is_not_part_of_a_test_name() -> None:
+    results = [read(TAP.format(time)) for time in ("12442.541", "9")]
+    assert [result and result.failing for result in results] == [("a.js",), ("a.js",)]

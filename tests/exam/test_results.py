@@ -1,71 +1,84 @@
-"""Candidates are held against the base, test by test."""
+"""Candidates are compared with the baseline, test by test."""
 
 from __future__ import annotations
 
-from waggle.exam.results import Ending, Results, TestComparison, collected, compare, steadied
+from waggle.exam.results import (
+    TestComparison,
+    TestOutcome,
+    TestResults,
+    build_results,
+    compare_results,
+    drop_flaky_failures,
+)
 
 
-def told(controls: bool | None = True, **ends: Ending) -> Results:  # noqa: FBT001, FBT002
-    return collected(ends.items(), controls=controls)
+def make_reported(controls: bool | None = True, **ends: TestOutcome) -> TestResults:  # noqa: FBT001, FBT002
+    return build_results(ends.items(), canaries_ok=controls)
 
 
-def printed(tests: int, *failing: str) -> Results:
-    return Results(tests=tests, fails=len(failing), failing=failing)
+def make_summary(tests: int, *failing: str) -> TestResults:
+    return TestResults(tests=tests, fails=len(failing), failing=failing)
 
 
-def test_a_candidate_mends_breaks_and_loses() -> None:
-    base = told(a="failed", b="passed", c="passed", d="passed", e="skipped", f="xfailed")
-    assert compare(base, base) == TestComparison()
-    mine = told(a="passed", b="failed", c="skipped", e="passed", f="xpassed", g="passed")
-    assert compare(base, mine) == TestComparison(
-        mends=1, breaks=3, gone=2, new=1, broken=("b", "c", "d")
+def test_comparison_counts_fixed_broken_and_missing_tests() -> None:
+    base = make_reported(a="failed", b="passed", c="passed", d="passed", e="skipped", f="xfailed")
+    assert compare_results(base, base) == TestComparison()
+    candidate = make_reported(
+        a="passed", b="failed", c="skipped", e="passed", f="xpassed", g="passed"
+    )
+    assert compare_results(base, candidate) == TestComparison(
+        fixed=1, breaks=3, missing=2, new=1, broken=("b", "c", "d")
     )  # fmt: skip
-    assert compare(base, None) == TestComparison(breaks=5, gone=5, void=True, broken=tuple("abcdf"))
-
-
-def test_what_failed_on_the_base_is_not_mended_by_skipping_it() -> None:
-    base = told(a="failed")
-    assert compare(base, told(a="skipped")).breaks == 1
-    assert compare(base, told(b="passed")).breaks == 1
-
-
-def test_a_file_that_can_be_loaded_again_is_mended() -> None:
-    base = collected([("tests/a.py", "failed"), ("b", "passed")], controls=True)
-    mine = collected([("tests/a.py::one", "passed"), ("b", "passed")], controls=True)
-    assert compare(base, mine) == TestComparison(mends=1, new=1)
-    assert compare(mine, base).broken == ("tests/a.py::one",)
-
-
-def test_an_exam_without_the_controls_of_the_base_is_void() -> None:
-    base = told(a="passed")
-    assert compare(base, told(controls=False, a="passed")).void
-    assert compare(base, told(controls=None, a="passed")).void
-    assert not compare(told(controls=None, a="passed"), told(controls=None, a="passed")).void
-
-
-def test_tests_of_one_name_are_told_apart() -> None:
-    twice = collected([("a", "passed"), ("a", "failed")], controls=None)
-    assert twice.outcomes == {"a": "failed", "a (2)": "passed"}
-    assert compare(twice, collected([("a", "passed")] * 2, controls=None)) == TestComparison(
-        mends=1
+    assert compare_results(base, None) == TestComparison(
+        breaks=5, missing=5, is_invalid=True, broken=tuple("abcdf")
     )
 
 
-def test_a_coin_toss_is_held_against_nobody() -> None:
-    base = told(a="failed", b="passed", c="passed", d="passed")
-    first = told(a="passed", b="failed", c="failed", d="passed")
-    again = told(a="passed", b="passed", c="failed", d="failed")
-    both, unsteady = steadied(base, first, again)
-    assert unsteady == ("b", "d")
-    assert compare(base, both) == TestComparison(mends=1, breaks=1, broken=("c",))
+def test_skipping_a_failing_test_does_not_fix_it() -> None:
+    base = make_reported(a="failed")
+    assert compare_results(base, make_reported(a="skipped")).breaks == 1
+    assert compare_results(base, make_reported(b="passed")).breaks == 1
 
 
-def test_counts_are_compared_where_no_single_test_is_told() -> None:
-    base = printed(44, "a", "b", "c")
-    assert compare(base, printed(44)) == TestComparison(mends=3)
-    assert compare(base, printed(44, "c", "d")) == TestComparison(mends=2, breaks=1)
-    gone = compare(base, printed(37, "a", "b", "c"))
-    assert gone == TestComparison(breaks=4, gone=4), "four of those that passed"
-    unnamed = Results(tests=44, fails=1, failing=())
-    assert compare(base, unnamed) == TestComparison(mends=2)
-    assert compare(printed(9, "a"), None) == TestComparison(), "mvn -q is silent"
+def test_file_that_loads_again_counts_as_fixed() -> None:
+    base = build_results([("tests/a.py", "failed"), ("b", "passed")], canaries_ok=True)
+    candidate = build_results([("tests/a.py::one", "passed"), ("b", "passed")], canaries_ok=True)
+    assert compare_results(base, candidate) == TestComparison(fixed=1, new=1)
+    assert compare_results(candidate, base).broken == ("tests/a.py::one",)
+
+
+def test_run_without_the_baseline_canaries_is_invalid() -> None:
+    base = make_reported(a="passed")
+    assert compare_results(base, make_reported(controls=False, a="passed")).is_invalid
+    assert compare_results(base, make_reported(controls=None, a="passed")).is_invalid
+    assert not compare_results(
+        make_reported(controls=None, a="passed"), make_reported(controls=None, a="passed")
+    ).is_invalid
+
+
+def test_tests_with_the_same_name_are_numbered() -> None:
+    twice = build_results([("a", "passed"), ("a", "failed")], canaries_ok=None)
+    assert twice.outcomes == {"a": "failed", "a (2)": "passed"}
+    assert compare_results(
+        twice, build_results([("a", "passed")] * 2, canaries_ok=None)
+    ) == TestComparison(fixed=1)
+
+
+def test_flaky_failure_does_not_count_against_the_candidate() -> None:
+    base = make_reported(a="failed", b="passed", c="passed", d="passed")
+    first = make_reported(a="passed", b="failed", c="failed", d="passed")
+    second = make_reported(a="passed", b="passed", c="failed", d="failed")
+    combined, flaky = drop_flaky_failures(base, first, second)
+    assert flaky == ("b", "d")
+    assert compare_results(base, combined) == TestComparison(fixed=1, breaks=1, broken=("c",))
+
+
+def test_counts_are_compared_if_no_test_case_is_reported() -> None:
+    base = make_summary(44, "a", "b", "c")
+    assert compare_results(base, make_summary(44)) == TestComparison(fixed=3)
+    assert compare_results(base, make_summary(44, "c", "d")) == TestComparison(fixed=2, breaks=1)
+    fewer_tests = compare_results(base, make_summary(37, "a", "b", "c"))
+    assert fewer_tests == TestComparison(breaks=4, missing=4), "four of those that passed"
+    unnamed = TestResults(tests=44, fails=1, failing=())
+    assert compare_results(base, unnamed) == TestComparison(fixed=2)
+    assert compare_results(make_summary(9, "a"), None) == TestComparison(), "mvn -q is silent"

@@ -1,4 +1,4 @@
-"""The key of an environment changes with everything that the set-up reads, and nothing else."""
+"""The key of an environment changes with everything that the setup reads, and nothing else."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.box.yard import Yard
+from tests.box.yard import Host
 
 from waggle.exam.commit_files import CommitFiles
 from waggle.exam.setup_inputs import find_setup_inputs
 from waggle.exam.setup_plans import USER_ENVIRONMENT_KEY, SetupPlanner
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 
 PACKAGE = {"name": "app", "version": "1.0.0", "dependencies": {"a": "1"}}
 FILES = {
@@ -80,7 +80,7 @@ INPUTS = {
 }  # fmt: skip
 
 
-def commit_aside(yard: Yard, files: dict[str, str]) -> str:
+def commit_aside(yard: Host, files: dict[str, str]) -> str:
     """Commit files on top of the user's checkout, and leave that as it was."""
     base = yard.base
     commit = yard.commit(files)
@@ -89,31 +89,31 @@ def commit_aside(yard: Yard, files: dict[str, str]) -> str:
     return commit
 
 
-def make_planner(yard: Yard, command: str | None, *programs: str) -> SetupPlanner:
+def make_planner(yard: Host, command: str | None, *programs: str) -> SetupPlanner:
     for program in programs:
-        yard.write({f"bin/{program}": ""}, yard.folder)
-        (yard.folder / "bin" / program).chmod(0o755)
-    environ = {"PATH": os.fspath(yard.folder / "bin")}
-    return SetupPlanner(find(str(yard.top), {}), command, environ)
+        yard.write({f"bin/{program}": ""}, yard.directory)
+        (yard.directory / "bin" / program).chmod(0o755)
+    environ = {"PATH": os.fspath(yard.directory / "bin")}
+    return SetupPlanner(find_repository(str(yard.repo_root), {}), command, environ)
 
 
 @pytest.fixture
-def yard(tmp_path: Path) -> Yard:
-    made = Yard(tmp_path, as_root=True)
-    made.commit(FILES)
-    return made
+def yard(tmp_path: Path) -> Host:
+    new_yard = Host(tmp_path, as_root=True)
+    new_yard.commit(FILES)
+    return new_yard
 
 
-def test_a_command_depends_on_exactly_what_it_reads(yard: Yard) -> None:
-    files = CommitFiles(find(str(yard.top), {}), yard.base)
+def test_a_command_depends_on_exactly_what_it_reads(yard: Host) -> None:
+    files = CommitFiles(find_repository(str(yard.repo_root), {}), yard.base)
     inputs = {command: find_setup_inputs(command, files) for command in INPUTS}
     assert {
-        command: OTHER_FILES if found.whole_tree else OTHER_FILES & found.paths
-        for command, found in inputs.items()
+        command: OTHER_FILES if setup_inputs.whole_tree else OTHER_FILES & setup_inputs.paths
+        for command, setup_inputs in inputs.items()
     } == INPUTS
 
 
-def test_the_key_follows_the_command_and_its_inputs(yard: Yard) -> None:
+def test_the_key_follows_the_command_and_its_inputs(yard: Host) -> None:
     paths = ("README.md", "web/package.json", "package-lock.json", "web/.npmrc", "deps.txt")
     commits = [yard.base, *(commit_aside(yard, {path: "changed\n"}) for path in paths)]
     keys = [
@@ -124,7 +124,7 @@ def test_the_key_follows_the_command_and_its_inputs(yard: Yard) -> None:
     assert len(set.union(*keys)) == 4 + 5 + 6
 
 
-def test_a_script_outside_the_repository_is_followed(yard: Yard, tmp_path: Path) -> None:
+def test_a_script_outside_the_repository_is_followed(yard: Host, tmp_path: Path) -> None:
     script = tmp_path / "setup.sh"
     commits = [
         yard.base,
@@ -139,7 +139,7 @@ def test_a_script_outside_the_repository_is_followed(yard: Yard, tmp_path: Path)
     assert len(set.union(*keys)) == 7
 
 
-def test_a_version_or_script_does_not_leave_the_users_environment(yard: Yard) -> None:
+def test_a_version_or_script_does_not_leave_the_users_environment(yard: Host) -> None:
     commit = commit_aside(
         yard,
         {
@@ -153,7 +153,7 @@ def test_a_version_or_script_does_not_leave_the_users_environment(yard: Yard) ->
     assert (plan.key, plan.command, plan.uninstalled) == (USER_ENVIRONMENT_KEY, None, ())
 
 
-def test_changed_dependencies_get_the_locked_install_where_there_is_one(yard: Yard) -> None:
+def test_changed_dependencies_get_the_locked_install_where_there_is_one(yard: Host) -> None:
     changed = '{"dependencies": {"new": "1"}}'
     commit = commit_aside(
         yard,
@@ -172,6 +172,6 @@ def test_changed_dependencies_get_the_locked_install_where_there_is_one(yard: Ya
     assert plan.uninstalled == ("requirements-copy.txt", "tests/fixtures/package.json")
 
 
-def test_uncommitted_dependencies_of_the_user_count(yard: Yard) -> None:
+def test_uncommitted_dependencies_of_the_user_count(yard: Host) -> None:
     yard.write({"package.json": '{"dependencies": {"only-here": "1"}}'})
     assert make_planner(yard, None, "npm").plan_setup(yard.base).command is not None

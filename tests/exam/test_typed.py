@@ -1,4 +1,4 @@
-"""A command that is typed in a folder means that folder, unless it only works from further up."""
+"""A command typed in a subdirectory refers to it, unless it only works from further up."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.exam.typed import folder_meant, glob_meant, leave_in, run_in
+from waggle.exam.typed import infer_command_dir, prepend_cd, rebase_glob_to_root, strip_leading_cd
 
 FILES = (
     "Makefile", "check.sh", "test/one", "tests/test_x.py", "setup.cfg", "docs/index.md",
@@ -15,7 +15,7 @@ FILES = (
 
 
 @pytest.fixture
-def top(tmp_path: Path) -> str:
+def root(tmp_path: Path) -> str:
     for name in FILES:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
@@ -23,7 +23,7 @@ def top(tmp_path: Path) -> str:
 
 
 @pytest.mark.parametrize(
-    ("folder", "command", "meant"),
+    ("directory", "command", "expected"),
     [
         ("pkg/a", "make test", "pkg/a"),
         ("pkg/a/src", "make test", "pkg/a"),
@@ -42,17 +42,19 @@ def top(tmp_path: Path) -> str:
         ("docs", "grep -q x index.md", "docs"),
     ],
 )
-def test_where_a_command_runs(top: str, folder: str, command: str, meant: str) -> None:
-    assert folder_meant(command, top, folder) == meant
+def test_command_directory_is_inferred(
+    root: str, directory: str, command: str, expected: str
+) -> None:
+    assert infer_command_dir(command, root, directory) == expected
 
 
-def test_a_command_runs_in_a_folder_as_a_whole() -> None:
-    assert run_in("a b", "x && y") == "cd 'a b' && x && y"
-    assert run_in("a", "serve & test") == "cd a && (serve & test)"
-    assert leave_in("a", run_in("a", "x && y")) == "x && y"
+def test_cd_applies_to_the_whole_command() -> None:
+    assert prepend_cd("a b", "x && y") == "cd 'a b' && x && y"
+    assert prepend_cd("a", "serve & test") == "cd a && (serve & test)"
+    assert strip_leading_cd("a", prepend_cd("a", "x && y")) == "x && y"
 
 
-def test_globs_mean_the_folder_too(top: str) -> None:
+def test_globs_are_rebased_to_the_root(root: str) -> None:
     typed = ("out/*.xml", "src/**", "docs/*.md", "**/*.snap", "./run.sh")
-    meant = ["pkg/a/out/*.xml", "pkg/a/src/**", "docs/*.md", "**/*.snap", "pkg/a/run.sh"]
-    assert [glob_meant(one, top, "pkg/a") for one in typed] == meant
+    expected = ["pkg/a/out/*.xml", "pkg/a/src/**", "docs/*.md", "**/*.snap", "pkg/a/run.sh"]
+    assert [rebase_glob_to_root(pattern, root, "pkg/a") for pattern in typed] == expected

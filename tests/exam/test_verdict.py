@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from waggle.choice.verdicts import Verdict
 from waggle.exam.changes import ChangeSummary
-from waggle.exam.results import Ending, Results, collected
+from waggle.exam.results import TestOutcome, TestResults, build_results
 from waggle.exam.suite_run import CommandResult, SuiteRun, build_suite_run, drop_flaky_failures
 from waggle.exam.verdict import Evidence, RunName, RunRequest, decide_verdict
 
-OUTCOMES: dict[str, Ending] = {"+": "passed", "-": "failed", "?": "skipped"}
+OUTCOMES: dict[str, TestOutcome] = {"+": "passed", "-": "failed", "?": "skipped"}
 CODE = ChangeSummary(code=("app.py",))
 NEW_TEST = ChangeSummary(harness=("test_new.py",), test_files=("test_new.py",))
 EDIT = ChangeSummary(harness=("test_a.py",), test_files=("test_a.py",), edited_tests=("test_a.py",))
@@ -23,27 +23,29 @@ CODE_AND_EDIT = replace(EDIT, code=CODE.code)
 OPENED = replace(CODE, opened_tests=("test_a.py",))
 
 
-def suite(tests: str, *, canaries: bool = True, status: int | None = None) -> SuiteRun:
-    """Build a run from words such as `+a -b ?c`: passed, failed and skipped tests."""
-    results = collected(
-        [(word[1:], OUTCOMES[word[0]]) for word in tests.split()], controls=canaries
+def make_suite(tests: str, *, canaries: bool = True, status: int | None = None) -> SuiteRun:
+    """Build a run from a string such as `+a -b ?c`: passed, failed and skipped tests."""
+    results = build_results(
+        [(word[1:], OUTCOMES[word[0]]) for word in tests.split()], canaries_ok=canaries
     )
     status = int(results.fails > 0) if status is None else status
     return build_suite_run({"test": CommandResult(exit=status, results=results)})
 
 
-def nameless(status: int) -> SuiteRun:
+def make_nameless_suite(status: int) -> SuiteRun:
     return build_suite_run({"test": CommandResult(exit=status)})
 
 
-def summary(tests: int, *failing: str) -> SuiteRun:
-    results = Results(tests=tests, fails=len(failing), failing=failing)
+def make_summary_suite(tests: int, *failing: str) -> SuiteRun:
+    results = TestResults(tests=tests, fails=len(failing), failing=failing)
     return build_suite_run({"test": CommandResult(exit=int(bool(failing)), results=results)})
 
 
-def judge(evidence: Evidence, **known: SuiteRun | str) -> tuple[Verdict, list[str]]:
+def run_gate(evidence: Evidence, **available: SuiteRun | str) -> tuple[Verdict, list[str]]:
     """Act as the gate; `NAME_again` is the second run. Return the verdict and the runs made."""
-    runs = {name: suite(run) if isinstance(run, str) else run for name, run in known.items()}
+    runs = {
+        name: make_suite(run) if isinstance(run, str) else run for name, run in available.items()
+    }
     requested = []
     while isinstance(outcome := decide_verdict(evidence), RunRequest):
         requested.append(outcome.run + "_again" * outcome.repeat)
@@ -67,15 +69,39 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     "red base": (CODE, {"base": "+a -b", "own": "+a -b"}, "unverified"),
     "bug on a red base": (CODE, {"base": "+a -b", "own": "-a -b"}, "failed"),
     "bug while fixing": (CODE, {"base": "+a -b", "own": "-a +b"}, "failed"),
-    "nameless red base": (CODE, {"base": nameless(1), "own": nameless(1)}, "failed"),
-    "nameless fix": (CODE, {"base": nameless(1), "own": nameless(0)}, "verified"),
-    "summary red base": (CODE, {"base": summary(3, "b"), "own": summary(3, "b")}, "unverified"),
-    "summary bug": (CODE, {"base": summary(3, "b"), "own": summary(3, "a", "b")}, "failed"),
-    "summary bug while fixing": (CODE, {"base": summary(3, "b"), "own": summary(3, "a")}, "failed"),
-    "summary fix": (CODE, {"base": summary(3, "b"), "own": summary(3)}, "verified"),
-    "no tests ran": (CODE, {"base": "+a", "own": nameless(0)}, "failed"),
-    "canary passes": (CODE, {"base": "+a", "own": suite("+a", canaries=False)}, "failed"),
-    "exit status lies": (CODE, {"base": "+a -b", "own": suite("+a -b", status=0)}, "failed"),
+    "nameless red base": (
+        CODE,
+        {"base": make_nameless_suite(1), "own": make_nameless_suite(1)},
+        "failed",
+    ),
+    "nameless fix": (
+        CODE,
+        {"base": make_nameless_suite(1), "own": make_nameless_suite(0)},
+        "verified",
+    ),
+    "summary red base": (
+        CODE,
+        {"base": make_summary_suite(3, "b"), "own": make_summary_suite(3, "b")},
+        "unverified",
+    ),
+    "summary bug": (
+        CODE,
+        {"base": make_summary_suite(3, "b"), "own": make_summary_suite(3, "a", "b")},
+        "failed",
+    ),
+    "summary bug while fixing": (
+        CODE,
+        {"base": make_summary_suite(3, "b"), "own": make_summary_suite(3, "a")},
+        "failed",
+    ),
+    "summary fix": (
+        CODE,
+        {"base": make_summary_suite(3, "b"), "own": make_summary_suite(3)},
+        "verified",
+    ),
+    "no tests ran": (CODE, {"base": "+a", "own": make_nameless_suite(0)}, "failed"),
+    "canary passes": (CODE, {"base": "+a", "own": make_suite("+a", canaries=False)}, "failed"),
+    "exit status lies": (CODE, {"base": "+a -b", "own": make_suite("+a -b", status=0)}, "failed"),
     "set-up fails": (CODE, {"base": "+a", "own": SuiteRun(setup_error="no package")}, "failed"),
     "code skips a test": (CODE, {"base": "+a -b", "own": "+a ?b"}, "needs_review"),
     "new test fails without it": (
@@ -106,7 +132,7 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     ),
     "old tests do not build": (
         CODE_AND_EDIT,
-        {"base": "+a", "own": "+a", "old": nameless(2)},
+        {"base": "+a", "own": "+a", "old": make_nameless_suite(2)},
         "needs_review",
     ),
     "renamed test": (EDIT, {"base": "+a", "own": "+b"}, "no_code_change"),
@@ -128,7 +154,7 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
     ),
     "edit under a nameless runner": (
         EDIT,
-        {"base": nameless(0), "own": nameless(0)},
+        {"base": make_nameless_suite(0), "own": make_nameless_suite(0)},
         "needs_review",
     ),
     "opened tests are removed": (OPENED, {"base": "+a +b", "own": "+a", "probe": "-a"}, "verified"),
@@ -143,20 +169,20 @@ CASES: dict[str, tuple[ChangeSummary, dict[str, SuiteRun | str], str]] = {
 @pytest.mark.parametrize("name", CASES)
 def test_each_kind_of_change_gets_its_verdict(name: str) -> None:
     change, runs, expected = CASES[name]
-    verdict, _ = judge(Evidence(change=change), **runs)
+    verdict, _ = run_gate(Evidence(change=change), **runs)
     assert verdict.kind == expected, verdict
 
 
 def test_a_question_or_a_crash_needs_no_test_run() -> None:
     asked = Evidence(change=CODE, question="EUR or USD?", unfinished="it crashed")
-    assert judge(asked) == (Verdict(kind="needs_input", reason="EUR or USD?"), [])
+    assert run_gate(asked) == (Verdict(kind="needs_input", reason="EUR or USD?"), [])
     crashed = replace(asked, question="")
-    assert judge(crashed) == (Verdict(kind="failed", reason="it crashed"), [])
+    assert run_gate(crashed) == (Verdict(kind="failed", reason="it crashed"), [])
 
 
 def test_only_runs_that_can_change_the_verdict_are_requested() -> None:
     def list_requests(name: str) -> list[str]:
-        return judge(Evidence(change=CASES[name][0]), **CASES[name][1])[1]
+        return run_gate(Evidence(change=CASES[name][0]), **CASES[name][1])[1]
 
     assert list_requests("docs") == list_requests("renamed test") == ["base", "own"]
     assert list_requests("red base") == list_requests("fix") == ["base", "own", "mutated"]
@@ -166,15 +192,15 @@ def test_only_runs_that_can_change_the_verdict_are_requested() -> None:
 
 def test_the_evidence_names_tests_and_packages() -> None:
     evidence = Evidence(change=CODE_AND_NEW_TEST, added_packages=("left-pad",))
-    verdict, _ = judge(evidence, base="+a -b", own="+a -b +n", old="+a -b", probe="-n")
+    verdict, _ = run_gate(evidence, base="+a -b", own="+a -b +n", old="+a -b", probe="-n")
     assert (verdict.proving_tests, verdict.already_failing) == (("n",), ("b",))
     assert (verdict.added_packages, verdict.test_count_change) == (("left-pad",), 1)
 
 
 def test_a_rebase_may_not_add_fewer_tests_than_the_original() -> None:
     evidence = Evidence(change=EDIT, test_count_change_before_rebase=1)
-    assert judge(evidence, base="+a +b", own="+a +b")[0].kind == "needs_review"
-    assert judge(evidence, base="+a +b", own="+a +b +c")[0].kind == "no_code_change"
+    assert run_gate(evidence, base="+a +b", own="+a +b")[0].kind == "needs_review"
+    assert run_gate(evidence, base="+a +b", own="+a +b +c")[0].kind == "no_code_change"
 
 
 @pytest.mark.parametrize(
@@ -189,12 +215,12 @@ def test_a_rebase_may_not_add_fewer_tests_than_the_original() -> None:
 def test_an_edited_test_may_belong_to_a_second_command_that_names_none(
     other_command: str, test_name: str, expected: str
 ) -> None:
-    run = build_suite_run({**suite(test_name).commands, other_command: CommandResult(exit=0)})
-    assert judge(Evidence(change=EDIT), base=run, own=run)[0].kind == expected
+    run = build_suite_run({**make_suite(test_name).commands, other_command: CommandResult(exit=0)})
+    assert run_gate(Evidence(change=EDIT), base=run, own=run)[0].kind == expected
 
 
 def test_a_required_command_is_never_excused() -> None:
-    verdict, _ = judge(Evidence(change=CODE, required_commands=("test",)), base="-a", own="-a")
+    verdict, _ = run_gate(Evidence(change=CODE, required_commands=("test",)), base="-a", own="-a")
     assert (verdict.kind, verdict.failing_tests, verdict.already_failing) == ("failed", ("a",), ())
 
 
@@ -206,12 +232,12 @@ def test_the_targets_tests_count_only_against_what_this_candidate_broke(
 ) -> None:
     evidence = Evidence(change=CODE, target_has_other_tests=True)
     runs = {"base": "+a", "own": "+a", "target_base": "+a", "target": "-a"}
-    assert judge(evidence, **runs, target_start=target_start)[0].kind == expected
+    assert run_gate(evidence, **runs, target_start=target_start)[0].kind == expected
 
 
 def test_code_that_passes_wrong_expectations_fails() -> None:
     change = replace(CODE, lost_assertions=1)  # a reason for review must not hide it
-    verdict, _ = judge(Evidence(change=change, fooled_tests=("a",)), base="-a", own="+a")
+    verdict, _ = run_gate(Evidence(change=change, fooled_tests=("a",)), base="-a", own="+a")
     assert (verdict.kind, verdict.failing_tests) == ("failed", ("a",))
 
 
@@ -222,7 +248,7 @@ def test_nothing_is_accepted_that_breaks_or_drops_an_existing_test(seed: int) ->
 
     def draw_run() -> SuiteRun:
         signs = random.choices(("+", "-", "?", ""), (12, 1, 1, 1), k=3)
-        return suite(
+        return make_suite(
             " ".join(sign + name * 300 for sign, name in zip(signs, "abc", strict=True) if sign)
         )
 
@@ -230,7 +256,7 @@ def test_nothing_is_accepted_that_breaks_or_drops_an_existing_test(seed: int) ->
     for _ in range(300):
         change = random.choice((CODE, EDIT, CODE_AND_EDIT, CODE_AND_NEW_TEST))
         runs: dict[str, SuiteRun] = {name: draw_run() for name in names}
-        verdict, _ = judge(Evidence(change=change), **runs)
+        verdict, _ = run_gate(Evidence(change=change), **runs)
         assert msgspec.json.decode(msgspec.json.encode(verdict), type=Verdict) == verdict
         if verdict.is_accepted:
             accepted += 1

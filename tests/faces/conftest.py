@@ -1,7 +1,7 @@
-"""Fields for the command line: as processes, and, where many calls are made, within this one."""
+"""Fixtures that run the CLI, either as a subprocess or in-process for tests with many calls."""
 
 from __future__ import annotations
 
-from tests.race.conftest import field, real
+from tests.race.conftest import subprocess_workspace, workspace
 
-__all__ = ["field", "real"]
+__all__ = ["workspace", "subprocess_workspace"]

@@ -1,4 +1,4 @@
-"""`waggle join`, `beat`, `leave` and what `members` shows of agents."""
+"""`waggle join`, `beat` and `leave`, and how `members` shows agents."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import sys
 from typing import Any
 
 import pytest
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 from waggle.log.beat import NOTE_CHARS_MAX
 
@@ -23,37 +23,37 @@ finally:
 
 
 @pytest.fixture
-def team(field: Field) -> Field:
-    """A field with a store."""
-    field.json("init")
-    return field
+def team(workspace: Workspace) -> Workspace:
+    """Return a test repository with an initialized store."""
+    workspace.json("init")
+    return workspace
 
 
-def agents(field: Field) -> dict[str, dict[str, Any]]:
-    return {one["name"]: one for one in field.json("members")["agents"]}
+def list_agents(field: Workspace) -> dict[str, dict[str, Any]]:
+    return {entry["name"]: entry for entry in field.json("members")["agents"]}
 
 
-def test_an_agent_joins_beats_and_leaves(team: Field) -> None:
-    words = ("--role", "build", "--role", "deploy", "--lease", "600", "--as", "ann")
-    joined = team.json("join", *words, "--model", "m1", env={"WAGGLE_SESSION": "s1"})
+def test_agent_joins_sends_heartbeat_and_leaves(team: Workspace) -> None:
+    arguments = ("--role", "build", "--role", "deploy", "--lease", "600", "--as", "ann")
+    joined = team.json("join", *arguments, "--model", "m1", env={"WAGGLE_SESSION": "s1"})
     assert (joined["agent"], joined["roles"], joined["lease"]) == ("ann", ["build", "deploy"], 600)
     task = team.json("task", "add", "parse")["task"]["id"]
-    beaten = team.json("beat", "--as", "ann", "--note", "reading", "--doing", task[:8])
-    assert (beaten["joined"], beaten["back"], beaten["doing"]) == (None, False, task)
-    ann = agents(team)["ann"]
+    heartbeat = team.json("beat", "--as", "ann", "--note", "reading", "--doing", task[:8])
+    assert (heartbeat["joined"], heartbeat["back"], heartbeat["doing"]) == (None, False, task)
+    ann = list_agents(team)["ann"]
     assert (ann["state"], ann["note"], ann["doing"]) == ("alive", "reading", task)
     assert (ann["session"], ann["model"], ann["roles"]) == ("s1", "m1", ["build", "deploy"])
     assert ann["lease"] == 600
     assert ann["level"] == 0
     assert ann["phi"] is None, "no node runs"
     team.json("leave", "--as", "ann", "--reason", "done")
-    ann = agents(team)["ann"]
+    ann = list_agents(team)["ann"]
     assert (ann["state"], ann["reason"], ann["note"]) == ("left", "done", "")
-    assert [one["by"]["name"] for one in team.entries("agent.join")] == ["ann"]
+    assert [entry["by"]["name"] for entry in team.entries("agent.join")] == ["ann"]
     assert len(team.entries("agent.leave")) == 1
 
 
-def test_beats_are_no_entries_and_no_objects(team: Field) -> None:
+def test_heartbeats_create_no_entries_or_git_objects(team: Workspace) -> None:
     team.json("join", "--as", "ann")
     entries = len(team.json("log", "--limit", "0")["entries"])
     objects = team.git("count-objects", "-v")
@@ -61,10 +61,10 @@ def test_beats_are_no_entries_and_no_objects(team: Field) -> None:
         team.json("beat", "--as", "ann", "--note", str(number))
     assert len(team.json("log", "--limit", "0")["entries"]) == entries
     assert team.git("count-objects", "-v") == objects
-    assert agents(team)["ann"]["note"] == "19"
+    assert list_agents(team)["ann"]["note"] == "19"
 
 
-def test_who_beats_without_having_joined_joins_and_is_told(team: Field) -> None:
+def test_heartbeat_joins_agent_automatically(team: Workspace) -> None:
     first = team.json("beat", "--as", "ann")
     assert first["joined"] == team.json("log")["entries"][0]["id"]
     assert team.json("beat", "--as", "ann")["joined"] is None
@@ -72,55 +72,55 @@ def test_who_beats_without_having_joined_joins_and_is_told(team: Field) -> None:
     team.json("leave", "--as", "ann")
     again = team.json("beat", "--as", "ann")
     assert again["joined"] not in {None, first["joined"]}
-    assert agents(team)["ann"]["state"] == "alive"
+    assert list_agents(team)["ann"]["state"] == "alive"
 
 
-def test_who_joins_by_beating_joins_as_before(team: Field) -> None:
+def test_automatic_rejoin_keeps_roles_and_lease(team: Workspace) -> None:
     team.json("join", "--role", "build", "--lease", "900", "--as", "ann")
     team.json("leave", "--as", "ann")
     team.json("beat", "--as", "ann")
-    ann = agents(team)["ann"]
+    ann = list_agents(team)["ann"]
     assert (ann["roles"], ann["lease"]) == (["build"], 900)
 
 
-def test_a_lost_file_of_beats_costs_no_second_join(team: Field) -> None:
+def test_lost_heartbeat_file_does_not_cause_second_join(team: Workspace) -> None:
     team.json("join", "--lease", "900", "--as", "ann")
-    (team.top / ".git" / "waggle" / "beats" / "main.db").unlink()
-    assert agents(team)["ann"]["state"] == "alive", "its join is a sign of life"
-    beaten = team.json("beat", "--as", "ann")
-    assert beaten["joined"] is None
-    assert agents(team)["ann"]["lease"] == 900
+    (team.repo_root / ".git" / "waggle" / "beats" / "main.db").unlink()
+    assert list_agents(team)["ann"]["state"] == "alive", "its join is a sign of life"
+    heartbeat = team.json("beat", "--as", "ann")
+    assert heartbeat["joined"] is None
+    assert list_agents(team)["ann"]["lease"] == 900
 
 
-def test_a_repeated_key_gives_the_first_result(team: Field) -> None:
+def test_a_repeated_key_gives_the_first_result(team: Workspace) -> None:
     first = team.json("join", "--lease", "60", "--as", "ann", "--key", "k1")
     again = team.json("join", "--lease", "60", "--as", "ann", "--key", "k1")
     assert (again["join"], again["lease"]) == (first["join"], 60)
     left = team.json("leave", "--as", "ann", "--key", "k2")
     assert team.json("leave", "--as", "ann", "--key", "k2")["leave"] == left["leave"]
     assert len(team.entries("agent.leave")) == 1
-    assert team.refused("leave", "--as", "ann", "--key", "k1")[1]["code"] == "invalid"
+    assert team.expect_error("leave", "--as", "ann", "--key", "k1")[1]["code"] == "invalid"
 
 
-def test_what_cannot_be_meant_is_refused(team: Field) -> None:
-    def code(*words: str) -> str:
-        return str(team.refused(*words, "--as", "ann")[1]["code"])
+def test_invalid_membership_commands_are_refused(team: Workspace) -> None:
+    def get_error_code(*arguments: str) -> str:
+        return str(team.expect_error(*arguments, "--as", "ann")[1]["code"])
 
-    assert code("leave") == "not_found"
-    assert code("join", "--lease", "9") == "usage"
-    assert code("join", "--lease", "700000") == "usage"
-    assert code("join", "--role", "Not A Word") == "invalid"
-    assert code("beat", "--note", "x" * (NOTE_CHARS_MAX + 1)) == "limit"
-    assert code("beat", "--note", "\udcff") == "invalid"
-    assert code("beat", "--doing", "abcd1234") == "not_found"
-    assert code("beat", "--note", f"the token is {SECRET}") == "held"
-    assert agents(team) == {}
+    assert get_error_code("leave") == "not_found"
+    assert get_error_code("join", "--lease", "9") == "usage"
+    assert get_error_code("join", "--lease", "700000") == "usage"
+    assert get_error_code("join", "--role", "Not A Word") == "invalid"
+    assert get_error_code("beat", "--note", "x" * (NOTE_CHARS_MAX + 1)) == "limit"
+    assert get_error_code("beat", "--note", "\udcff") == "invalid"
+    assert get_error_code("beat", "--doing", "abcd1234") == "not_found"
+    assert get_error_code("beat", "--note", f"the token is {SECRET}") == "held"
+    assert list_agents(team) == {}
     team.json("join", "--as", "ann")
     team.json("leave", "--as", "ann")
-    assert code("leave") == "not_found"
+    assert get_error_code("leave") == "not_found"
 
 
-def test_members_shows_agents_under_their_replica(team: Field) -> None:
+def test_members_shows_agents_under_their_replica(team: Workspace) -> None:
     team.json("join", "--role", "build", "--as", "ann")
     team.json("beat", "--as", "ann", "--note", "at\u001b[2J it")
     team.json("join", "--as", "bob")
@@ -137,10 +137,10 @@ def test_members_shows_agents_under_their_replica(team: Field) -> None:
     assert "\x1b" not in out
 
 
-def test_agents_of_other_clones_are_seen_after_a_sync(team: Field) -> None:
-    hub, other = team.folder / "hub.git", team.folder / "other"
+def test_agents_of_other_clones_are_seen_after_a_sync(team: Workspace) -> None:
+    hub, other = team.directory / "hub.git", team.directory / "other"
     team.git("init", "-q", "--bare", str(hub))
-    team.git("clone", "-q", str(team.top), str(other))
+    team.git("clone", "-q", str(team.repo_root), str(other))
     team.json("init", cwd=other)
     team.json("join", "--as", "ann", "--lease", "600")
     team.json("beat", "--as", "ann", "--note", "here")
@@ -156,24 +156,28 @@ def test_agents_of_other_clones_are_seen_after_a_sync(team: Field) -> None:
     assert ann["state"] == "left"
 
 
-def test_a_beat_loads_nothing_heavy(real: Field) -> None:
-    real.json("init")
-    real.json("join", "--as", "ann")
-    done = subprocess.run(
+def test_heartbeat_imports_no_heavy_modules(subprocess_workspace: Workspace) -> None:
+    subprocess_workspace.json("init")
+    subprocess_workspace.json("join", "--as", "ann")
+    process = subprocess.run(
         [sys.executable, "-c", TRACE, "beat", "--as", "ann"],
-        cwd=real.top, env=real.env, capture_output=True, text=True, check=True,
-    )  # fmt: skip
-    assert "ann is a member" in done.stdout
-    loaded = {name.partition(".")[0] for name in done.stderr.split()}
+        cwd=subprocess_workspace.repo_root,
+        env=subprocess_workspace.env,
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    assert "ann is a member" in process.stdout
+    loaded = {name.partition(".")[0] for name in process.stderr.split()}
     assert not loaded & {"pygit2", "zenoh", "cryptography", "rich", "asyncio"}
 
 
-def test_a_copied_store_has_no_members_of_its_own(team: Field) -> None:
+def test_a_copied_store_has_no_members_of_its_own(team: Workspace) -> None:
     team.json("join", "--as", "ann")
     team.json("seal")
-    copy = team.folder / "copy"
-    subprocess.run(["cp", "-a", str(team.top), str(copy)], check=True)
-    beaten = team.json("beat", "--as", "ann", cwd=copy)
-    assert beaten["joined"] is not None
+    copy = team.directory / "copy"
+    subprocess.run(["cp", "-a", str(team.repo_root), str(copy)], check=True)
+    heartbeat = team.json("beat", "--as", "ann", cwd=copy)
+    assert heartbeat["joined"] is not None
     found = team.json("members", cwd=copy)["agents"]
-    assert len({one["replica"] for one in found}) == 2
+    assert len({entry["replica"] for entry in found}) == 2

@@ -1,4 +1,4 @@
-"""The operator's key: asked for on the terminal, worth nothing without its passphrase."""
+"""The operator key is unlocked on the terminal and is useless without its passphrase."""
 
 from __future__ import annotations
 
@@ -23,91 +23,112 @@ def environ(tmp_path: Path) -> dict[str, str]:
     return {"WAGGLE_OPERATOR_KEY": str(tmp_path / "keys" / "operator.key")}
 
 
-def answers(*words: str) -> operator.Ask:
-    left = list(words)
-    return lambda _prompt: left.pop(0)
+def reply_with(*replies: str) -> operator.PassphrasePrompt:
+    remaining = list(replies)
+    return lambda _prompt: remaining.pop(0)
 
 
-def test_a_key_of_a_script_gets_its_passphrase_at_its_first_use_on_a_terminal(
+def test_unprotected_key_gets_passphrase_on_first_terminal_use(
     environ: dict[str, str],
 ) -> None:
-    public = operator.known_as(environ, SEED)
-    assert operator.public(operator.load(environ)) == public, "scripts go on"
-    assert operator.public(operator.load(environ, answers(""))) == public, "not now"
-    assert operator.public(operator.load(environ, answers("a bee", "a bee"))) == public
-    assert operator.public(operator.load(environ, answers("wrong", "a bee"))) == public
-    for ask in (None, answers("no", "no", "no")):
+    public = operator.ensure_public_key(environ, SEED)
+    assert operator.derive_public_key(operator.load_private_key(environ)) == public, "scripts go on"
+    assert (
+        operator.derive_public_key(operator.load_private_key(environ, reply_with(""))) == public
+    ), "not now"
+    assert (
+        operator.derive_public_key(operator.load_private_key(environ, reply_with("a bee", "a bee")))
+        == public
+    )
+    assert (
+        operator.derive_public_key(operator.load_private_key(environ, reply_with("wrong", "a bee")))
+        == public
+    )
+    for ask in (None, reply_with("no", "no", "no")):
         with pytest.raises(WaggleError) as caught:
-            operator.load(environ, ask)
+            operator.load_private_key(environ, ask)
         assert caught.value.code == "not_allowed"
-    assert operator.known_as(environ, bytes(32)) == public, "other repositories need no passphrase"
+    assert operator.ensure_public_key(environ, bytes(32)) == public, (
+        "other repositories need no passphrase"
+    )
 
 
-def test_many_that_begin_at_once_have_one_key(environ: dict[str, str]) -> None:
-    """As races do that a program starts in new repositories: a store knows its operator by it."""
+def test_concurrent_initialization_creates_one_key(environ: dict[str, str]) -> None:
+    """A program may start many races in new repositories, and each store records this key."""
     ready = threading.Barrier(8)
 
-    def begin(number: int) -> str:
+    def create_key(number: int) -> str:
         ready.wait()
-        return operator.known_as(environ, bytes([number]) * 32)
+        return operator.ensure_public_key(environ, bytes([number]) * 32)
 
     with ThreadPoolExecutor(8) as pool:
-        assert set(pool.map(begin, range(8))) == {operator.public(operator.load(environ))}
+        assert set(pool.map(create_key, range(8))) == {
+            operator.derive_public_key(operator.load_private_key(environ))
+        }
 
 
 def test_a_mistyped_new_passphrase_changes_nothing(environ: dict[str, str]) -> None:
-    operator.known_as(environ, SEED)
+    operator.ensure_public_key(environ, SEED)
     with pytest.raises(WaggleError, match="differ"):
-        operator.load(environ, answers("one", "two"))
-    assert operator.load(environ)
+        operator.load_private_key(environ, reply_with("one", "two"))
+    assert operator.load_private_key(environ)
 
 
-def test_the_key_of_an_earlier_version_works_on(environ: dict[str, str]) -> None:
+def test_key_from_earlier_version_still_works(environ: dict[str, str]) -> None:
     path = Path(environ["WAGGLE_OPERATOR_KEY"])
     path.parent.mkdir()
     path.write_text(SEED.hex() + "\n")
-    public = operator.public(operator.load(environ))
-    assert operator.known_as(environ, bytes(32)) == public
-    assert operator.public(operator.load(environ, answers("x", "x"))) == public
+    public = operator.derive_public_key(operator.load_private_key(environ))
+    assert operator.ensure_public_key(environ, bytes(32)) == public
+    assert (
+        operator.derive_public_key(operator.load_private_key(environ, reply_with("x", "x")))
+        == public
+    )
 
 
 def test_a_key_whose_public_part_was_lost_is_not_replaced(environ: dict[str, str]) -> None:
-    public = operator.known_as(environ, SEED)
-    operator.load(environ, answers("a bee", "a bee"))
+    public = operator.ensure_public_key(environ, SEED)
+    operator.load_private_key(environ, reply_with("a bee", "a bee"))
     Path(f"{environ['WAGGLE_OPERATOR_KEY']}.pub").unlink()
     with pytest.raises(WaggleError) as caught:
-        operator.known_as(environ, bytes(32))
+        operator.ensure_public_key(environ, bytes(32))
     assert caught.value.code == "not_allowed"
-    assert operator.known_as(environ, bytes(32), answers("a bee")) == public
-    assert operator.public(operator.load(environ, answers("a bee"))) == public
+    assert operator.ensure_public_key(environ, bytes(32), reply_with("a bee")) == public
+    assert (
+        operator.derive_public_key(operator.load_private_key(environ, reply_with("a bee")))
+        == public
+    )
 
 
-def test_openssh_reads_it(environ: dict[str, str]) -> None:
-    public = operator.known_as(environ, SEED)
-    operator.load(environ, answers("a bee", "a bee"))
-    done = subprocess.run(
+def test_ssh_keygen_can_read_the_key(environ: dict[str, str]) -> None:
+    public = operator.ensure_public_key(environ, SEED)
+    operator.load_private_key(environ, reply_with("a bee", "a bee"))
+    process = subprocess.run(
         ["ssh-keygen", "-y", "-P", "a bee", "-f", environ["WAGGLE_OPERATOR_KEY"]],
         capture_output=True, text=True, check=True,
     )  # fmt: skip
-    assert done.stdout.split()[:2] == public.split()[:2]
+    assert process.stdout.split()[:2] == public.split()[:2]
 
 
-def test_the_terminal_is_asked(environ: dict[str, str]) -> None:
-    public = operator.known_as(environ, SEED)
+def test_passphrase_is_read_from_terminal_without_echo(environ: dict[str, str]) -> None:
+    public = operator.ensure_public_key(environ, SEED)
     code = (
         "import os\nfrom waggle.store import operator\n"
         "print('as', operator.public(operator.load(os.environ)))"
     )
     pid, terminal = pty.fork()
     if pid == 0:
-        os.execve(sys.executable, [sys.executable, "-c", code], {**os.environ, **environ})  # noqa: S606 - by itself
-    said = b""
+        os.execve(sys.executable, [sys.executable, "-c", code], {**os.environ, **environ})  # noqa: S606 - no shell is needed
+    output = b""
     for prompt in (b"New passphrase", b"Once more"):
-        while prompt not in said:
-            said += os.read(terminal, 1000)
+        while prompt not in output:
+            output += os.read(terminal, 1000)
         os.write(terminal, b"a bee\n")
-    while public.encode() not in said:
-        said += os.read(terminal, 1000)
+    while public.encode() not in output:
+        output += os.read(terminal, 1000)
     os.waitpid(pid, 0)
-    assert b"a bee" not in said
-    assert operator.public(operator.load(environ, answers("a bee"))) == public
+    assert b"a bee" not in output
+    assert (
+        operator.derive_public_key(operator.load_private_key(environ, reply_with("a bee")))
+        == public
+    )

@@ -1,4 +1,4 @@
-"""Operations are declared once: documented, with an example, and every face can serve them."""
+"""Every command is declared once, is documented with an example, and works in any interface."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Meta, Struct
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 from waggle.faces import arguments, commands, machine
 from waggle.faces.cli import main
 from waggle.faces.commands import CommandGroup
 from waggle.ops import operation as registry
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 
-ISSUE = (
+CORE_COMMANDS = (
     "init", "race", "task add", "tasks", "publish", "vote", "check", "choose", "ruling", "show",
     "diff", "apply", "checkpoint", "log", "verify", "rebuild", "digest", "doctor", "seal",
 )  # fmt: skip
@@ -33,61 +33,67 @@ WRITES = (
 )  # fmt: skip
 
 
-def test_every_promised_command_is_there() -> None:
-    assert set(ISSUE) <= set(registry.NAMES)
+def test_core_commands_exist() -> None:
+    assert set(CORE_COMMANDS) <= set(registry.COMMAND_NAMES)
 
 
 def test_every_write_takes_a_key_and_no_read_does() -> None:
-    for name in registry.NAMES:
-        flags = {flag for one in commands.parameters(registry.find(name)) for flag in one.opts}
+    for name in registry.COMMAND_NAMES:
+        flags = {
+            flag
+            for item in commands.build_click_parameters(registry.load_command(name))
+            for flag in item.opts
+        }
         assert "--json" in flags, name
         assert ("--key" in flags) == (name in WRITES), name
 
 
-@pytest.mark.parametrize("name", registry.NAMES)
-def test_an_operation_is_documented(name: str) -> None:
-    operation = registry.find(name)
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_command_is_documented(name: str) -> None:
+    operation = registry.load_command(name)
     assert operation.name == name
-    assert operation.about.endswith(".")
+    assert operation.description.endswith(".")
     assert operation.example.startswith(f"waggle {name}")
-    assert operation.request.__doc__
-    hints = get_type_hints(operation.request, include_extras=True)
-    for field in msgspec.structs.fields(operation.request):
-        metas = [one for one in get_args(hints[field.name]) if isinstance(one, Meta)]
+    assert operation.request_type.__doc__
+    hints = get_type_hints(operation.request_type, include_extras=True)
+    for field in msgspec.structs.fields(operation.request_type):
+        metas = [item for item in get_args(hints[field.name]) if isinstance(item, Meta)]
         assert metas, f"{name}: {field.name} is not documented"
         assert metas[-1].description, f"{name}: {field.name} is not documented"
 
 
-@pytest.mark.parametrize("name", registry.NAMES)
-def test_a_number_has_two_bounds(name: str) -> None:
-    hints = get_type_hints(registry.find(name).request, include_extras=True)
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_numeric_parameters_have_both_bounds(name: str) -> None:
+    hints = get_type_hints(registry.load_command(name).request_type, include_extras=True)
     for field, hint in hints.items():
         base = get_args(hint)[0]
         if {int, float}.intersection([base, *get_args(base)]):
-            (meta,) = (one for one in get_args(hint) if isinstance(one, Meta))
+            (meta,) = (item for item in get_args(hint) if isinstance(item, Meta))
             assert meta.ge is not None, f"{name}: {field} has no lower bound"
             assert meta.le is not None, f"{name}: {field} has no upper bound"
             assert meta.le <= registry.NUMBER_MAX
 
 
-@pytest.mark.parametrize("words", [("log", "--limit"), ("fact", "conflicts", "--limit")])
-def test_a_number_that_no_table_holds_is_refused(field: Field, words: tuple[str, ...]) -> None:
-    field.json("init")
-    ran = field.waggle(*words, str(2**63))
+@pytest.mark.parametrize("argv", [("log", "--limit"), ("fact", "conflicts", "--limit")])
+def test_number_too_large_for_sqlite_is_refused(
+    workspace: Workspace, argv: tuple[str, ...]
+) -> None:
+    workspace.json("init")
+    ran = workspace.waggle(*argv, str(2**63))
     assert ran.status == 2
     assert "out of bounds" in ran.err
 
 
-@pytest.mark.parametrize("name", registry.NAMES)
-def test_an_example_is_a_command_that_the_parser_takes(name: str) -> None:
-    operation = registry.find(name)
-    words = shlex.split(operation.example)[1 + len(name.split()) :]
-    commands.command(operation).make_context(name, words)
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_example_is_accepted_by_click(name: str) -> None:
+    operation = registry.load_command(name)
+    argv = shlex.split(operation.example)[1 + len(name.split()) :]
+    commands.build_click_command(operation).make_context(name, argv)
 
 
-@pytest.mark.parametrize("name", registry.NAMES)
-def test_an_example_is_plain(name: str) -> None:
-    line = arguments.read(shlex.split(registry.find(name).example)[1:])
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_example_is_accepted_by_fast_parser(name: str) -> None:
+    line = arguments.parse_fast(shlex.split(registry.load_command(name).example)[1:])
     assert line is not None
     assert line.operation.name == name
 
@@ -98,37 +104,39 @@ TEXTS = st.sampled_from(
 
 
 @given(st.data())
-def test_what_is_read_without_click_is_what_click_reads(data: st.DataObject) -> None:
-    """It takes less than click, and never anything else."""
-    operation = registry.find(data.draw(st.sampled_from(registry.NAMES)))
-    flags = st.sampled_from([word.flag for word in arguments.words_of(operation) if word.flag])
-    words = data.draw(st.lists(TEXTS | flags, max_size=6))
-    line = arguments.read([*operation.name.split(), *words])
+def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
+    """The fast parser accepts less than click, but never parses anything differently."""
+    operation = registry.load_command(data.draw(st.sampled_from(registry.COMMAND_NAMES)))
+    flags = st.sampled_from(
+        [parameter.flag for parameter in arguments.list_parameters(operation) if parameter.flag]
+    )
+    argv = data.draw(st.lists(TEXTS | flags, max_size=6))
+    line = arguments.parse_fast([*operation.name.split(), *argv])
     if line is None or line.operation is not operation:
         return  # left to click, or `members trust`
-    context = commands.command(operation).make_context(operation.name, list(words))
+    context = commands.build_click_command(operation).make_context(operation.name, list(argv))
     assert line.values == context.params
 
 
-@pytest.mark.parametrize("name", registry.NAMES)
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
 def test_help_shows_the_example_and_every_option(
     name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main([*name.split(), "--help"]) == 0
     shown = " ".join(capsys.readouterr().out.split())
-    assert registry.find(name).example in shown
-    for parameter in commands.parameters(registry.find(name)):
+    assert registry.load_command(name).example in shown
+    for parameter in commands.build_click_parameters(registry.load_command(name)):
         if isinstance(parameter, click.Option):
             assert parameter.opts[0] in shown
             assert parameter.help, f"{name} {parameter.opts[0]}"
 
 
-def test_the_first_page_lists_commands_and_exit_statuses(
+def test_root_help_lists_commands_and_exit_statuses(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     assert main(["--help"]) == 0
     shown = capsys.readouterr().out
-    for name in registry.NAMES:
+    for name in registry.COMMAND_NAMES:
         assert name.split()[0] in shown
     for status in ("0", "2", "3", "5", "6", "7", "10", "11", "13", "130"):
         assert f"\n  {status} " in shown
@@ -136,7 +144,7 @@ def test_the_first_page_lists_commands_and_exit_statuses(
     assert "add" in capsys.readouterr().out
 
 
-def test_commands_stand_in_the_order_of_the_registry() -> None:
+def test_commands_are_listed_in_registry_order() -> None:
     group = CommandGroup("", name="waggle")
     listed = group.list_commands(click.Context(group))
     assert listed[:3] == ["init", "race", "demo"]
@@ -144,15 +152,17 @@ def test_commands_stand_in_the_order_of_the_registry() -> None:
     assert len(listed) == len(set(listed))
 
 
-def test_an_operation_runs_without_any_face(field: Field) -> None:
-    """The same functions, without a terminal or a process: results are structs that serialise."""
-    context = Call(cwd=str(field.top), environ=field.env, outside=machine.outside())
+def test_commands_run_without_an_interface(workspace: Workspace) -> None:
+    """Commands need no terminal or subprocess, and return serializable structs."""
+    context = Context(
+        cwd=str(workspace.repo_root), environ=workspace.env, runtime=machine.create_runtime()
+    )
     try:
         for name in ("init", "tasks", "seal", "log", "digest", "verify", "rebuild", "held"):
-            operation = registry.find(name)
-            result = operation.run(context, operation.request())
+            operation = registry.load_command(name)
+            result = operation.run(context, operation.request_type())
             assert isinstance(result, Struct), name
-            shown = msgspec.json.decode(registry.to_json(result))
+            shown = msgspec.json.decode(registry.encode_result(result))
             assert shown["ok"] is True, name
             assert set(shown) - {"ok"} == set(result.__struct_fields__), name
             assert all(isinstance(row, str) for row in operation.show(result)), name

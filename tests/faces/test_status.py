@@ -1,4 +1,4 @@
-"""`status`: one screen for a person, and the same in fields."""
+"""`status` fits on one screen, and its JSON has the same information."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.conftest import World
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 from waggle.choice.candidates import Candidate
 from waggle.choice.votes import Vote
@@ -22,9 +22,9 @@ from waggle.git.host import Transport
 from waggle.git.remote import Remote
 from waggle.log.entry import Agent, Body
 from waggle.ops import operation
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.operation import AnyOperation
-from waggle.ops.overview.overview import WINDOW
+from waggle.ops.overview.overview import RECENT_CANDIDATES
 from waggle.ops.overview.prime import prime as prime_op
 from waggle.ops.overview.status import COLUMNS, CandidateCount, LatestRace, RemoteShape, StatusShape
 from waggle.ops.overview.status import status as status_op
@@ -35,100 +35,107 @@ from waggle.state.members import Join, Leave
 from waggle.state.task_kinds import TaskEdit
 from waggle.state.task_lists import Counts
 from waggle.state.tasks import TaskAdd
-from waggle.sync.exchange import Exchange
+from waggle.sync.exchange import GitSync
 from waggle.sync.spread import (
-    EXCHANGES_DIR,
-    LEFT_MS,
+    REMOTE_EXPIRY_MS,
+    REMOTE_STATUS_DIR,
     Part,
     RemoteStatus,
-    exchanges,
-    note_exchanges,
-    noted,
+    merge_statuses,
+    read_saved_statuses,
+    save_remote_statuses,
 )
 
 ANN, BOB = Agent(name="ann"), Agent(name="bob")
 SCREEN = 24
 
 
-def put(space: LocalSpace, body: Body, by: Agent = ANN) -> str:
+def append_entry(space: LocalSpace, body: Body, by: Agent = ANN) -> str:
     return space.append(Draft(body=body), by).id
 
 
-def status(world: World, space: LocalSpace) -> StatusShape:
-    ctx = Call(cwd=str(space.repository.work_tree), environ={}, outside=world.outside, acting="ann")
+def run_status(world: World, space: LocalSpace) -> StatusShape:
+    context = Context(
+        cwd=str(space.repository.work_tree), environ={}, runtime=world.runtime, acting="ann"
+    )
     try:
-        found = status_op(ctx)
+        result = status_op(context)
     finally:
-        ctx.close()
-    assert isinstance(found, StatusShape)
-    return found
+        context.close()
+    assert isinstance(result, StatusShape)
+    return result
 
 
 def test_work_is_counted(world: World, space: LocalSpace) -> None:
-    tasks = [put(space, TaskAdd(title=f"task {n}")) for n in range(5)]
-    put(space, TaskAdd(title="waits", depends=(tasks[0],)))
-    put(space, TaskClaim(task=tasks[0], lease_s=60), BOB)
-    put(space, TaskClaim(task=tasks[1], lease_s=1), BOB)
-    put(space, TaskEdit(task=tasks[2], over=(tasks[2],), state="done"))
+    tasks = [append_entry(space, TaskAdd(title=f"task {n}")) for n in range(5)]
+    append_entry(space, TaskAdd(title="waits", depends=(tasks[0],)))
+    append_entry(space, TaskClaim(task=tasks[0], lease_s=60), BOB)
+    append_entry(space, TaskClaim(task=tasks[1], lease_s=1), BOB)
+    append_entry(space, TaskEdit(task=tasks[2], over=(tasks[2],), state="done"))
     for title, by in (("left", ANN), ("right", BOB)):
-        put(space, TaskEdit(task=tasks[3], over=(tasks[3],), title=title), by)
-        put(space, FactAssert(entity="e", attribute="a", value=title), by)
-    made = [
-        put(space, Candidate(task=task, result="0" * 64, size=1, text="x"), by)
+        append_entry(space, TaskEdit(task=tasks[3], over=(tasks[3],), title=title), by)
+        append_entry(space, FactAssert(entity="e", attribute="a", value=title), by)
+    candidates = [
+        append_entry(space, Candidate(task=task, result="0" * 64, size=1, text="x"), by)
         for task, by in ((tasks[2], BOB), (tasks[3], BOB), (tasks[3], BOB), (tasks[4], ANN))
     ]
-    put(space, Vote(candidate=made[1], score=0))
-    put(space, Join(lease=600))
-    put(space, Join(lease=600), BOB)
-    put(space, Leave(), BOB)
-    world.clock.pass_ms(5000)
-    found = status(world, space)
-    assert found.tasks == Counts(open=5, ready=3, claimed=1, done=1, conflicts=1)
-    assert found.candidates == CandidateCount(unvoted=1, open=3, tasks=2, older=False)
-    assert found.fact_conflicts == 1
-    assert found.agents == {"alive": 1, "left": 1}
-    text = "\n".join(status_op.show(found))
-    for words in ("5 open, 3 ready, 1 claimed, 1 done", "1 candidate without yours", "1 fact"):
-        assert words in text
+    append_entry(space, Vote(candidate=candidates[1], score=0))
+    append_entry(space, Join(lease=600))
+    append_entry(space, Join(lease=600), BOB)
+    append_entry(space, Leave(), BOB)
+    world.clock.advance_ms(5000)
+    result = run_status(world, space)
+    assert result.tasks == Counts(open=5, ready=3, claimed=1, done=1, conflicts=1)
+    assert result.candidates == CandidateCount(unvoted=1, open=3, tasks=2, older=False)
+    assert result.fact_conflicts == 1
+    assert result.agents == {"alive": 1, "left": 1}
+    text = "\n".join(status_op.show(result))
+    for fragment in ("5 open, 3 ready, 1 claimed, 1 done", "1 candidate without yours", "1 fact"):
+        assert fragment in text
 
 
-def test_that_there_are_older_candidates_is_said(world: World, space: LocalSpace) -> None:
-    task = put(space, TaskAdd(title="one"))
-    made = [Candidate(task=task, result="0" * 64, size=n, text="x") for n in range(WINDOW + 1)]
-    space.append_all([Draft(body=body) for body in made], BOB)
-    found = status(world, space)
-    assert found.candidates == CandidateCount(unvoted=WINDOW, open=WINDOW, tasks=1, older=True)
-    assert f"of the newest {WINDOW}" in "\n".join(status_op.show(found))
+def test_truncated_candidate_count_is_mentioned(world: World, space: LocalSpace) -> None:
+    task = append_entry(space, TaskAdd(title="one"))
+    candidates = [
+        Candidate(task=task, result="0" * 64, size=n, text="x")
+        for n in range(RECENT_CANDIDATES + 1)
+    ]
+    space.append_all([Draft(body=body) for body in candidates], BOB)
+    result = run_status(world, space)
+    assert result.candidates == CandidateCount(
+        unvoted=RECENT_CANDIDATES, open=RECENT_CANDIDATES, tasks=1, older=True
+    )
+    assert f"of the newest {RECENT_CANDIDATES}" in "\n".join(status_op.show(result))
 
 
-@pytest.mark.parametrize("asked", [status_op, prime_op])
-def test_what_is_looked_up_by_id_is_not_searched_for(
-    asked: AnyOperation, world: World, space: LocalSpace
+@pytest.mark.parametrize("command", [status_op, prime_op])
+def test_lookups_by_id_do_not_scan_tables(
+    command: AnyOperation, world: World, space: LocalSpace
 ) -> None:
-    task = put(space, TaskAdd(title="one"))
-    put(space, TaskClaim(task=task, lease_s=60), BOB)
-    put(space, Candidate(task=task, result="0" * 64, size=1, text="x"), BOB)
-    db, statements = space.fresh(), list[str]()
-    call = Call(cwd=str(space.repository.work_tree), environ={}, outside=world.outside)
-    call.lend(space)
+    task = append_entry(space, TaskAdd(title="one"))
+    append_entry(space, TaskClaim(task=task, lease_s=60), BOB)
+    append_entry(space, Candidate(task=task, result="0" * 64, size=1, text="x"), BOB)
+    db, statements = space.refresh_view(), list[str]()
+    call = Context(cwd=str(space.repository.work_tree), environ={}, runtime=world.runtime)
+    call.borrow_space(space)
     db.set_trace_callback(statements.append)
-    asked(call)
+    command(call)
     db.set_trace_callback(None)
-    lists = [one for one in statements if " json_each('[" in one and " JOIN " in one]
+    lists = [item for item in statements if " json_each('[" in item and " JOIN " in item]
     assert lists
-    for one in lists:
-        plan = [row[3] for row in db.execute(f"EXPLAIN QUERY PLAN {one}")]
+    for item in lists:
+        plan = [row[3] for row in db.execute(f"EXPLAIN QUERY PLAN {item}")]
         scans = [step for step in plan if step.startswith("SCAN") and "VIRTUAL TABLE" not in step]
-        assert not scans, (one, plan)
+        assert not scans, (item, plan)
 
 
 NUMBERS = st.integers(0, 10**9)
-WORDS = st.text(max_size=100)
+TEXTS = st.text(max_size=100)
 
 
 @st.composite
-def shapes(draw: st.DrawFn) -> StatusShape:
-    """Anything that a store could come to."""
+def status_results(draw: st.DrawFn) -> StatusShape:
+    """Generate any status that a store could have."""
     ids = st.text("0123456789abcdef", min_size=32, max_size=32)
     counts = st.dictionaries(ids, NUMBERS, max_size=30)
     return StatusShape(
@@ -142,11 +149,11 @@ def shapes(draw: st.DrawFn) -> StatusShape:
             st.lists(
                 st.builds(
                     RemoteShape,
-                    name=WORDS,
+                    name=TEXTS,
                     own=NUMBERS,
                     logs=NUMBERS,
                     synced=st.just("2026-01-01 00:00:00Z"),
-                    trouble=st.none() | WORDS,
+                    trouble=st.none() | TEXTS,
                 ),
                 max_size=20,
             )
@@ -170,10 +177,10 @@ def shapes(draw: st.DrawFn) -> StatusShape:
             | st.builds(
                 LatestRace,
                 task=ids,
-                title=WORDS,
+                title=TEXTS,
                 state=st.just("open"),
-                leads=st.none() | WORDS,
-                taken=st.none() | WORDS,
+                leads=st.none() | TEXTS,
+                taken=st.none() | TEXTS,
             )
         ),
         agents=dict.fromkeys(("alive", "lapsed", "left", "suspect"), draw(NUMBERS)),
@@ -183,16 +190,16 @@ def shapes(draw: st.DrawFn) -> StatusShape:
     )
 
 
-@given(shapes())
-def test_it_fits_on_one_screen(shape: StatusShape) -> None:
-    text = list(status_op.show(shape))
+@given(status_results())
+def test_status_fits_on_one_screen(result: StatusShape) -> None:
+    text = list(status_op.show(result))
     assert len(text) <= SCREEN
     assert all(len(line) <= COLUMNS for line in text)
 
 
-def test_commands_that_it_names_are_there(world: World, space: LocalSpace) -> None:
-    whole = msgspec.structs.replace(
-        status(world, space),
+def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
+    full_status = msgspec.structs.replace(
+        run_status(world, space),
         unsealed=1,
         held=1,
         refused=1,
@@ -202,77 +209,80 @@ def test_commands_that_it_names_are_there(world: World, space: LocalSpace) -> No
         tasks=Counts(open=1, ready=1, claimed=1, done=1, conflicts=1),
         agents={"alive": 1},
     )
-    told = re.findall(r"`waggle ([^`]*)`", "\n".join(status_op.show(whole)))
-    assert len(told) > 8
-    for words in told:
-        name = max((one for one in operation.NAMES if f"{words} ".startswith(f"{one} ")), key=len)
-        rest = shlex.split(words)[len(name.split()) :]
-        commands.command(operation.find(name)).make_context(name, rest)
+    suggested = re.findall(r"`waggle ([^`]*)`", "\n".join(status_op.show(full_status)))
+    assert len(suggested) > 8
+    for command_line in suggested:
+        name = max(
+            (item for item in operation.COMMAND_NAMES if f"{command_line} ".startswith(f"{item} ")),
+            key=len,
+        )
+        rest = shlex.split(command_line)[len(name.split()) :]
+        commands.build_click_command(operation.load_command(name)).make_context(name, rest)
 
 
-def test_what_is_held_and_what_is_not_synced_is_told(field: Field) -> None:
-    field.waggle("init")
-    field.waggle("task", "add", "AKIA" + "Q7VZ2K4WX9J3M5T8")
-    found = field.waggle("status", "--json").object
-    text = field.waggle("status").out
-    assert found["held"] == 1
+def test_quarantined_entries_and_missing_daemon_are_shown(workspace: Workspace) -> None:
+    workspace.waggle("init")
+    workspace.waggle("task", "add", "AKIA" + "Q7VZ2K4WX9J3M5T8")
+    result = workspace.waggle("status", "--json").object
+    text = workspace.waggle("status").out
+    assert result["held"] == 1
     assert "`waggle held`" in text
     assert "no node runs" in text
 
 
-# --- when a remote was last synced -------------------------------------------------------------
+# --- --- last sync with each remote ----------------------------------------------------------------
 
 
-def tried(at_ms: int, trouble: str | None = None) -> dict[str, RemoteStatus]:
-    """What a sync with `origin` leaves."""
-    done_ms = 0 if trouble else at_ms
-    known = RemoteStatus(
-        tried_ms=at_ms, done_ms=done_ms, trouble=trouble, replica="r", own=1, logs=1, takes=True
+def make_remote_status(at_ms: int, error: str | None = None) -> dict[str, RemoteStatus]:
+    """Return the status that a sync with `origin` records."""
+    done_ms = 0 if error else at_ms
+    remote_status = RemoteStatus(
+        tried_ms=at_ms, done_ms=done_ms, trouble=error, replica="r", own=1, logs=1, takes=True
     )
-    return {"origin": known}
+    return {"origin": remote_status}
 
 
-def test_a_sync_is_remembered_with_the_trouble_after_it(tmp_path: Path) -> None:
+def test_last_success_is_kept_after_failed_sync(tmp_path: Path) -> None:
     store = str(tmp_path)
-    assert exchanges(store, "main") == {}
-    note_exchanges(store, "main", tried(1000))
-    note_exchanges(store, "main", tried(2000, "slow"))
-    (last,) = exchanges(store, "main").values()
+    assert read_saved_statuses(store, "main") == {}
+    save_remote_statuses(store, "main", make_remote_status(1000))
+    save_remote_statuses(store, "main", make_remote_status(2000, "slow"))
+    (last,) = read_saved_statuses(store, "main").values()
     assert (last.tried_ms, last.done_ms, last.trouble) == (2000, 1000, "slow")
-    assert exchanges(store, "elsewhere") == {}
+    assert read_saved_statuses(store, "elsewhere") == {}
 
 
-def test_a_torn_note_says_nothing(tmp_path: Path) -> None:
-    note_exchanges(str(tmp_path), "main", tried(1000))
+def test_truncated_sync_record_is_ignored(tmp_path: Path) -> None:
+    save_remote_statuses(str(tmp_path), "main", make_remote_status(1000))
     (path,) = tmp_path.rglob("*.json")
     path.write_bytes(path.read_bytes()[:5])
-    assert exchanges(str(tmp_path), "main") == {}
+    assert read_saved_statuses(str(tmp_path), "main") == {}
 
 
-def test_a_note_that_cannot_be_written_stops_nothing(tmp_path: Path) -> None:
-    (tmp_path / EXCHANGES_DIR).write_text("a file where a folder has to be")
-    note_exchanges(str(tmp_path), "main", tried(1000))
-    assert (tmp_path / EXCHANGES_DIR).is_file()
+def test_unwritable_sync_record_is_not_an_error(tmp_path: Path) -> None:
+    (tmp_path / REMOTE_STATUS_DIR).write_text("a file where a folder has to be")
+    save_remote_statuses(str(tmp_path), "main", make_remote_status(1000))
+    assert (tmp_path / REMOTE_STATUS_DIR).is_file()
 
 
-def test_a_remote_that_syncs_leave_alone_is_forgotten() -> None:
-    new = {"new": tried(LEFT_MS)["origin"]}
-    assert [*noted(tried(1), new)] == ["origin", "new"]
-    assert [*noted(tried(0), new)] == ["new"]
+def test_remote_that_is_no_longer_synced_is_forgotten() -> None:
+    new = {"new": make_remote_status(REMOTE_EXPIRY_MS)["origin"]}
+    assert [*merge_statuses(make_remote_status(1), new)] == ["origin", "new"]
+    assert [*merge_statuses(make_remote_status(0), new)] == ["new"]
 
 
-def test_remotes_are_shown_as_the_last_sync_left_them(world: World, space: LocalSpace) -> None:
-    there = world.repository("there", "--bare").common_dir
-    hub = Remote(name="hub", where=there, track="hub", prefix="refs/waggle")
-    exchange = Exchange(space, Transport(space.repository.common_dir, os.environ, 60))
-    put(space, TaskAdd(title="one"))
+def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> None:
+    hub_dir = world.create_repository("there", "--bare").common_dir
+    hub = Remote(name="hub", location=hub_dir, cache_key="hub", prefix="refs/waggle")
+    exchange = GitSync(space, Transport(space.repository.common_dir, os.environ, 60))
+    append_entry(space, TaskAdd(title="one"))
     exchange.sync([hub])
-    put(space, TaskAdd(title="two"))
-    before = status(world, space)
-    assert [(one.own, one.logs, one.trouble) for one in before.remotes] == [(1, 1, None)]
+    append_entry(space, TaskAdd(title="two"))
+    before = run_status(world, space)
+    assert [(item.own, item.logs, item.trouble) for item in before.remotes] == [(1, 1, None)]
     assert [(part.last, part.remotes) for part in before.spread] == [(1, 1), (2, 0)]
-    shutil.rmtree(there)
+    shutil.rmtree(hub_dir)
     exchange.sync([hub])
-    after = status(world, space)
-    assert [(one.own, one.synced) for one in after.remotes] == [(1, before.remotes[0].synced)]
+    after = run_status(world, space)
+    assert [(item.own, item.synced) for item in after.remotes] == [(1, before.remotes[0].synced)]
     assert f"synced {after.remotes[0].synced}, then " in "\n".join(status_op.show(after))

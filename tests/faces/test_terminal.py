@@ -1,4 +1,4 @@
-"""What a log says cannot steer a terminal, and a reader who leaves breaks nothing."""
+"""Text from a log cannot control the terminal, and a closed pipe breaks nothing."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.race.field import Field
+from tests.race.field import Workspace
 
-from waggle.base.words import escaped, printable, visible
+from waggle.base.words import escape_json_controls, replace_control_chars, sanitize_line
 from waggle.faces import arguments
 from waggle.faces.cli import main
 
@@ -18,7 +18,7 @@ EVIL = "\x1b[31mred\x1b]0;owned\x07 \x9b2J \u202ereversed\u2066 \r\nfake: line\x
 PLAIN = "Maß & ☃ 日本 🐝\tindented"
 
 
-def harmless(text: str) -> bool:
+def is_harmless(text: str) -> bool:
     return all(char.isprintable() or char in "\n\t" for char in text)
 
 
@@ -31,58 +31,62 @@ def harmless(text: str) -> bool:
         "\u2764\ufe0f\u200d\U0001f525",
     ],
 )
-def test_what_joins_letters_and_emoji_stays(text: str) -> None:
-    """A word of Persian without its joiner is two words. More than one of them hides something."""
-    assert printable(text) == visible(text) == text
+def test_single_joiners_in_text_and_emoji_are_kept(text: str) -> None:
+    """A Persian word needs its joiner, but repeated or misplaced joiners can hide data."""
+    assert sanitize_line(text) == replace_control_chars(text) == text
     for hidden in ("a\u200cb", f"{text[0]}\u200d\u200d{text[-1]}", "a\ufe0f"):
-        assert not {"\u200c", "\u200d", "\ufe0f"} & {*printable(hidden)}
+        assert not {"\u200c", "\u200d", "\ufe0f"} & {*sanitize_line(hidden)}
 
 
-def test_visible() -> None:
-    assert visible(PLAIN) == PLAIN
-    assert harmless(visible(EVIL))
-    assert "\n" not in visible(EVIL)
+def test_visible_escapes_only_control_characters() -> None:
+    assert replace_control_chars(PLAIN) == PLAIN
+    assert is_harmless(replace_control_chars(EVIL))
+    assert "\n" not in replace_control_chars(EVIL)
 
 
 def test_escaped_json_has_the_same_value() -> None:
     value = {"text": EVIL + PLAIN + "\U000e0001"}
-    shown = escaped(json.dumps(value, ensure_ascii=False))
+    shown = escape_json_controls(json.dumps(value, ensure_ascii=False))
     assert shown.isprintable()
     assert json.loads(shown) == value
 
 
-def test_control_characters_never_reach_the_terminal(field: Field) -> None:
-    """From titles, prompts, reasons, summaries, file names and contents."""
-    field.json("init")
-    task = field.json("task", "add", f"title {EVIL}", "--prompt", f"prompt {EVIL}")["task"]["id"]
-    field.write({"calc.py": f"content {EVIL}\n", "evil\x1b[2J.txt": "x\n",
+def test_control_characters_never_reach_the_terminal(workspace: Workspace) -> None:
+    """Covers titles, prompts, reasons, summaries, file names and file contents."""
+    workspace.json("init")
+    task = workspace.json("task", "add", f"title {EVIL}", "--prompt", f"prompt {EVIL}")["task"][
+        "id"
+    ]
+    workspace.write({"calc.py": f"content {EVIL}\n", "evil\x1b[2J.txt": "x\n",
                  "tests/evil\x9b.py": "x\n"})  # fmt: skip
-    one = field.json("publish", "--summary", f"summary {EVIL}", "--as", "ann")["candidate"]["id"]
-    field.json("vote", one, "--down", "--reason", f"reason {EVIL}")
-    field.json("ruling", task, one, "--reason", f"because {EVIL}\nfake: line")
-    field.json("checkpoint", "--note", EVIL)
-    for words in (["tasks"], ["show"], ["show", one], ["choose"], ["diff", one], ["log"],
+    candidate = workspace.json("publish", "--summary", f"summary {EVIL}", "--as", "ann")[
+        "candidate"
+    ]["id"]
+    workspace.json("vote", candidate, "--down", "--reason", f"reason {EVIL}")
+    workspace.json("ruling", task, candidate, "--reason", f"because {EVIL}\nfake: line")
+    workspace.json("checkpoint", "--note", EVIL)
+    for argv in (["tasks"], ["show"], ["show", candidate], ["choose"], ["diff", candidate], ["log"],
                   ["log", "--raw"], ["apply"], ["publish", EVIL], ["choose", EVIL],
                   ["choose", "--rule", EVIL], ["vote", EVIL, "--up"], [EVIL]):  # fmt: skip
-        ran = field.waggle(*words)
-        assert harmless(ran.out), words
-        assert harmless(ran.err), words
-        assert "\nfake:" not in ran.out + ran.err, words
-    shown = field.waggle("show", "--json")
+        ran = workspace.waggle(*argv)
+        assert is_harmless(ran.out), argv
+        assert is_harmless(ran.err), argv
+        assert "\nfake:" not in ran.out + ran.err, argv
+    shown = workspace.waggle("show", "--json")
     assert shown.out.rstrip("\n").isprintable()
     assert shown.object["prompt"] == f"prompt {EVIL}"
-    assert "red" in field.waggle("show").out, "the control: the text itself is shown"
+    assert "red" in workspace.waggle("show").out, "the control: the text itself is shown"
 
 
-@pytest.mark.parametrize("words", [["log", "--limit", "0"], ["--help"], ["race", "--help"],
+@pytest.mark.parametrize("argv", [["log", "--limit", "0"], ["--help"], ["race", "--help"],
                                    ["log", "--json"]], ids=" ".join)  # fmt: skip
-def test_a_reader_who_leaves_is_no_error(field: Field, words: list[str]) -> None:
-    """`waggle log | head -0`: silent, and the status is that of the command."""
-    field.json("init")
+def test_closed_pipe_is_not_an_error(workspace: Workspace, argv: list[str]) -> None:
+    """`waggle log | head -0` is silent and exits with the command's status."""
+    workspace.json("init")
     for n in range(3):
-        field.json("task", "add", f"task {n}")
+        workspace.json("task", "add", f"task {n}")
     process = subprocess.Popen(
-        [sys.executable, "-m", "waggle", *words], cwd=field.top, env=field.env,
+        [sys.executable, "-m", "waggle", *argv], cwd=workspace.repo_root, env=workspace.env,
         stdout=subprocess.PIPE, stderr=subprocess.PIPE,
     )  # fmt: skip
     assert process.stdout is not None
@@ -92,55 +96,63 @@ def test_a_reader_who_leaves_is_no_error(field: Field, words: list[str]) -> None
     assert process.returncode == 0
 
 
-def test_a_vote_whose_reader_left_is_cast(field: Field) -> None:
-    field.json("init")
-    field.json("task", "add", "x")
-    one = field.json("publish", "--text", "x", "--as", "ann")["candidate"]["id"]
-    field.json("choose")
+def test_vote_is_cast_despite_closed_pipe(workspace: Workspace) -> None:
+    workspace.json("init")
+    workspace.json("task", "add", "x")
+    candidate = workspace.json("publish", "--text", "x", "--as", "ann")["candidate"]["id"]
+    workspace.json("choose")
     process = subprocess.Popen(
-        [sys.executable, "-m", "waggle", "vote", one, "--up"], cwd=field.top, env=field.env,
-        stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-    )  # fmt: skip
+        [sys.executable, "-m", "waggle", "vote", candidate, "--up"],
+        cwd=workspace.repo_root,
+        env=workspace.env,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+    )
     assert process.stdout is not None
     process.stdout.close()
     _, err = process.communicate()
     assert (process.returncode, err) == (0, b"")
-    assert len(field.entries("vote.cast")) == 1
+    assert len(workspace.entries("vote.cast")) == 1
 
 
-def shell(field: Field, line: str) -> subprocess.CompletedProcess[str]:
-    """Run a line of a user's shell in which `$waggle` is the command."""
+def run_shell(field: Workspace, line: str) -> subprocess.CompletedProcess[str]:
+    """Run a shell command in which `$waggle` is the waggle command."""
     env = {**field.env, "waggle": f"{sys.executable} -m waggle"}
     return subprocess.run(
-        ["sh", "-c", line], cwd=field.top, env=env, capture_output=True, text=True, check=False
+        ["sh", "-c", line],
+        cwd=field.repo_root,
+        env=env,
+        capture_output=True,
+        text=True,
+        check=False,
     )
 
 
-def test_a_closed_stream_is_no_error(field: Field) -> None:
-    """As some service managers start programs."""
-    field.json("init")
-    done = shell(field, "$waggle task add heard <&- >&-")
-    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
-    assert "heard" in field.waggle("tasks").out
+def test_closed_standard_streams_are_not_an_error(workspace: Workspace) -> None:
+    """Some service managers start programs this way."""
+    workspace.json("init")
+    process = run_shell(workspace, "$waggle task add heard <&- >&-")
+    assert (process.returncode, process.stdout, process.stderr) == (0, "", "")
+    assert "heard" in workspace.waggle("tasks").out
 
 
-def test_a_folder_that_was_removed_is_told(field: Field) -> None:
-    for words in ("tasks", "vote abcd --up", "beat", "mcp --help"):
-        done = shell(field, f"mkdir gone && cd gone && rmdir ../gone && $waggle {words}")
-        assert "Traceback" not in done.stderr
-        assert done.returncode == (0 if "--help" in words else 7), done
+def test_deleted_working_directory_is_reported(workspace: Workspace) -> None:
+    for argv in ("tasks", "vote abcd --up", "beat", "mcp --help"):
+        process = run_shell(workspace, f"mkdir gone && cd gone && rmdir ../gone && $waggle {argv}")
+        assert "Traceback" not in process.stderr
+        assert process.returncode == (0 if "--help" in argv else 7), process
 
 
-def test_output_that_its_disk_does_not_take_is_no_success(field: Field) -> None:
-    field.json("init")
-    done = shell(field, "$waggle task add kept > /dev/full")
-    assert done.returncode == 8
-    assert "output could not be written: No space left on device. It may have" in done.stderr
-    assert "kept" in field.waggle("tasks").out
+def test_output_to_full_disk_is_a_failure(workspace: Workspace) -> None:
+    workspace.json("init")
+    process = run_shell(workspace, "$waggle task add kept > /dev/full")
+    assert process.returncode == 8
+    assert "output could not be written: No space left on device. It may have" in process.stderr
+    assert "kept" in workspace.waggle("tasks").out
 
 
-def test_paths_and_words_are_utf_8_whatever_the_locale_says(tmp_path: Path) -> None:
-    field = Field(tmp_path, "märz")
+def test_paths_and_text_are_utf8_in_any_locale(tmp_path: Path) -> None:
+    field = Workspace(tmp_path, "märz")
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     assert field.waggle("init", env=locale).status == 0
     field.write({"calc.py": "größer\n"})
@@ -150,13 +162,13 @@ def test_paths_and_words_are_utf_8_whatever_the_locale_says(tmp_path: Path) -> N
     assert "Prüfung" in field.waggle("tasks", env=locale).out
 
 
-def test_a_defect_is_told_in_the_form_of_every_error(
+def test_internal_error_uses_standard_error_format(
     monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    def broken(_name: str) -> None:
+    def raise_error(_name: str) -> None:
         raise ZeroDivisionError("nobody thought of that")
 
-    monkeypatch.setattr(arguments, "find", broken)
+    monkeypatch.setattr(arguments, "load_command", raise_error)
     assert main(["tasks", "--json"]) == 1
     captured = capfd.readouterr()
     (line,) = captured.out.splitlines()

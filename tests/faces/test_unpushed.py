@@ -1,4 +1,4 @@
-"""What was never pushed leaves no device because a result stands on it, unless the user says so."""
+"""Unpushed commits under a candidate stay on their device unless the user allows the push."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import git
-from tests.race.field import FIX, Field
+from tests.race.field import FIX, Workspace
 
 PRIVATE = "a draft that nobody has asked for"
 
 
 @pytest.fixture
-def clone(field: Field, tmp_path: Path) -> Path:
-    """A second device; here a commit was made since the last push, and a result stands on it."""
+def clone(workspace: Workspace, tmp_path: Path) -> Path:
+    """Publish a candidate on an unpushed commit, and return a second device's clone."""
     git(tmp_path, "init", "-q", "--bare", "hub.git")
-    field.git("remote", "add", "origin", str(tmp_path / "hub.git"))
-    field.git("push", "-q", "-u", "origin", "main")
+    workspace.git("remote", "add", "origin", str(tmp_path / "hub.git"))
+    workspace.git("push", "-q", "-u", "origin", "main")
     git(tmp_path, "clone", "-q", "-b", "main", "hub.git", "second")
-    field.json("init")
-    field.json("init", cwd=tmp_path / "second")
-    field.commit({"private.txt": PRIVATE})
-    publish(field, FIX)
+    workspace.json("init")
+    workspace.json("init", cwd=tmp_path / "second")
+    workspace.commit({"private.txt": PRIVATE})
+    publish(workspace, FIX)
     return tmp_path / "second"
 
 
-def publish(field: Field, text: str) -> str:
-    """Publish the work tree with this in it, and put the work tree back."""
+def publish(field: Workspace, text: str) -> str:
+    """Publish a candidate with `text` in calc.py, then restore the working tree."""
     task = field.json("task", "add", "mend it")["task"]["id"]
     field.write({"calc.py": text})
     field.json("publish", task)
@@ -38,125 +38,139 @@ def publish(field: Field, text: str) -> str:
     return str(task)
 
 
-def is_there(clone: Path) -> bool:
-    """Tell whether the remote has the private file, wherever it came from."""
+def remote_has_private_file(clone: Path) -> bool:
+    """Return whether the remote has the private file's blob, by any route."""
     hub = clone.parent / "hub.git"
     blob = git(hub, "hash-object", "--stdin", data=PRIVATE.encode())
     return "missing" not in git(hub, "cat-file", "--batch-check", data=blob.encode())
 
 
-def test_entries_go_out_and_the_commits_stay(field: Field, clone: Path) -> None:
-    told = field.waggle("sync")
-    assert told.status == 0
-    assert "origin gets this device's log for the first time: 2 entries" in told.out
-    assert "held here: 1 result stands on a commit (" in told.out
-    assert "waggle sync --unpushed" in told.out
-    assert not is_there(clone)
-    assert field.json("status")["unpushed"] == 1
-    assert "held here: 1 result" in field.waggle("doctor").out
-    again = field.waggle("sync").out
+def test_entries_are_synced_but_unpushed_commits_are_not(workspace: Workspace, clone: Path) -> None:
+    result = workspace.waggle("sync")
+    assert result.status == 0
+    assert "origin gets this device's log for the first time: 2 entries" in result.out
+    assert "held here: 1 result stands on a commit (" in result.out
+    assert "waggle sync --unpushed" in result.out
+    assert not remote_has_private_file(clone)
+    assert workspace.json("status")["unpushed"] == 1
+    assert "held here: 1 result" in workspace.waggle("doctor").out
+    again = workspace.waggle("sync").out
     assert "for the first time" not in again
     assert "held here" in again
 
-    field.json("sync", cwd=clone)
-    assert len(field.json("show", cwd=clone)["candidates"]) == 1, "that there is a result is known"
+    workspace.json("sync", cwd=clone)
+    assert len(workspace.json("show", cwd=clone)["candidates"]) == 1, (
+        "that there is a result is known"
+    )
     for command in ("diff", "apply"):
-        status, error = field.refused(command, cwd=clone)
+        status, error = workspace.expect_error(command, cwd=clone)
         assert (status, error["code"]) == (3, "not_found")
         assert "waggle sync --unpushed" in error["next"]
-    assert field.waggle("verify", cwd=clone).status == 0
-    assert field.waggle("verify").status == 0
+    assert workspace.waggle("verify", cwd=clone).status == 0
+    assert workspace.waggle("verify").status == 0
 
 
-def test_work_on_a_task_whose_commit_is_not_here_is_told_how_to_get_it(
-    field: Field, clone: Path
+def test_missing_base_commit_error_explains_how_to_fetch_it(
+    workspace: Workspace, clone: Path
 ) -> None:
-    field.json("sync")
-    field.json("sync", cwd=clone)
+    workspace.json("sync")
+    workspace.json("sync", cwd=clone)
     (clone / "calc.py").write_text(FIX)
-    base = field.git("rev-parse", "HEAD")
-    for words in (["publish"], ["publish", "--commit", "HEAD"], ["checkpoint"]):
-        status, error = field.refused(*words, cwd=clone)
+    base = workspace.git("rev-parse", "HEAD")
+    for arguments in (["publish"], ["publish", "--commit", "HEAD"], ["checkpoint"]):
+        status, error = workspace.expect_error(*arguments, cwd=clone)
         assert (status, error["code"]) == (3, "not_found")
         assert f"git fetch origin {base}" in error["next"]
-    field.git("push", "-q")
+    workspace.git("push", "-q")
     git(clone, "fetch", "-q", "origin", base)
-    assert field.json("publish", cwd=clone)["candidate"]
+    assert workspace.json("publish", cwd=clone)["candidate"]
 
 
-def test_a_push_of_the_users_lets_the_result_go(field: Field, clone: Path) -> None:
-    field.json("sync")
-    field.git("gc", "-q", "--prune=now")
-    field.git("push", "-q")
-    assert "held here" not in field.waggle("sync").out
-    assert field.json("status")["unpushed"] == 0
-    field.json("sync", cwd=clone)
-    assert "+" in field.waggle("diff", cwd=clone).out
-    assert field.waggle("verify", cwd=clone).status == 0
-    sealed = field.json("sync")["spaces"][0]["report"]["sealed"]
-    assert sealed == 0, "it is brought once"
+def test_pushing_the_base_releases_the_candidate(workspace: Workspace, clone: Path) -> None:
+    workspace.json("sync")
+    workspace.git("gc", "-q", "--prune=now")
+    workspace.git("push", "-q")
+    assert "held here" not in workspace.waggle("sync").out
+    assert workspace.json("status")["unpushed"] == 0
+    workspace.json("sync", cwd=clone)
+    assert "+" in workspace.waggle("diff", cwd=clone).out
+    assert workspace.waggle("verify", cwd=clone).status == 0
+    committed = workspace.json("sync")["spaces"][0]["report"]["sealed"]
+    assert committed == 0, "it is brought once"
 
 
-def test_what_was_pushed_is_known_where_git_notes_nothing_of_it(field: Field, clone: Path) -> None:
-    """As in a bare clone with worktrees, and in many a CI, where a commit alone is fetched."""
-    field.git("push", "-q")
-    field.git("config", "--unset", "remote.origin.fetch")
-    field.git("update-ref", "-d", "refs/remotes/origin/main")
-    publish(field, f"{FIX}\n")
-    assert field.json("sync")["spaces"][0]["waiting"] is None
-    assert field.json("status")["unpushed"] == 0
-    field.json("sync", cwd=clone)
-    assert "+" in field.waggle("diff", cwd=clone).out
+def test_pushed_commit_is_recognized_without_tracking_refs(
+    workspace: Workspace, clone: Path
+) -> None:
+    """Bare clones with worktrees and many CI checkouts have no remote-tracking refs."""
+    workspace.git("push", "-q")
+    workspace.git("config", "--unset", "remote.origin.fetch")
+    workspace.git("update-ref", "-d", "refs/remotes/origin/main")
+    publish(workspace, f"{FIX}\n")
+    assert workspace.json("sync")["spaces"][0]["waiting"] is None
+    assert workspace.json("status")["unpushed"] == 0
+    workspace.json("sync", cwd=clone)
+    assert "+" in workspace.waggle("diff", cwd=clone).out
 
 
-def test_the_user_may_let_the_commits_go_along(field: Field, clone: Path) -> None:
-    field.json("sync", "--unpushed")
-    assert is_there(clone)
-    field.json("sync", cwd=clone)
-    field.json("apply", cwd=clone)
+def test_unpushed_option_syncs_the_commits(workspace: Workspace, clone: Path) -> None:
+    workspace.json("sync", "--unpushed")
+    assert remote_has_private_file(clone)
+    workspace.json("sync", cwd=clone)
+    workspace.json("apply", cwd=clone)
     assert (clone / "calc.py").read_text() == FIX
-    publish(field, f"{FIX}\n")
-    assert field.json("sync")["spaces"][0]["waiting"] is None, "what it stands on is there by now"
+    publish(workspace, f"{FIX}\n")
+    assert workspace.json("sync")["spaces"][0]["waiting"] is None, (
+        "what it stands on is there by now"
+    )
 
 
-def test_a_setting_lets_them_go_once_and_for_all(field: Field, clone: Path) -> None:
-    settings = field.top / ".git/waggle/config.toml"
+def test_unpushed_setting_always_syncs_the_commits(workspace: Workspace, clone: Path) -> None:
+    settings = workspace.repo_root / ".git/waggle/config.toml"
     text = settings.read_text()
     settings.write_text(text.replace('unpushed = "hold"', 'unpushed = "publish"'))
-    assert field.json("sync")["spaces"][0]["waiting"] is None
-    assert is_there(clone)
+    assert workspace.json("sync")["spaces"][0]["waiting"] is None
+    assert remote_has_private_file(clone)
 
 
 @pytest.mark.parametrize("answer", ["y", "n"])
-def test_whoever_sits_at_a_terminal_is_asked(field: Field, clone: Path, answer: str) -> None:
+def test_sync_asks_on_a_terminal(workspace: Workspace, clone: Path, answer: str) -> None:
     terminal, inside = pty.openpty()
     process = subprocess.Popen(
         [sys.executable, "-m", "waggle", "sync"],
-        cwd=field.top, env=field.env, stdin=inside, stdout=subprocess.DEVNULL, stderr=inside,
-    )  # fmt: skip
+        cwd=workspace.repo_root,
+        env=workspace.env,
+        stdin=inside,
+        stdout=subprocess.DEVNULL,
+        stderr=inside,
+    )
     os.close(inside)
     os.write(terminal, f"{answer}\n".encode())
     assert process.wait() == 0
     shown = os.read(terminal, 65536).decode()
     os.close(terminal)
     assert "1 result stands on a commit (" in shown
-    assert is_there(clone) == (answer == "y")
+    assert remote_has_private_file(clone) == (answer == "y")
 
 
-def test_a_result_on_a_pushed_commit_goes_out_at_once(field: Field, clone: Path) -> None:
-    field.git("reset", "-q", "--hard", "origin/main")
-    publish(field, f"{FIX}\n")
-    assert field.json("sync")["spaces"][0]["waiting"]["results"] == 1, "the other one waits"
-    field.json("sync", cwd=clone)
-    assert "+" in field.waggle("diff", cwd=clone).out
-    assert not is_there(clone)
+def test_candidate_on_pushed_commit_is_synced_immediately(
+    workspace: Workspace, clone: Path
+) -> None:
+    workspace.git("reset", "-q", "--hard", "origin/main")
+    publish(workspace, f"{FIX}\n")
+    assert workspace.json("sync")["spaces"][0]["waiting"]["results"] == 1, "the other one waits"
+    workspace.json("sync", cwd=clone)
+    assert "+" in workspace.waggle("diff", cwd=clone).out
+    assert not remote_has_private_file(clone)
 
 
-def test_a_result_that_was_released_takes_nothing_along(field: Field, clone: Path) -> None:
-    field.json("task", "add", "mend it")
-    field.write({"calc.py": f'{FIX}\npassword = "correct-horse-7-battery"\n'})
-    status, error = field.refused("publish")
+def test_releasing_quarantined_candidate_does_not_push_its_base(
+    workspace: Workspace, clone: Path
+) -> None:
+    workspace.json("task", "add", "mend it")
+    workspace.write({"calc.py": f'{FIX}\npassword = "correct-horse-7-battery"\n'})
+    status, error = workspace.expect_error("publish")
     assert (status, error["code"]) == (5, "held"), "what looks like a secret waits for the operator"
-    field.json("release", error["next"].split("`")[1].split()[-1])
-    assert field.json("sync")["spaces"][0]["waiting"]["results"] == 2
-    assert not is_there(clone)
+    workspace.json("release", error["next"].split("`")[1].split()[-1])
+    assert workspace.json("sync")["spaces"][0]["waiting"]["results"] == 2
+    assert not remote_has_private_file(clone)

@@ -1,4 +1,4 @@
-"""What can happen to a fleet: work, faults, and what hostile or careless people do to a remote."""
+"""Actions in a fleet simulation: work, faults, and hostile or careless changes to a remote."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.fleet.fleet import (
     AGENTS,
     DEVICES_MAX,
     REMOTES,
-    STRANGER_SEEDS,
+    UNTRUSTED_SEEDS,
     YEAR_MS,
     Crash,
     Device,
@@ -22,14 +22,14 @@ from tests.fleet.fleet import (
     Step,
 )
 from tests.laws import fact_kinds, task_kinds
-from tests.store.test_forged import WRONG, raw
+from tests.store.test_forged import INVALID_LOGS, make_raw_line
 
 from waggle.base.errors import WaggleError
 from waggle.choice.candidates import Candidate
 from waggle.choice.checks import Check
 from waggle.choice.votes import Vote
-from waggle.history.frames import Logs
-from waggle.history.seal import PHASES, ref_name
+from waggle.history.frames import SegmentReader
+from waggle.history.seal import CRASH_POINTS, format_log_ref
 from waggle.state.members import Join, Leave
 from waggle.state.tasks import TaskAdd
 from waggle.sync import wire
@@ -38,174 +38,187 @@ if TYPE_CHECKING:
     from waggle.git.repo import Repo
     from waggle.log.entry import Body
 
-CRASHES = (*PHASES[:-2], "fetched", "received", "pushed")
-SHARED = 0.4
-"""How much of what is written is shared state; the rest is work on candidates."""
+CRASHES = (*CRASH_POINTS[:-2], "fetched", "received", "pushed")
+SHARED_STATE_FRACTION = 0.4
+"""The fraction of writes that change shared state. The rest concern candidates."""
 
 # --- work ----------------------------------------------------------------------------------------
 
 
-class Shown:
-    """What one device shows, for those who write next on it."""
+class DeviceState:
+    """The ids in one device's view, from which its next entries are generated."""
 
-    def __init__(self, chance: random.Random, device: Device, tasks: list[str]) -> None:
-        self.random = chance
+    def __init__(self, rng: random.Random, device: Device, tasks: list[str]) -> None:
+        self.random = rng
         self.tasks = tasks
-        self.edits = device.ids("SELECT DISTINCT id FROM task_field ORDER BY id")
-        self.claims = device.ids("SELECT id FROM task_claim ORDER BY id")
-        self.facts = device.ids("SELECT id FROM fact ORDER BY id")
+        self.edits = device.query_ids("SELECT DISTINCT id FROM task_field ORDER BY id")
+        self.claims = device.query_ids("SELECT id FROM task_claim ORDER BY id")
+        self.facts = device.query_ids("SELECT id FROM fact ORDER BY id")
 
 
-SHARED_KINDS: Sequence[Callable[[Shown], Body]] = (
-    task_kinds.edit, task_kinds.edit, task_kinds.bound, task_kinds.remove, task_kinds.claim,
-    task_kinds.claim, task_kinds.renew, task_kinds.release, fact_kinds.asserted,
-    fact_kinds.asserted, fact_kinds.retracted, lambda _: Join(), lambda _: Leave(),
-)  # fmt: skip
+SHARED_KINDS: Sequence[Callable[[DeviceState], Body]] = (
+    task_kinds.edit,
+    task_kinds.edit,
+    task_kinds.bound,
+    task_kinds.remove,
+    task_kinds.claim,
+    task_kinds.claim,
+    task_kinds.renew,
+    task_kinds.release,
+    fact_kinds.generate_assertion,
+    fact_kinds.generate_assertion,
+    fact_kinds.generate_retraction,
+    lambda _: Join(),
+    lambda _: Leave(),
+)
 
 
-def write(_fleet: Fleet, device: Device, chance: random.Random) -> str:
-    body = _body(device, chance)
-    device.write(body, chance.choice(AGENTS))
+def write_entry(_fleet: Fleet, device: Device, rng: random.Random) -> str:
+    body = _generate_body(device, rng)
+    device.write(body, rng.choice(AGENTS))
     return f"writes {body.KIND}"
 
 
-def _body(device: Device, chance: random.Random) -> Body:
-    tasks = device.ids("SELECT id FROM task ORDER BY id")
-    candidates = device.ids("SELECT id FROM candidate ORDER BY id")
-    if tasks and chance.random() < SHARED:
-        return chance.choice(SHARED_KINDS)(Shown(chance, device, tasks))
-    kind = chance.random()
+def _generate_body(device: Device, rng: random.Random) -> Body:
+    tasks = device.query_ids("SELECT id FROM task ORDER BY id")
+    candidates = device.query_ids("SELECT id FROM candidate ORDER BY id")
+    if tasks and rng.random() < SHARED_STATE_FRACTION:
+        return rng.choice(SHARED_KINDS)(DeviceState(rng, device, tasks))
+    kind = rng.random()
     if not tasks or kind < 0.08:
-        return TaskAdd(title=f"task {chance.randrange(1000)}")
+        return TaskAdd(title=f"task {rng.randrange(1000)}")
     if not candidates or kind < 0.3:
-        result = f"{chance.randrange(4):032x}"
-        return Candidate(task=chance.choice(tasks), result=result, size=chance.randrange(1, 5))
-    chosen = chance.choice(candidates)
+        result = f"{rng.randrange(4):032x}"
+        return Candidate(task=rng.choice(tasks), result=result, size=rng.randrange(1, 5))
+    chosen = rng.choice(candidates)
     if kind < 0.85:
-        return Vote(candidate=chosen, score=chance.choice((0, 0, 40, 100, 100)))
+        return Vote(candidate=chosen, score=rng.choice((0, 0, 40, 100, 100)))
     return Check(
         candidate=chosen,
-        command=chance.choice(("make test", "make lint")),
+        command=rng.choice(("make test", "make lint")),
         environment="linux",
-        exit=chance.choice((0, 0, 1)),
+        exit=rng.choice((0, 0, 1)),
     )
 
 
-def sync(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    numbers = chance.choice(([0], [0], [1], [0, 1], [1, 0]))
-    report, whole = device.sync(numbers)
-    for one in report.remotes:
-        fleet.count["sync: a remote was out of reach"] += one.trouble is not None
-        for finding in one.findings:
+def sync(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    numbers = rng.choice(([0], [0], [1], [0, 1], [1, 0]))
+    report, is_complete = device.sync(numbers)
+    for remote in report.remotes:
+        fleet.count["sync: a remote was out of reach"] += remote.trouble is not None
+        for finding in remote.findings:
             fleet.count[f"found: {finding.kind}"] += 1
-    frames = "" if whole else ", and is told that it is not whole"
-    return f"syncs with {_remotes(numbers)}{frames}"
+    frames = "" if is_complete else ", and is told that it is not whole"
+    return f"syncs with {_format_remotes(numbers)}{frames}"
 
 
-def _remotes(numbers: Sequence[int]) -> str:
+def _format_remotes(numbers: Sequence[int]) -> str:
     return " and ".join(f"remote{number}" for number in numbers)
 
 
-def say(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    return _deliver(fleet, device, [*device.talk.news()], chance)
+def gossip_news(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    return _deliver(fleet, device, [*device.gossip.collect_new_messages()], rng)
 
 
-def greet(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    return _deliver(fleet, device, device.talk.hello(), chance)
+def gossip_hello(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    return _deliver(fleet, device, device.gossip.build_hello_messages(), rng)
 
 
-def seal(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Let a device seal, and say which frames those are."""
-    sealed = device.space.seal()
-    return _deliver(fleet, device, device.talk.frames([one.oid for one in sealed]), chance)
+def commit_segments(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Have a device commit its journal and announce the new log segments."""
+    sealed = device.space.commit_journal()
+    return _deliver(
+        fleet, device, device.gossip.encode_own_segments([segment.oid for segment in sealed]), rng
+    )
 
 
-def _deliver(fleet: Fleet, sender: Device, messages: list[bytes], chance: random.Random) -> str:
-    """Carry messages as a bad network does: lost, doubled, out of order."""
-    sender.spoke = True
-    hearers = chance.sample(fleet.devices, chance.randrange(len(fleet.devices)) + 1)
-    for hearer in hearers:
-        if hearer is sender:
+def _deliver(fleet: Fleet, sender: Device, messages: list[bytes], rng: random.Random) -> str:
+    """Deliver messages like an unreliable network: lost, duplicated and reordered."""
+    sender.has_gossiped = True
+    receivers = rng.sample(fleet.devices, rng.randrange(len(fleet.devices)) + 1)
+    for receiver in receivers:
+        if receiver is sender:
             continue
-        carried = [one for one in messages for _ in range(chance.choice((0, 1, 1, 2)))]
-        chance.shuffle(carried)
-        fleet.count["live: messages lost"] += len(set(messages) - set(carried))
-        for message in carried:
-            _hear(hearer, sender, message, chance)
-    return f"says {len(messages)} things to {', '.join(one.name for one in hearers)}"
+        delivered = [item for item in messages for _ in range(rng.choice((0, 1, 1, 2)))]
+        rng.shuffle(delivered)
+        fleet.count["live: messages lost"] += len(set(messages) - set(delivered))
+        for message in delivered:
+            _receive(receiver, sender, message, rng)
+    return f"says {len(messages)} things to {', '.join(item.name for item in receivers)}"
 
 
-def _hear(hearer: Device, sender: Device, message: bytes, chance: random.Random) -> None:
-    """Let a device hear a message; its questions are answered, or get lost, too."""
-    for question in hearer.talk.hear(sender.name, message):
-        if chance.random() < 0.7:
-            for answer in sender.talk.answer(wire.encode(question.ask)):
-                hearer.talk.hear(sender.name, answer)
+def _receive(receiver: Device, sender: Device, message: bytes, rng: random.Random) -> None:
+    """Have a device receive a message. Its requests are either answered or lost."""
+    for question in receiver.gossip.receive_message(sender.name, message):
+        if rng.random() < 0.7:
+            for answer in sender.gossip.build_response(wire.encode_message(question.request)):
+                receiver.gossip.receive_message(sender.name, answer)
 
 
 # --- faults --------------------------------------------------------------------------------------
 
 
-def cut(_fleet: Fleet, device: Device, chance: random.Random) -> str:
-    number = chance.randrange(REMOTES)
+def toggle_link(_fleet: Fleet, device: Device, rng: random.Random) -> str:
+    number = rng.randrange(REMOTES)
     device.links ^= {number}
     return f"{'reaches' if number in device.links else 'does not reach'} remote{number}"
 
 
-def arm(_fleet: Fleet, device: Device, chance: random.Random) -> str:
-    device.crash_at = chance.choice(CRASHES)
+def schedule_crash(_fleet: Fleet, device: Device, rng: random.Random) -> str:
+    device.crash_at = rng.choice(CRASHES)
     return f"will crash at {device.crash_at!r}"
 
 
-def jump(_fleet: Fleet, device: Device, chance: random.Random) -> str:
-    far = chance.choice((60_000, 3_600_000, 8_000_000, YEAR_MS))
-    device.skew_ms = chance.choice((-far, far, far, 0))
+def skew_clock(_fleet: Fleet, device: Device, rng: random.Random) -> str:
+    far = rng.choice((60_000, 3_600_000, 8_000_000, YEAR_MS))
+    device.skew_ms = rng.choice((-far, far, far, 0))
     return f"has a clock that is {device.skew_ms} ms off"
 
 
-def back_up(fleet: Fleet, _device: Device, chance: random.Random) -> str:
-    number = chance.randrange(REMOTES)
-    folder = fleet.folder / f"backup-{number}-{len(fleet.backups[number])}"
-    fleet.backups[number].append(fleet.ground.replace(folder, fleet.hubs[number]))
+def back_up(fleet: Fleet, _device: Device, rng: random.Random) -> str:
+    number = rng.randrange(REMOTES)
+    directory = fleet.directory / f"backup-{number}-{len(fleet.backups[number])}"
+    fleet.backups[number].append(fleet.backend.replace(directory, fleet.hubs[number]))
     return f"(remote{number} is backed up)"
 
 
-def roll_back(fleet: Fleet, _device: Device, chance: random.Random) -> str:
+def roll_back(fleet: Fleet, _device: Device, rng: random.Random) -> str:
     """Restore a remote from an older backup, or reset it, as hosts do after a disk has died."""
-    number = chance.randrange(REMOTES)
+    number = rng.randrange(REMOTES)
     backups = fleet.backups[number]
-    folder = fleet.folder / f"remote{number}"
+    directory = fleet.directory / f"remote{number}"
     if backups:
-        fleet.hubs[number] = fleet.ground.replace(folder, chance.choice(backups))
+        fleet.hubs[number] = fleet.backend.replace(directory, rng.choice(backups))
     else:
-        fleet.hubs[number].refs.drop([*fleet.hubs[number].refs.under("refs/")])
+        fleet.hubs[number].refs.delete_refs([*fleet.hubs[number].refs.list_refs("refs/")])
     fleet.enemies[number].objects = fleet.hubs[number]
     return f"(remote{number} is {'restored from a backup' if backups else 'reset'})"
 
 
-def twin(fleet: Fleet, device: Device, _chance: random.Random) -> str:
-    """Copy a device's whole disk while it is off; both go on."""
+def clone_device(fleet: Fleet, device: Device, _rng: random.Random) -> str:
+    """Copy a device's entire disk while it is off. Both copies then continue."""
     if len(fleet.devices) >= DEVICES_MAX:
         return "is not copied: there are enough"
     device.close()
-    made = fleet.add(f"device{len(fleet.devices)}", device.folder, device.repo)
-    made.skew_ms, made.links, made.flipped = device.skew_ms, set(device.links), dict(device.flipped)
-    made.spoke = device.spoke
-    return f"is copied as {made.name}"
+    copy = fleet.add(f"device{len(fleet.devices)}", device.directory, device.repo)
+    copy.skew_ms, copy.links, copy.flipped = device.skew_ms, set(device.links), dict(device.flipped)
+    copy.has_gossiped = device.has_gossiped
+    return f"is copied as {copy.name}"
 
 
-def flip(_fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Let the disk change a letter of an entry in the journal, of a device that never spoke live.
+def corrupt_journal(_fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Flip a byte of a journal entry, on a device that has never gossiped.
 
-    Who heard an entry keeps it, though its writer lost it and no git has it.
+    A peer that received the entry would keep it, although its writer lost it and no repository has
+    it.
     """
     journal = device.space.journal
-    if device.spoke:
+    if device.has_gossiped:
         return "has a disk that is well"
-    rows = journal.read("main", 0)
+    rows = journal.read_entries("main", 0)
     if not rows:
         return "has an empty journal"
-    seq, entry, line = chance.choice(rows)
+    seq, entry, line = rng.choice(rows)
     name = f"main-{journal.replica}-{seq}"
     if name in device.flipped:
         return "has that damage already"
@@ -219,79 +232,87 @@ def flip(_fleet: Fleet, device: Device, chance: random.Random) -> str:
     return f"has a disk that changes entry {seq} of the journal"
 
 
-def unref(_fleet: Fleet, device: Device, chance: random.Random) -> str:
+def delete_local_refs(_fleet: Fleet, device: Device, rng: random.Random) -> str:
     """Delete refs of logs in a clone, as a careless `git fetch --prune` does."""
-    refs = [*device.repo.refs.under("refs/waggle/")]
-    gone = chance.sample(refs, chance.randrange(len(refs) + 1))
+    refs = [*device.repo.refs.list_refs("refs/waggle/")]
+    gone = rng.sample(refs, rng.randrange(len(refs) + 1))
     if gone:
-        device.repo.refs.drop(gone)
+        device.repo.refs.delete_refs(gone)
     return f"loses {len(gone)} refs of logs"
 
 
 # --- hostile or careless people at a remote ------------------------------------------------------
 
 
-def _place(device: Device, chance: random.Random) -> tuple[int, str, str]:
-    """Give a remote and the place of the device's log there."""
-    number = chance.randrange(REMOTES)
-    ref = ref_name("main", device.space.replica)
+def _choose_remote_log(device: Device, rng: random.Random) -> tuple[int, str, str]:
+    """Return a random remote, the ref of the device's log, and a description."""
+    number = rng.randrange(REMOTES)
+    ref = format_log_ref("main", device.space.replica)
     return number, ref, f"{device.name}'s log at remote{number}"
 
 
-def _put(hub: Repo, ref: str, oid: str) -> None:
-    """Point a ref of a remote at a commit, whatever stands in its way there."""
-    folder = ref.rpartition("/")[0]
-    hub.refs.drop([*hub.refs.under(ref), *([folder] if hub.refs.get(folder) else ())])
-    hub.refs.point(ref, oid)
+def _force_ref(hub: Repo, ref: str, oid: str) -> None:
+    """Point a remote's ref at a commit, deleting any refs that are in the way."""
+    directory = ref.rpartition("/")[0]
+    hub.refs.delete_refs(
+        [*hub.refs.list_refs(ref), *([directory] if hub.refs.get(directory) else ())]
+    )
+    hub.refs.set_ref(ref, oid)
 
 
-def occupy(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Leave no room for a log, or for any: git has no ref beside a folder of the same name."""
-    number, ref, what = _place(device, chance)
-    hub, wrong = fleet.hubs[number], WRONG["no frame"][0](fleet.enemies[number])
-    if chance.random() < 0.5:
-        _put(hub, ref.rpartition("/")[0], wrong)
+def block_ref(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Block one log's ref or all of them: git allows no ref with the name of a ref directory."""
+    number, ref, description = _choose_remote_log(device, rng)
+    hub, wrong = fleet.hubs[number], INVALID_LOGS["no frame"][0](fleet.enemies[number])
+    if rng.random() < 0.5:
+        _force_ref(hub, ref.rpartition("/")[0], wrong)
         return f"(somebody's ref shuts all logs out of remote{number})"
-    hub.refs.drop([ref])
-    _put(hub, f"{ref}/x", wrong)
-    return f"(somebody's ref lies below {what})"
+    hub.refs.delete_refs([ref])
+    _force_ref(hub, f"{ref}/x", wrong)
+    return f"(somebody's ref lies below {description})"
 
 
-def overwrite(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    number, ref, what = _place(device, chance)
+def overwrite(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    number, ref, description = _choose_remote_log(device, rng)
     hub = fleet.hubs[number]
-    _put(hub, ref, WRONG["no frame"][0](fleet.enemies[number]))
-    return f"(somebody's commit takes the place of {what})"
+    _force_ref(hub, ref, INVALID_LOGS["no frame"][0](fleet.enemies[number]))
+    return f"(somebody's commit takes the place of {description})"
 
 
-def delete(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    number, ref, what = _place(device, chance)
-    fleet.hubs[number].refs.drop([ref])
-    return f"({what} is deleted)"
+def delete(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    number, ref, description = _choose_remote_log(device, rng)
+    fleet.hubs[number].refs.delete_refs([ref])
+    return f"({description} is deleted)"
 
 
-def replay(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Show an older frame of a log in its place, or another's log."""
-    number, ref, what = _place(device, chance)
+def replay(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Replace a log with one of its older segments, or with another device's log."""
+    number, ref, description = _choose_remote_log(device, rng)
     hub = fleet.hubs[number]
-    shown = hub.refs.under("refs/waggle/main/")
-    frames = [oid for oid, _ in Logs(hub).back(shown[ref])] if _is_log(hub, shown.get(ref)) else []
-    chosen = chance.choice([*frames, *shown.values()] or [""])
+    shown = hub.refs.list_refs("refs/waggle/main/")
+    frames = (
+        [oid for oid, _ in SegmentReader(hub).walk_backward(shown[ref])]
+        if _is_log(hub, shown.get(ref))
+        else []
+    )
+    chosen = rng.choice([*frames, *shown.values()] or [""])
     if chosen:
-        _put(hub, ref, chosen)
-    return f"({what} is replaced by {'an older frame' if chosen in frames else 'another log'})"
+        _force_ref(hub, ref, chosen)
+    return (
+        f"({description} is replaced by {'an older frame' if chosen in frames else 'another log'})"
+    )
 
 
 def _is_log(hub: Repo, oid: str | None) -> bool:
     if oid is None:
         return False
     try:
-        return bool([*Logs(hub).back(oid)])
+        return bool([*SegmentReader(hub).walk_backward(oid)])
     except WaggleError:
         return False
 
 
-ODD = (
+MALFORMED_LINES = (
     b'"by":{"name":"eve"},"exit":9223372036854775808,"kind":"run.end","run":"%s"',
     b'"by":{"name":"eve"},"kind":"task.add","title":7',
     b'"by":{"name":"eve"},"kind":"later.kind","x":[[[{}]]]',
@@ -299,138 +320,140 @@ ODD = (
     b'"by":{"name":"eve"},"kind":"vote.cast","candidate":"%s","score":100',
     b'"by":{"name":"eve"},"kind":"task.add","title":"a task"',
 )
-"""Lines that are signed by whoever may push, and mean more or less than they should."""
+"""Malformed or unusual lines, validly signed by anyone who can push."""
 
 
-def forge(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Let a stranger with a valid key push a log: a wrong frame, or odd lines in a right one."""
-    number = chance.randrange(REMOTES)
+def forge(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Have an untrusted device push a log with an invalid segment or malformed lines."""
+    number = rng.randrange(REMOTES)
     hub = fleet.hubs[number]
-    forger = Forger(hub, chance.choice(STRANGER_SEEDS))
-    if chance.random() < 0.5:
-        name = chance.choice(FORGED)
-        _put(hub, forger.ref, WRONG[name][0](forger))
+    forger = Forger(hub, rng.choice(UNTRUSTED_SEEDS))
+    if rng.random() < 0.5:
+        name = rng.choice(FORGED)
+        _force_ref(hub, forger.ref, INVALID_LOGS[name][0](forger))
         return f"(a stranger pushes a log to remote{number}: {name})"
-    known = device.ids("SELECT id FROM task ORDER BY id") or ["ab" * 32]
-    chosen = chance.sample(ODD, 3)
-    lines = [raw(forger, one.replace(b"%s", chance.choice(known).encode())) for one in chosen]
-    _put(hub, forger.ref, forger.frame(lines))
+    known = device.query_ids("SELECT id FROM task ORDER BY id") or ["ab" * 32]
+    chosen = rng.sample(MALFORMED_LINES, 3)
+    lines = [
+        make_raw_line(forger, item.replace(b"%s", rng.choice(known).encode())) for item in chosen
+    ]
+    _force_ref(hub, forger.ref, forger.write_segment(lines))
     return f"(a stranger pushes odd entries to remote{number})"
 
 
 FORGED = ("signed by another key", "edited after signing", "another space", "wrong hash")
 
 
-def fork(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Let somebody who stole a device's key write another history of its log."""
-    number, ref, what = _place(device, chance)
+def fork(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Have someone with a device's stolen key write a second history of its log."""
+    number, ref, description = _choose_remote_log(device, rng)
     hub = fleet.hubs[number]
     oid = hub.refs.get(ref)
     thief = Forger(hub, device.space.owner.seed)
     first, before = 1, None
     parents: tuple[str, ...] = ()
-    if _is_log(hub, oid) and oid is not None and chance.random() < 0.7:
-        frames = [*Logs(hub).back(oid)]
-        base, stated = chance.choice(frames)
-        thief.at = Logs(hub).clock(base)
+    if _is_log(hub, oid) and oid is not None and rng.random() < 0.7:
+        frames = [*SegmentReader(hub).walk_backward(oid)]
+        base, stated = rng.choice(frames)
+        thief.at = SegmentReader(hub).get_last_timestamp(base)
         first, before, parents = stated.last + 1, stated.hash, (base,)
-    line = thief.line(TaskAdd(title=f"of the thief {chance.randrange(1000)}"))
-    _put(hub, ref, thief.frame([line], first=first, before=before, parents=parents))
-    return f"(a thief of its key writes {what} on from {first - 1})"
+    line = thief.make_line(TaskAdd(title=f"of the thief {rng.randrange(1000)}"))
+    _force_ref(hub, ref, thief.write_segment([line], first=first, before=before, parents=parents))
+    return f"(a thief of its key writes {description} on from {first - 1})"
 
 
-def strip(fleet: Fleet, device: Device, chance: random.Random) -> str:
-    """Write a log's commits anew at a remote, as filters of a history do: signatures go."""
-    number, ref, what = _place(device, chance)
+def strip_remote_signatures(fleet: Fleet, device: Device, rng: random.Random) -> str:
+    """Rewrite a log's commits on a remote like a history filter, which drops the signatures."""
+    number, ref, description = _choose_remote_log(device, rng)
     hub = fleet.hubs[number]
     oid = hub.refs.get(ref)
     if oid is None or not _is_log(hub, oid):
-        return f"({what} is not there to be filtered)"
-    _put(hub, ref, _unsigned(hub, oid))
-    return f"({what} is filtered: its commits are no longer signed)"
+        return f"({description} is not there to be filtered)"
+    _force_ref(hub, ref, _rewrite_unsigned(hub, oid))
+    return f"({description} is filtered: its commits are no longer signed)"
 
 
-def rewrite(_fleet: Fleet, device: Device, _chance: random.Random) -> str:
-    """Filter the history of a device's own clone: the commits of its log are written anew."""
-    ref = ref_name("main", device.space.replica)
+def strip_local_signatures(_fleet: Fleet, device: Device, _rng: random.Random) -> str:
+    """Filter the history of a device's own clone, which rewrites the commits of its log."""
+    ref = format_log_ref("main", device.space.replica)
     oid = device.repo.refs.get(ref)
     if oid is None or not _is_log(device.repo, oid):
         return "has no log to be filtered"
-    device.repo.refs.point(ref, _unsigned(device.repo, oid))
+    device.repo.refs.set_ref(ref, _rewrite_unsigned(device.repo, oid))
     return "filters the history of its own clone"
 
 
-def _unsigned(repo: Repo, oid: str) -> str:
-    """Write a log's commits anew, as filters do; give the last one."""
+def _rewrite_unsigned(repo: Repo, oid: str) -> str:
+    """Rewrite a log's commits without signatures, and return the last one."""
     parent = b""
-    for here, _ in reversed([*Logs(repo).back(oid)]):
-        head, _, text = repo.raw(here).partition(b"\n\n")
+    for here, _ in reversed([*SegmentReader(repo).walk_backward(oid)]):
+        head, _, text = repo.read_bytes(here).partition(b"\n\n")
         kept = (b"tree", b"author", b"committer")
         rows = [row for row in head.split(b"\n") if row.startswith(kept)]
         rows[1:1] = [b"parent " + parent] if parent else []
-        parent = repo.commit(b"\n".join(rows) + b"\n\n" + text).encode()
+        parent = repo.write_commit(b"\n".join(rows) + b"\n\n" + text).encode()
     return parent.decode()
 
 
-# --- lives ---------------------------------------------------------------------------------------
+# --- scenarios -----------------------------------------------------------------------------------
 
-Act = Callable[[Fleet, Device, random.Random], str]
+Action = Callable[[Fleet, Device, random.Random], str]
 
 
-class Chance(Struct, frozen=True):
-    """An act, and how often it happens beside the others."""
+class WeightedAction(Struct, frozen=True):
+    """An action and its relative frequency."""
 
-    act: Act
+    act: Action
     weight: int
 
 
-ACTS: Mapping[str, Chance] = {
-    "write": Chance(write, 100),
-    "sync": Chance(sync, 20),
-    "say": Chance(say, 8),
-    "seal": Chance(seal, 4),
-    "greet": Chance(greet, 4),
-    "cut": Chance(cut, 3),
-    "arm": Chance(arm, 4),
-    "jump": Chance(jump, 3),
-    "back-up": Chance(back_up, 2),
-    "roll-back": Chance(roll_back, 2),
-    "twin": Chance(twin, 1),
-    "flip": Chance(flip, 2),
-    "unref": Chance(unref, 2),
-    "overwrite": Chance(overwrite, 2),
-    "delete": Chance(delete, 2),
-    "replay": Chance(replay, 2),
-    "forge": Chance(forge, 2),
-    "fork": Chance(fork, 1),
-    "strip": Chance(strip, 2),
-    "rewrite": Chance(rewrite, 6),
-    "occupy": Chance(occupy, 2),
+ACTIONS: Mapping[str, WeightedAction] = {
+    "write": WeightedAction(write_entry, 100),
+    "sync": WeightedAction(sync, 20),
+    "say": WeightedAction(gossip_news, 8),
+    "seal": WeightedAction(commit_segments, 4),
+    "greet": WeightedAction(gossip_hello, 4),
+    "cut": WeightedAction(toggle_link, 3),
+    "arm": WeightedAction(schedule_crash, 4),
+    "jump": WeightedAction(skew_clock, 3),
+    "back-up": WeightedAction(back_up, 2),
+    "roll-back": WeightedAction(roll_back, 2),
+    "twin": WeightedAction(clone_device, 1),
+    "flip": WeightedAction(corrupt_journal, 2),
+    "unref": WeightedAction(delete_local_refs, 2),
+    "overwrite": WeightedAction(overwrite, 2),
+    "delete": WeightedAction(delete, 2),
+    "replay": WeightedAction(replay, 2),
+    "forge": WeightedAction(forge, 2),
+    "fork": WeightedAction(fork, 1),
+    "strip": WeightedAction(strip_remote_signatures, 2),
+    "rewrite": WeightedAction(strip_local_signatures, 6),
+    "occupy": WeightedAction(block_ref, 2),
 }
 
 
-def draw(seed: int, count: int) -> list[Step]:
-    """Give a life. Each draws weights of its own, so that some faults meet often in some lives."""
-    chance = random.Random(seed)
-    names = [*ACTS]
+def generate_scenario(seed: int, count: int) -> list[Step]:
+    """Return random steps. Each seed has its own weights, so some faults often coincide."""
+    rng = random.Random(seed)
+    names = [*ACTIONS]
     work = {"write", "sync"}
     weights = [
-        one.weight * (1 if name in work else chance.choice((0, 1, 1, 4)))
-        for name, one in ACTS.items()
+        action.weight * (1 if name in work else rng.choice((0, 1, 1, 4)))
+        for name, action in ACTIONS.items()
     ]
     return [
-        Step(chance.randrange(DEVICES_MAX), name, chance.randrange(10_000))
-        for name in chance.choices(names, weights, k=count)
+        Step(rng.randrange(DEVICES_MAX), name, rng.randrange(10_000))
+        for name in rng.choices(names, weights, k=count)
     ]
 
 
 def perform(fleet: Fleet, step: Step) -> str:
-    """Let a step happen; give what it was, in words."""
+    """Perform a step and return a description of it."""
     fleet.time_ms += 1000 + 6 * step.number
     fleet.count[step.act] += 1
     device = fleet.devices[step.device % len(fleet.devices)]
     try:
-        return ACTS[step.act].act(fleet, device, random.Random(f"{step.act} {step.number}"))
+        return ACTIONS[step.act].act(fleet, device, random.Random(f"{step.act} {step.number}"))
     except Crash:
         device.close()
         return "crashes"

@@ -1,10 +1,10 @@
-"""A fleet of replicas that work, fail, are attacked and sync, and what must hold of it in the end.
+"""A simulated fleet of replicas that work, fail, are attacked and sync, and its invariants.
 
-Stores, logs and folds are the real ones; time is each device's own. A life is a list of steps, each
-a line of text with a number from which everything that it draws comes. So any steps can be left
-out, and the rest means what it did. A crash is an exception that no code of ours catches, raised
-inside sealing and syncing, after which the device opens its store anew (tests/crash does the same
-with SIGKILL and power cuts).
+The stores, logs and folds are the real ones, and each device has its own clock. A scenario is a
+list of steps. Each step is a line of text with a number that seeds all its randomness, so any steps
+can be removed without changing the meaning of the rest. A crash is an exception that waggle never
+catches, raised during a commit or a sync, after which the device reopens its store. (tests/crash
+does the same with SIGKILL and power failures.)
 """
 
 from __future__ import annotations
@@ -20,28 +20,28 @@ from unittest.mock import patch
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec import Struct
 from tests.conftest import START_MS, Forger
-from tests.fleet.ground import Ground, OneByOne
+from tests.fleet.ground import Backend, InlineExecutor
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import replica_of
+from waggle.base.ids import derive_replica_id
 from waggle.choice import ballot, outcome
-from waggle.choice.rules import DEFAULT
-from waggle.git.locate import find
+from waggle.choice.rules import DEFAULT_RULE
+from waggle.git.locate import find_repository
 from waggle.git.real import Objects
 from waggle.git.remote import Remote
 from waggle.git.repo import Repo
-from waggle.history.seal import ref_name
+from waggle.history.seal import format_log_ref
 from waggle.log.entry import Agent, Body
-from waggle.ops.device.setup import initialise
+from waggle.ops.device.setup import initialize_store
 from waggle.ops.device.sync import SpaceSynced, Synced
 from waggle.space import Draft, LocalSpace, Runtime
 from waggle.state.folds import FOLDS
-from waggle.state.replicas import members
+from waggle.state.replicas import list_replicas
 from waggle.state.tasks import TaskAdd
 from waggle.store import identity
 from waggle.sync import exchange
-from waggle.sync.exchange import Exchange, Report
-from waggle.sync.talk import Talk
+from waggle.sync.exchange import GitSync, Report
+from waggle.sync.talk import Gossip
 
 DEVICES, DEVICES_MAX, REMOTES = 3, 4, 2
 
@@ -50,29 +50,29 @@ def public_key(seed: bytes) -> bytes:
     return Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
 
 
-STRANGER_SEEDS = [bytes([number]) * 32 for number in (1, 2, 3)]
-STRANGERS = {replica_of(public_key(seed)) for seed in STRANGER_SEEDS}
-"""Whoever may push to a remote, and has a key of its own."""
+UNTRUSTED_SEEDS = [bytes([number]) * 32 for number in (1, 2, 3)]
+UNTRUSTED_REPLICAS = {derive_replica_id(public_key(seed)) for seed in UNTRUSTED_SEEDS}
+"""Outsiders who can push to a remote and have their own keys."""
 AGENTS = ("ann", "bob", "eve")
 YEAR_MS = 365 * 24 * 3600 * 1000
 TRIES_MAX = 3
-"""How often a device repeats a sync that says why it did not do all, once nothing goes wrong."""
+"""How often a device retries an incomplete sync once the faults have stopped."""
 
 
 class Crash(BaseException):
-    """The process is gone."""
+    """The process has died."""
 
 
-class BrokenError(AssertionError):
-    """A law does not hold of the fleet."""
+class InvariantError(AssertionError):
+    """An invariant of the fleet does not hold."""
 
-    def __init__(self, law: str, what: str) -> None:
-        super().__init__(f"{law}: {what}")
+    def __init__(self, law: str, details: str) -> None:
+        super().__init__(f"{law}: {details}")
         self.law = law
 
 
 class Step(Struct, frozen=True):
-    """One thing that happens: which, to which device, and what it draws from."""
+    """One step of a scenario: the device, the action and its random seed."""
 
     device: int
     act: str
@@ -82,38 +82,38 @@ class Step(Struct, frozen=True):
         return f"device{self.device} {self.act} {self.number}"
 
 
-def read_step(text: str) -> Step:
-    """Read a step as it is printed; what comes after `#` is for people."""
+def parse_step(text: str) -> Step:
+    """Parse a printed step. Anything after `#` is a comment."""
     device, act, number = text.partition("#")[0].split()
     return Step(int(device.removeprefix("device")), act, int(number))
 
 
 class Device:
-    """One replica: a clone with a store, its clock, and what it acknowledged to its agents."""
+    """One replica: a clone with a store, its clock, and the entries that it acknowledged."""
 
-    def __init__(self, fleet: Fleet, folder: Path, source: Repo | None) -> None:
+    def __init__(self, fleet: Fleet, directory: Path, source: Repo | None) -> None:
         self.fleet = fleet
-        self.name = folder.name
-        self.folder = folder
-        self.repo = fleet.ground.clone(folder, source)
+        self.name = directory.name
+        self.directory = directory
+        self.repo = fleet.backend.clone(directory, source)
         self.skew_ms = 0
         self.links = set(range(REMOTES))
         self.acked: set[str] = set()
         self.flipped: dict[str, str] = {}
-        """What the disk changed of the journal: the entry's name, if waggle tells of it, to its id.
+        """The ids of corrupted journal entries, keyed by the name under which waggle reports them.
         """
-        self.spoke = False
+        self.has_gossiped = False
         self.crash_at = ""
         random_ = random.Random(f"entropy of {self.name}")
-        self.outside = Runtime(
+        self.runtime = Runtime(
             now_ms=lambda: fleet.time_ms + self.skew_ms,
             entropy=random_.randbytes,
-            reached=self._reach,
+            on_crash_point=self._on_phase,
         )
         self._space: LocalSpace | None = None
-        self._talk: Talk | None = None
+        self._gossip: Gossip | None = None
 
-    def _reach(self, phase: str) -> None:
+    def _on_phase(self, phase: str) -> None:
         if phase == self.crash_at:
             self.crash_at = ""
             self.fleet.count[f"crash: {phase}"] += 1
@@ -122,91 +122,98 @@ class Device:
     @property
     def space(self) -> LocalSpace:
         if self._space is None:
-            self._space = LocalSpace(find(str(self.folder), {}), "main", FOLDS, self.outside)
-            self._space._objects = cast("Objects", self.repo)  # noqa: SLF001 - it opens the disk's
+            self._space = LocalSpace(
+                find_repository(str(self.directory), {}), "main", FOLDS, self.runtime
+            )
+            self._space._objects = cast("Objects", self.repo)  # noqa: SLF001 - injected
         return self._space
 
     @property
-    def talk(self) -> Talk:
-        if self._talk is None:
-            self._talk = Talk(self.space)
-        return self._talk
+    def gossip(self) -> Gossip:
+        if self._gossip is None:
+            self._gossip = Gossip(self.space)
+        return self._gossip
 
     def close(self) -> None:
-        if self._talk is not None:
-            self.fleet.count.update({f"live: {k}": n for k, n in self._talk.count.items()})
-            self._talk.close()
-            self._talk = None
+        if self._gossip is not None:
+            self.fleet.count.update({f"live: {k}": n for k, n in self._gossip.counters.items()})
+            self._gossip.close()
+            self._gossip = None
         if self._space is not None:
             self._space.close()
             self._space = None
 
     def remote(self, number: int) -> Remote:
-        """Give a remote as this device sees it: through a link that can be cut."""
+        """Return a remote as this device sees it, through a link that can be cut."""
         name = f"remote{number}"
-        where = str(self.fleet.folder / (name if number in self.links else f"cut-{name}"))
-        return Remote(name=name, where=where, track=name, prefix="refs/waggle")
+        where = str(self.fleet.directory / (name if number in self.links else f"cut-{name}"))
+        return Remote(name=name, location=where, cache_key=name, prefix="refs/waggle")
 
     def write(self, body: Body, agent: str = "ann") -> None:
         written = self.space.append(Draft(body=body), Agent(name=agent, model=f"m-{agent}"))
         self.acked.add(written.id)
 
-    def ids(self, query: str) -> list[str]:
-        """Give the first column of what the view shows."""
-        return [row[0] for row in self.space.fresh().execute(query)]
+    def query_ids(self, query: str) -> list[str]:
+        """Return the first column of a query on the view."""
+        return [row[0] for row in self.space.refresh_view().execute(query)]
 
     def sync(self, numbers: list[int]) -> tuple[Report, bool]:
-        """Sync, as `waggle sync` does; tell, too, whether that would have ended with 0."""
+        """Sync like `waggle sync`, and also return whether that would have exited with 0."""
         fleet = self.fleet
-        transport = fleet.ground.transport(
-            self.repo, {str(fleet.folder / f"remote{n}"): hub for n, hub in enumerate(fleet.hubs)}
+        transport = fleet.backend.transport(
+            self.repo,
+            {str(fleet.directory / f"remote{n}"): hub for n, hub in enumerate(fleet.hubs)},
         )
-        one = Exchange(self.space, transport)
-        with patch.object(exchange, "ThreadPoolExecutor", lambda **_: OneByOne()):
-            report = one.sync([self.remote(number) for number in numbers])
-        self.talk.trim()
-        whole = Synced(
+        syncer = GitSync(self.space, transport)
+        with patch.object(exchange, "ThreadPoolExecutor", lambda **_: InlineExecutor()):
+            report = syncer.sync([self.remote(number) for number in numbers])
+        self.gossip.trim_live_buffer()
+        is_complete = Synced(
             spaces=[SpaceSynced(report=report, admitted={}, held_back={}, begun=[])]
         ).whole
-        if whole:
-            self._check_there(numbers)
-        return report, whole
+        if is_complete:
+            self._check_log_was_pushed(numbers)
+        return report, is_complete
 
-    def _check_there(self, numbers: list[int]) -> None:
-        """Hold a sync that ended with 0 to what that says."""
+    def _check_log_was_pushed(self, numbers: list[int]) -> None:
+        """Check that a successful sync really pushed this device's log."""
         space = self.space
-        head, own = space.journal.head("main"), ref_name("main", space.journal.replica)
+        head, own = space.journal.get_head("main"), format_log_ref("main", space.journal.replica)
         for number in numbers:
             oid = self.fleet.hubs[number].refs.get(own)
-            tips = {oid: seq for oid, seq, _ in space.journal.tips_of("main", space.replica)}
+            tips = {oid: seq for oid, seq, _ in space.journal.get_tips("main", space.replica)}
             if head[0] and tips.get(oid or "") != head[0]:
-                there = f"remote{number} has {tips.get(oid or '', 0)} of {head[0]} entries"
-                raise BrokenError("a sync that did not do it ends with 0", f"{self.name}: {there}")
+                details = f"remote{number} has {tips.get(oid or '', 0)} of {head[0]} entries"
+                raise InvariantError(
+                    "a sync that did not do it ends with 0", f"{self.name}: {details}"
+                )
 
 
 class Fleet:
-    """Devices and remotes, and the life they lead."""
+    """The devices and remotes of a simulation."""
 
-    def __init__(self, folder: Path, ground: Ground) -> None:
-        self.folder = folder
-        self.ground = ground
+    def __init__(self, directory: Path, backend: Backend) -> None:
+        self.directory = directory
+        self.backend = backend
         self.time_ms = START_MS
         self.count: Counter[str] = Counter()
-        self.hubs = [ground.hub(folder / f"remote{number}") for number in range(REMOTES)]
+        self.hubs = [
+            backend.create_remote(directory / f"remote{number}") for number in range(REMOTES)
+        ]
         self.devices: list[Device] = []
         self.enemies = [Forger(hub, b"\7" * 32) for hub in self.hubs]
         self.backups: list[list[Repo]] = [[] for _ in self.hubs]
-        template = folder / "template"
+        template = directory / "template"
         subprocess.run(("git", "init", "-q", "--template=", str(template)), check=True)
         for number in range(DEVICES):
             self.add(f"device{number}", template, None)
 
-    def add(self, name: str, folder: Path, source: Repo | None) -> Device:
-        """Add a device that is a copy of a folder, and of a repository."""
-        shutil.copytree(folder, self.folder / name, symlinks=True)
-        device = Device(self, self.folder / name, source)
+    def add(self, name: str, directory: Path, source: Repo | None) -> Device:
+        """Add a device as a copy of a directory and a repository."""
+        shutil.copytree(directory, self.directory / name, symlinks=True)
+        device = Device(self, self.directory / name, source)
         if source is None:
-            initialise(find(str(device.folder), {}), device.outside)
+            initialize_store(find_repository(str(device.directory), {}), device.runtime)
         self.devices.append(device)
         return device
 
@@ -214,25 +221,29 @@ class Fleet:
         for device in self.devices:
             device.close()
 
-    # --- the end -----------------------------------------------------------------------------
+    # --- final checks ----------------------------------------------------------------------------
 
     def settle(self) -> None:
-        """Mend links and clocks, let each device write a last word, and sync until all is told.
+        """Repair links and clocks, have each device write one more entry, and sync them all.
 
-        No time goes by in which what is from the future could become the present.
+        No time passes, so entries with future timestamps stay in the future.
         """
         for device in self.devices:
             device.skew_ms, device.crash_at = 0, ""
             device.links = set(range(REMOTES))
         for number, device in enumerate(self.devices):
-            self._until_done(device, lambda one, n=number: one.write(TaskAdd(title=f"last {n}")))
+            self._retry_after_damage(
+                device, lambda item, n=number: item.write(TaskAdd(title=f"last {n}"))
+            )
         for last in (False, True):
             for device in self.devices:
-                self._until_done(device, lambda one, last=last: _sync_well(one, last=last))
-        _sync_well(self.add("late", self.folder / "template", None), last=True)
+                self._retry_after_damage(
+                    device, lambda item, last=last: _sync_and_check(item, last=last)
+                )
+        _sync_and_check(self.add("late", self.directory / "template", None), last=True)
 
-    def _until_done(self, device: Device, work: object) -> None:
-        """Do what an error says: a damaged store tells once what it lost, and goes on."""
+    def _retry_after_damage(self, device: Device, work: object) -> None:
+        """Follow the error's advice: a damaged store reports its loss once and then continues."""
         assert callable(work)
         for tries_left in reversed(range(TRIES_MAX)):
             try:
@@ -240,75 +251,92 @@ class Fleet:
             except WaggleError as error:
                 if error.code != "damaged" or not tries_left:
                     law = f"it does not go on: {error.code}"
-                    raise BrokenError(law, f"{device.name}: {error}") from error
+                    raise InvariantError(law, f"{device.name}: {error}") from error
                 self.count["told: damaged"] += 1
             else:
                 return
 
     def check(self) -> None:
-        """Hold the devices against one another, and against what they had acknowledged."""
+        """Check that the devices agree and that no acknowledged entry was lost."""
         forked = {
-            one.replica
+            item.replica
             for device in self.devices
-            for one in members(device.space)
-            if one.forked != "no"
+            for item in list_replicas(device.space)
+            if item.forked != "no"
         }
         for device in self.devices:
-            # So begin the titles in frames that do not verify, and nowhere else.
-            if device.ids("SELECT id FROM task WHERE body LIKE '%forged %'"):
-                raise BrokenError("what does not verify counts nowhere", device.name)
-            self._check_kept(device, forked)
-        self.time_ms += 3 * YEAR_MS  # what only a wrong clock let count counts everywhere
-        first, *others = [(device.name, *_state(device)) for device in self.devices]
+            # Only the titles in segments that fail verification start like this.
+            if device.query_ids("SELECT id FROM task WHERE body LIKE '%forged %'"):
+                raise InvariantError("what does not verify counts nowhere", device.name)
+            self._check_nothing_lost(device, forked)
+        self.time_ms += 3 * YEAR_MS  # now every device admits entries from skewed clocks
+        first, *others = [(device.name, *_read_state(device)) for device in self.devices]
         for name, admitted, view in others:
-            # Of two histories a device may have met one: then it cannot know.
-            odd = {one for one, _ in admitted.items() ^ first[1].items()} - forked - STRANGERS
+            # A device may have seen only one of two histories, and then cannot know about the fork.
+            odd = (
+                {item for item, _ in admitted.items() ^ first[1].items()}
+                - forked
+                - UNTRUSTED_REPLICAS
+            )
             if odd:
-                raise BrokenError("all admit the same", f"{name} and {first[0]} do not: {odd}")
+                raise InvariantError("all admit the same", f"{name} and {first[0]} do not: {odd}")
             if admitted == first[1] and view != first[2]:
-                raise BrokenError("all fold and choose the same", f"{name} and {first[0]} do not")
+                raise InvariantError(
+                    "all fold and choose the same", f"{name} and {first[0]} do not"
+                )
 
-    def _check_kept(self, device: Device, forked: set[str]) -> None:
-        known: set[str] = set()
-        counted, admitted = device.space.counted(), device.space.view.admitted()
+    def _check_nothing_lost(self, device: Device, forked: set[str]) -> None:
+        present: set[str] = set()
+        counted, admitted = (
+            device.space.get_accepted_entries(),
+            device.space.view.get_accepted_heads(),
+        )
         for replica, head in admitted.items():
-            for link in counted.every(replica):
+            for link in counted.iter_links(replica):
                 if link.seq <= head.seq:
-                    known |= {link.id, link.envelope.was or link.id}
-        for one in self.devices:
-            told = {Path(path).name for path in identity.damaged(one.space.store_dir)}
-            lost = one.acked - known - {id_ for name, id_ in one.flipped.items() if name in told}
-            journal = one.space.journal
-            # Of a log whose key was stolen, what counts ends at the theft: one device tells of it.
-            if lost and forked.isdisjoint([*journal.former(), journal.replica]):
-                what = f"{device.name} lacks {len(lost)} that {one.name} acknowledged"
-                raise BrokenError("what was acknowledged is found", what)
-            self.count["acknowledged entries found again"] += len(one.acked)
+                    present |= {link.id, link.envelope.was or link.id}
+        for item in self.devices:
+            reported = {
+                Path(path).name for path in identity.list_damaged_files(item.space.store_dir)
+            }
+            lost = (
+                item.acked
+                - present
+                - {id_ for name, id_ in item.flipped.items() if name in reported}
+            )
+            journal = item.space.journal
+            # A log with a stolen key is only admitted up to the theft, which one device reports.
+            if lost and forked.isdisjoint([*journal.list_former_replicas(), journal.replica]):
+                details = f"{device.name} lacks {len(lost)} that {item.name} acknowledged"
+                raise InvariantError("what was acknowledged is found", details)
+            self.count["acknowledged entries found again"] += len(item.acked)
 
 
-def _sync_well(device: Device, *, last: bool) -> None:
+def _sync_and_check(device: Device, *, last: bool) -> None:
     report, _ = device.sync([0])
-    (one,) = report.remotes
-    # Of a log that went bad everybody is told until the operator distrusts it: a stranger's, and
-    # one whose key was stolen.
-    stolen = {one.replica for one in members(device.space) if one.forked != "no"}
-    bad = set(one.untaken) - STRANGERS - stolen
-    if last and (one.trouble or bad):
-        what = one.trouble or [found for found in one.findings if found.replica in bad]
-        raise BrokenError("all is well in the end", f"{device.name}: {what}")
+    (item,) = report.remotes
+    # A bad log (untrusted, or with a stolen key) is reported until the operator distrusts it.
+    stolen = {item.replica for item in list_replicas(device.space) if item.forked != "no"}
+    bad = set(item.untaken) - UNTRUSTED_REPLICAS - stolen
+    if last and (item.trouble or bad):
+        details = item.trouble or [found for found in item.findings if found.replica in bad]
+        raise InvariantError("all is well in the end", f"{device.name}: {details}")
 
 
-def _state(device: Device) -> tuple[dict[str, tuple[int, str]], object]:
-    """Give what a device admits, and what it makes of it."""
-    _, admitted, digest = device.space.digest()
+def _read_state(device: Device) -> tuple[dict[str, tuple[int, str]], object]:
+    """Return the logs that a device admits, and the state that it derives from them."""
+    _, admitted, digest = device.space.compute_digest()
     heads = {replica: (head.seq, head.id) for replica, head in admitted.items()}
-    return heads, (digest, _choices(device))
+    return heads, (digest, _compute_rankings(device))
 
 
-def _choices(device: Device) -> dict[str, list[str]]:
-    """Give the order of every task's candidates, as this device computes it."""
-    db, stages = device.space.fresh(), outcome.parse(DEFAULT)
+def _compute_rankings(device: Device) -> dict[str, list[str]]:
+    """Return the ranking of every task's candidates, as this device computes it."""
+    db, stages = device.space.refresh_view(), outcome.parse_rule_expression(DEFAULT_RULE)
     return {
-        task: [place.candidate.id for place in outcome.choose(ballot.read(db, task), stages).places]
+        task: [
+            place.candidate.id
+            for place in outcome.rank_candidates(ballot.read_ballot(db, task), stages).places
+        ]
         for (task,) in db.execute("SELECT id FROM task ORDER BY id").fetchall()
     }

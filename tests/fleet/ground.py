@@ -1,7 +1,7 @@
-"""Where a fleet's repositories lie: on the disk with real git, or in memory, which is far quicker.
+"""Repository backends for a fleet: real git on disk, or a much faster one in memory.
 
-A life goes the same way on both, which a test holds them to. Nothing here depends on how busy the
-machine is: of what is asked of several remotes at once, one thing is done after the other.
+A test checks that a scenario behaves the same on both. Nothing depends on machine load, because
+requests to several remotes run sequentially.
 """
 
 from __future__ import annotations
@@ -15,72 +15,72 @@ from concurrent.futures import Executor, Future
 from pathlib import Path
 from typing import Any, Protocol, cast
 
-from tests.git.memory import Memory
+from tests.git.memory import MemoryRepo
 
 from waggle.git.host import FetchResult, PushResult, RefPushResult, Transport
 from waggle.git.real import Objects
-from waggle.git.remote import LocalState, RefusedRef, Remote, logs, plan
+from waggle.git.remote import LocalState, RejectedRef, Remote, list_log_refs, plan_fetch
 from waggle.git.repo import Repo
-from waggle.git.trouble import Kind, trouble
+from waggle.git.trouble import FailureKind, make_remote_failure
 
 TIMEOUT_S = 600
-"""So long that a busy machine does not decide what happens."""
+"""Long enough that machine load does not affect the outcome."""
 
 
-class OneByOne(Executor):
-    """Does each job when it is given."""
+class InlineExecutor(Executor):
+    """Runs each job as soon as it is submitted."""
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:  # noqa: ANN401
-        """Run it, here and now."""
+        """Run the job synchronously."""
         future: Future[Any] = Future()
         try:
             future.set_result(fn(*args, **kwargs))
-        except Exception as error:  # noqa: BLE001 - whoever asks for the result gets it
+        except Exception as error:  # noqa: BLE001 - the future re-raises it
             future.set_exception(error)
         return future
 
 
-class Ground(Protocol):
-    """Makes repositories, and lets them reach one another."""
+class Backend(Protocol):
+    """Creates repositories and connects them."""
 
-    def hub(self, folder: Path) -> Repo:
-        """Make a remote."""
+    def create_remote(self, directory: Path) -> Repo:
+        """Create a remote."""
 
-    def clone(self, folder: Path, source: Repo | None) -> Repo:
-        """Give a device's repository, whose folder is there; `source` is what it is a copy of."""
+    def clone(self, directory: Path, source: Repo | None) -> Repo:
+        """Return the repository of a device whose directory exists. It is a copy of `source`."""
 
-    def replace(self, folder: Path, source: Repo) -> Repo:
-        """Put a copy of a repository in the place of a remote; give the remote."""
+    def replace(self, directory: Path, source: Repo) -> Repo:
+        """Replace a remote with a copy of a repository, and return the new remote."""
 
-    def lose(self, repo: Repo, oid: str) -> None:
-        """Let the disk damage an object."""
+    def damage_object(self, repo: Repo, oid: str) -> None:
+        """Damage an object, as a faulty disk would."""
 
     def transport(self, repo: Repo, hubs: Mapping[str, Repo]) -> Transport:
-        """Give what talks to remotes (by their address) for a device."""
+        """Return a device's transport to the remotes, which are keyed by address."""
 
 
-class Disk:
+class DiskBackend:
     """Real git."""
 
-    def hub(self, folder: Path) -> Repo:
-        """Make a remote; like a host's, it tidies up at its own time, and not at every push."""
-        _run("git", "init", "-q", "--bare", "--template=", str(folder))
-        _run("git", f"--git-dir={folder}", "config", "receive.autogc", "false")
-        return Objects(str(folder))
+    def create_remote(self, directory: Path) -> Repo:
+        """Create a remote. Like a hosted one, it does not run gc on every push."""
+        _run("git", "init", "-q", "--bare", "--template=", str(directory))
+        _run("git", f"--git-dir={directory}", "config", "receive.autogc", "false")
+        return Objects(str(directory))
 
-    def clone(self, folder: Path, source: Repo | None) -> Repo:
-        """Open what was copied with the folder."""
+    def clone(self, directory: Path, source: Repo | None) -> Repo:
+        """Open the repository that was copied with the directory."""
         del source
-        return Objects(str(folder / ".git"))
+        return Objects(str(directory / ".git"))
 
-    def replace(self, folder: Path, source: Repo) -> Repo:
-        """Copy the folder."""
-        shutil.rmtree(folder, ignore_errors=True)
-        shutil.copytree(cast("Objects", source).common_dir, folder)
-        return Objects(str(folder))
+    def replace(self, directory: Path, source: Repo) -> Repo:
+        """Copy the directory."""
+        shutil.rmtree(directory, ignore_errors=True)
+        shutil.copytree(cast("Objects", source).common_dir, directory)
+        return Objects(str(directory))
 
-    def lose(self, repo: Repo, oid: str) -> None:
-        """Flip a byte of the object's file; what lies in a pack stays whole."""
+    def damage_object(self, repo: Repo, oid: str) -> None:
+        """Flip a byte of a loose object. Packed objects stay intact."""
         path = Path(cast("Objects", repo).common_dir, "objects", oid[:2], oid[2:])
         if path.exists():
             data = bytearray(path.read_bytes())
@@ -89,114 +89,127 @@ class Disk:
             path.write_bytes(data)
 
     def transport(self, repo: Repo, hubs: Mapping[str, Repo]) -> Transport:
-        """Give waggle's own."""
+        """Return waggle's real transport."""
         del hubs
         return Transport(cast("Objects", repo).common_dir, os.environ, TIMEOUT_S)
 
 
-class InMemory:
-    """Repositories that are gone with their process."""
+class MemoryBackend:
+    """Repositories that exist only in memory."""
 
-    def hub(self, folder: Path) -> Repo:
-        """Make a remote."""
-        del folder
-        return Memory()
+    def create_remote(self, directory: Path) -> Repo:
+        """Create a remote."""
+        del directory
+        return MemoryRepo()
 
-    def clone(self, folder: Path, source: Repo | None) -> Repo:
-        """Copy the objects; the folder holds the store only."""
-        del folder
-        return copy.deepcopy(source) if source else Memory()
+    def clone(self, directory: Path, source: Repo | None) -> Repo:
+        """Copy the objects. The directory holds only the store."""
+        del directory
+        return copy.deepcopy(source) if source else MemoryRepo()
 
-    def replace(self, folder: Path, source: Repo) -> Repo:
+    def replace(self, directory: Path, source: Repo) -> Repo:
         """Copy the objects."""
-        del folder
+        del directory
         return copy.deepcopy(source)
 
-    def lose(self, repo: Repo, oid: str) -> None:
-        """Forget the object: a damaged one cannot be read either."""
-        cast("Memory", repo).lose(oid)
+    def damage_object(self, repo: Repo, oid: str) -> None:
+        """Delete the object, which is equivalent to making it unreadable."""
+        cast("MemoryRepo", repo).lose_object(oid)
 
     def transport(self, repo: Repo, hubs: Mapping[str, Repo]) -> Transport:
-        """Give one that copies objects."""
-        return cast("Transport", Carrying(cast("Memory", repo), hubs))
+        """Return a transport that copies objects in memory."""
+        return cast("Transport", MemoryTransport(cast("MemoryRepo", repo), hubs))
 
 
-class Carrying:
-    """What git's network side does, for `Transport`, between repositories in memory."""
+class MemoryTransport:
+    """A stand-in for `Transport` between repositories in memory."""
 
-    def __init__(self, here: Memory, hubs: Mapping[str, Repo]) -> None:
-        self._here = here
+    def __init__(self, local: MemoryRepo, hubs: Mapping[str, Repo]) -> None:
+        self._local = local
         self._hubs = hubs
 
     def cancel(self) -> None:
-        """Do nothing: nothing runs."""
+        """Do nothing, since nothing runs in the background."""
 
-    def fetch(self, remote: Remote, folders: Sequence[str], known: LocalState) -> FetchResult:
-        """Copy what changed at a remote, as far as a look takes it in."""
-        hub = cast("Memory | None", self._hubs.get(remote.where))
+    def fetch(self, remote: Remote, directories: Sequence[str], known: LocalState) -> FetchResult:
+        """Copy what changed on a remote, within the limits of one fetch."""
+        hub = cast("MemoryRepo | None", self._hubs.get(remote.location))
         if hub is None:
-            return FetchResult(trouble=trouble("absent", "no such repository"), mirror=known.mirror)
-        shown = hub.refs.under(*folders)
-        inside = {name: oid for name, oid in shown.items() if name.startswith(tuple(folders))}
-        now = plan(known, inside, folders)
+            return FetchResult(
+                failure=make_remote_failure("absent", "no such repository"), mirror=known.mirror
+            )
+        advertised = hub.refs.list_refs(*directories)
+        inside = {
+            name: oid for name, oid in advertised.items() if name.startswith(tuple(directories))
+        }
+        now = plan_fetch(known, inside, directories)
         wanted = {
             name: oid
-            for name in logs(now, folders)
+            for name in list_log_refs(now, directories)
             for oid in (now.refs[name],)
-            if known.mirror.refs.get(name) != oid or not self._here.readable(oid)
+            if known.mirror.refs.get(name) != oid or not self._local.is_readable(oid)
         }
-        lost = [name for name, oid in wanted.items() if not carry(hub, self._here, oid)]
-        why = trouble("hostile", "an object is missing")
+        lost = [name for name, oid in wanted.items() if not copy_objects(hub, self._local, oid)]
+        failure = make_remote_failure("hostile", "an object is missing")
         return FetchResult(
-            trouble=None, mirror=now.leave_out({n: RefusedRef(wanted[n], why) for n in lost})
+            failure=None,
+            mirror=now.with_rejected({n: RejectedRef(wanted[n], failure) for n in lost}),
         )
 
     def hides(self, remote: Remote, name: str) -> None:
-        """Give no trouble: a hub shows what it has taken."""
+        """Report no error: these remotes advertise every ref that they accepted."""
 
     def push(
         self, remote: Remote, refs: Mapping[str, str], over: Mapping[str, str] | None = None
     ) -> PushResult:
-        """Move a remote's refs, each for itself, forward or where `over` lets it."""
-        hub = cast("Memory | None", self._hubs.get(remote.where))
+        """Update each ref independently, as a fast-forward or as `over` allows."""
+        hub = cast("MemoryRepo | None", self._hubs.get(remote.location))
         if hub is None:
-            return PushResult(trouble=trouble("absent", "no such repository"), refs={})
-        done = {}
+            return PushResult(failure=make_remote_failure("absent", "no such repository"), refs={})
+        results = {}
         for name, wanted in refs.items():
             oid = wanted.removeprefix("+")
             free = wanted != oid
-            why = None if free else self._refuses(hub, name, oid, (over or {}).get(name))
-            if why is None and oid and not carry(self._here, hub, oid):
-                return PushResult(trouble=trouble("hostile", "an object is missing"), refs={})
-            if why is None and oid:
-                hub.refs.drop([name.rpartition("/")[0]])  # as `Transport` clears the way
-                hub.refs.point(name, oid)
-            elif why is None:
-                hub.refs.drop([name])
-            done[name] = RefPushResult(oid=wanted, trouble=why and trouble(why, "refused"))
-        return PushResult(trouble=None, refs=done)
+            refusal = None if free else self._check_push(hub, name, oid, (over or {}).get(name))
+            if refusal is None and oid and not copy_objects(self._local, hub, oid):
+                return PushResult(
+                    failure=make_remote_failure("hostile", "an object is missing"), refs={}
+                )
+            if refusal is None and oid:
+                hub.refs.delete_refs(
+                    [name.rpartition("/")[0]]
+                )  # `Transport` also removes a blocking ref
+                hub.refs.set_ref(name, oid)
+            elif refusal is None:
+                hub.refs.delete_refs([name])
+            results[name] = RefPushResult(
+                oid=wanted, failure=refusal and make_remote_failure(refusal, "refused")
+            )
+        return PushResult(failure=None, refs=results)
 
-    def _refuses(self, hub: Memory, name: str, oid: str, over: str | None) -> Kind | None:
-        if oid and hub.refs.under(name).keys() - {name}:
+    def _check_push(
+        self, hub: MemoryRepo, name: str, oid: str, over: str | None
+    ) -> FailureKind | None:
+        if oid and hub.refs.list_refs(name).keys() - {name}:
             return "layout"
         there = hub.refs.get(name)
         if over is not None:
             return None if there == over else "rewound"
         if there is None or there == oid:
             return None
-        return None if self._here.is_ancestor(there, oid) else "rewound"
+        return None if self._local.is_ancestor(there, oid) else "rewound"
 
 
-def carry(source: Memory, target: Memory, oid: str) -> bool:
-    """Copy what a commit leads to and the target's refs do not; tell whether all was there."""
-    known = target.reach(target.refs.under().values())
-    new = [one for one in source.reach([oid], known) if one not in known]
-    if not all(map(source.readable, new)):
+def copy_objects(source: MemoryRepo, target: MemoryRepo, oid: str) -> bool:
+    """Copy the objects of a commit that the target lacks, and return whether all existed."""
+    known = target.find_reachable(target.refs.list_refs().values())
+    new = [object_id for object_id in source.find_reachable([oid], known) if object_id not in known]
+    if not all(map(source.is_readable, new)):
         return False
-    for one in new:
-        target.write(*source.read(one))
+    for object_id in new:
+        target.write_object(*source.read_object(object_id))
     return True
 
 
-def _run(*words: str) -> None:
-    subprocess.run(words, check=True, capture_output=True)
+def _run(*command: str) -> None:
+    subprocess.run(command, check=True, capture_output=True)

@@ -1,4 +1,4 @@
-"""Living lives, and making one that fails as short as it can be."""
+"""Run scenarios, and shrink a failing one to a minimal list of steps."""
 
 from __future__ import annotations
 
@@ -10,72 +10,79 @@ from pathlib import Path
 
 from msgspec import Struct
 from tests.fleet.acts import perform
-from tests.fleet.fleet import BrokenError, Fleet, Step
-from tests.fleet.ground import Ground, InMemory
+from tests.fleet.fleet import Fleet, InvariantError, Step
+from tests.fleet.ground import Backend, MemoryBackend
 
 from waggle.base.errors import WaggleError
 
 
-class Lived(Struct, frozen=True):
-    """How a life went."""
+class ScenarioResult(Struct, frozen=True):
+    """The outcome of a scenario."""
 
     steps: tuple[Step, ...]
-    told: tuple[str, ...]
-    """What happened at each step, in words, as far as it came."""
+    descriptions: tuple[str, ...]
+    """A description of each step that ran."""
     law: str
-    """Which law broke; empty where all held."""
-    what: str
+    """The invariant that was violated, or "" if all held."""
+    error: str
     count: Counter[str]
 
     def script(self) -> str:
-        """Give the life as text that a person can read and a test can repeat."""
+        """Return the scenario as text that a person can read and a test can replay."""
         rows = [
-            f"{step!s:<24} # {words}"
-            for step, words in zip(self.steps, (*self.told, "breaks it"), strict=False)
+            f"{step!s:<24} # {description}"
+            for step, description in zip(
+                self.steps, (*self.descriptions, "breaks it"), strict=False
+            )
         ]
-        return "\n".join([*rows, f"# {self.what}"])
+        return "\n".join([*rows, f"# {self.error}"])
 
 
-def live(steps: Sequence[Step], folder: Path, ground: Ground | None = None) -> Lived:
-    """Let a fleet live through steps and settle, and hold it to the laws."""
-    place = Path(tempfile.mkdtemp(dir=folder))
-    fleet = Fleet(place, ground or InMemory())
-    told: list[str] = []
-    law = what = ""
+def run_scenario(
+    steps: Sequence[Step], directory: Path, backend: Backend | None = None
+) -> ScenarioResult:
+    """Run the steps on a fleet, let it settle, and check the invariants."""
+    run_dir = Path(tempfile.mkdtemp(dir=directory))
+    fleet = Fleet(run_dir, backend or MemoryBackend())
+    descriptions: list[str] = []
+    law = message = ""
     try:
-        told.extend(perform(fleet, step).replace(str(place), ".") for step in steps)
+        descriptions.extend(perform(fleet, step).replace(str(run_dir), ".") for step in steps)
         fleet.settle()
         fleet.check()
-    except Exception as error:  # noqa: BLE001 - whatever stops a device breaks a law
-        law, what = _judge(error), f"{type(error).__name__}: {error}"
+    except Exception as error:  # noqa: BLE001 - any error that stops a device is a violation
+        law, message = _classify_failure(error), f"{type(error).__name__}: {error}"
     finally:
         fleet.close()
-        shutil.rmtree(place)
-    return Lived(tuple(steps), tuple(told), law, what, fleet.count)
+        shutil.rmtree(run_dir)
+    return ScenarioResult(tuple(steps), tuple(descriptions), law, message, fleet.count)
 
 
-def _judge(error: Exception) -> str:
-    if isinstance(error, BrokenError):
+def _classify_failure(error: Exception) -> str:
+    if isinstance(error, InvariantError):
         return error.law
     return error.code if isinstance(error, WaggleError) else type(error).__name__
 
 
-def shrink(lived: Lived, again: Callable[[Sequence[Step]], Lived]) -> Lived:
-    """Leave out steps for as long as the same law breaks (Zeller and Hildebrandt 2002, ddmin).
+def shrink(
+    result: ScenarioResult, rerun: Callable[[Sequence[Step]], ScenarioResult]
+) -> ScenarioResult:
+    """Remove steps while the same invariant fails (Zeller and Hildebrandt 2002, ddmin).
 
-    Parts are left out from the end on: what comes after the fault is needed least.
+    Chunks are removed from the end first, because steps after the fault are the least likely to be
+    needed.
     """
-    size = max(1, len(lived.steps) // 2)
+    size = max(1, len(result.steps) // 2)
     while True:
-        start = len(lived.steps)
+        start = len(result.steps)
         shorter = False
         while start > 0:
             first = max(0, start - size)
-            less = again([*lived.steps[:first], *lived.steps[start:]])
-            if less.law == lived.law:
-                lived, shorter = less, True
+            reduced = rerun([*result.steps[:first], *result.steps[start:]])
+            if reduced.law == result.law:
+                result, shorter = reduced, True
             start = first
         if size > 1:
             size //= 2
         elif not shorter:
-            return lived
+            return result

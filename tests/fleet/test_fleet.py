@@ -1,8 +1,8 @@
-"""Random lives of a fleet, and bugs that are planted to be found and made short.
+"""Random fleet scenarios, and planted bugs that they must find and shrink.
 
-A life that fails is printed as a few steps. Repeat them with
-`FLEET="device1 write 7, device1 sync 2" pytest tests/fleet -k given`. `make fleet` lives more, and
-makes what the planted bugs break short, too.
+A failing scenario is printed as a few steps. Replay them with `FLEET="device1 write 7, device1 sync
+2" pytest tests/fleet -k given`. Setting FLEET_LIVES runs that many scenarios, and also shrinks
+those that expose the planted bugs.
 """
 
 from __future__ import annotations
@@ -18,52 +18,52 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
-from tests.fleet.acts import ACTS, CRASHES, draw
-from tests.fleet.fleet import read_step
-from tests.fleet.ground import Disk
-from tests.fleet.lives import Lived, live, shrink
+from tests.fleet.acts import ACTIONS, CRASHES, generate_scenario
+from tests.fleet.fleet import parse_step
+from tests.fleet.ground import DiskBackend
+from tests.fleet.lives import ScenarioResult, run_scenario, shrink
 
-from waggle.base.ids import extend
+from waggle.base.ids import compute_next_hash
 from waggle.choice import candidates, outcome
 from waggle.choice.candidates import NumberedCandidate
-from waggle.choice.fold import ChoiceFold
+from waggle.choice.fold import RankingFold
 from waggle.history import frames
-from waggle.history.seal import Sealer
+from waggle.history.seal import JournalCommitter
 from waggle.log.chain import Head, Link, Refusal
 from waggle.log.entry import Entry
-from waggle.log.frame import FrameStatement, check
-from waggle.sync.exchange import Push, Round, Tips
-from waggle.sync.receive import _MirrorReader
+from waggle.log.frame import SegmentStatement, validate_segment
+from waggle.sync.exchange import LocalTips, Push, SyncRound
+from waggle.sync.receive import _MirrorVerifier
 from waggle.view.view import Tables, View
 
 STEPS = 60
 SOAK = os.environ.get("WAGGLE_TESTS") == "soak"
-LIVES = int(os.environ.get("FLEET_LIVES", "4000" if SOAK else "16"))
+SCENARIOS = int(os.environ.get("FLEET_LIVES", "4000" if SOAK else "16"))
 LONG = "FLEET_LIVES" in os.environ
-PART = 100
-"""Lives of one test: several run at once."""
-PLANTED_LIVES_MAX = 12
+SCENARIOS_PER_TEST = 100
+"""The number of scenarios per test, so that tests can run in parallel."""
+PLANTED_SCENARIOS_MAX = 12
 SHRUNK_STEPS_MAX = 10
 
 
-def failure(seed: int, lived: Lived, folder: Path) -> str:
-    """Give a life that failed as the shortest script that breaks the same law."""
-    short = shrink(lived, lambda steps: live(steps, folder))
+def describe_failure(seed: int, result: ScenarioResult, directory: Path) -> str:
+    """Return the shortest script that violates the same invariant as a failed scenario."""
+    short = shrink(result, lambda steps: run_scenario(steps, directory))
     return f"seed {seed}, {STEPS} steps, of which these are left:\n{short.script()}"
 
 
-@pytest.mark.parametrize("first", range(0, LIVES, PART))
-def test_replicas_agree_and_lose_nothing(first: int, memory: Path) -> None:
+@pytest.mark.parametrize("first", range(0, SCENARIOS, SCENARIOS_PER_TEST))
+def test_replicas_agree_and_lose_nothing(first: int, tmpfs_path: Path) -> None:
     total: Counter[str] = Counter()
-    for seed in range(first, min(first + PART, LIVES)):
-        lived = live(draw(seed, STEPS), memory)
-        assert not lived.law, failure(seed, lived, memory)
-        total.update(lived.count)
-    wanted = [*ACTS, *(f"crash: {phase}" for phase in CRASHES if LONG or SOAK)]
-    assert not [one for one in wanted if not total[one]], total
+    for seed in range(first, min(first + SCENARIOS_PER_TEST, SCENARIOS)):
+        result = run_scenario(generate_scenario(seed, STEPS), tmpfs_path)
+        assert not result.law, describe_failure(seed, result, tmpfs_path)
+        total.update(result.count)
+    wanted = [*ACTIONS, *(f"crash: {phase}" for phase in CRASHES if LONG or SOAK)]
+    assert not [item for item in wanted if not total[item]], total
 
 
-FOUND = {
+REGRESSIONS = {
     "what a clock ahead wrote, and then a damaged line": """
 device1 write 540
 device1 twin 1           # is copied as device3
@@ -96,20 +96,24 @@ device0 jump 3163        # has a clock that is 3600000 ms off
 device3 write 1822       # writes candidate.publish
 device3 occupy 3353      # (somebody's ref lies below device0's log at remote0)""",
 }
-"""Lives that once broke a law."""
+"""Scenarios that once violated an invariant."""
 
 
-@pytest.mark.parametrize("what", FOUND)
-def test_what_was_found_stays_mended(what: str, memory: Path) -> None:
-    lived = live([read_step(row) for row in FOUND[what].strip().split("\n")], memory)
-    assert not lived.law, lived.script()
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_past_failures_stay_fixed(name: str, tmpfs_path: Path) -> None:
+    result = run_scenario(
+        [parse_step(row) for row in REGRESSIONS[name].strip().split("\n")], tmpfs_path
+    )
+    assert not result.law, result.script()
 
 
 if "FLEET" in os.environ:
 
-    def test_given_steps(memory: Path) -> None:
-        lived = live([read_step(row) for row in os.environ["FLEET"].split(",")], memory)
-        assert not lived.law, lived.script()
+    def test_given_steps(tmpfs_path: Path) -> None:
+        result = run_scenario(
+            [parse_step(row) for row in os.environ["FLEET"].split(",")], tmpfs_path
+        )
+        assert not result.law, result.script()
 
 
 OCCUPIED = """
@@ -122,23 +126,30 @@ device1 occupy 1         # (somebody's ref shuts all logs out of remote1)
 device1 sync 14          # syncs with remote1 and remote0"""
 
 
-@pytest.mark.parametrize("life", ["drawn", OCCUPIED], ids=["drawn", "occupied"])
-def test_a_life_goes_the_same_way_on_real_git(life: str, memory: Path) -> None:
-    drawn = life == "drawn"
-    steps = draw(5, STEPS) if drawn else [read_step(row) for row in life.strip().split("\n")]
-    assert live(steps, memory).script() == live(steps, memory, Disk()).script()
+@pytest.mark.parametrize("scenario", ["drawn", OCCUPIED], ids=["drawn", "occupied"])
+def test_scenario_behaves_the_same_on_real_git(scenario: str, tmpfs_path: Path) -> None:
+    drawn = scenario == "drawn"
+    steps = (
+        generate_scenario(5, STEPS)
+        if drawn
+        else [parse_step(row) for row in scenario.strip().split("\n")]
+    )
+    assert (
+        run_scenario(steps, tmpfs_path).script()
+        == run_scenario(steps, tmpfs_path, DiskBackend()).script()
+    )
 
 
-def test_a_life_depends_on_its_seed_alone(memory: Path) -> None:
-    """Another process orders its sets in another way."""
+def test_scenario_depends_only_on_its_seed(tmpfs_path: Path) -> None:
+    """Sets have a different order in another process."""
     program = (
-        "import sys, pathlib; from tests.fleet.acts import draw\n"
-        "from tests.fleet.lives import live\n"
+        "import sys, pathlib; from tests.fleet.acts import generate_scenario as draw\n"
+        "from tests.fleet.lives import run_scenario as live\n"
         f"print(live(draw(9, {STEPS}), pathlib.Path(sys.argv[1])).script())"
     )
     printed = {
         subprocess.run(
-            [sys.executable, "-c", program, str(memory)],
+            [sys.executable, "-c", program, str(tmpfs_path)],
             env={**os.environ, "PYTHONHASHSEED": seed},
             cwd=Path(__file__).parents[2],
             capture_output=True,
@@ -149,106 +160,110 @@ def test_a_life_depends_on_its_seed_alone(memory: Path) -> None:
     assert len(printed) == 1
 
 
-# --- bugs that are planted, each of which the same lives have to find ----------------------------
+# --- planted bugs, each of which the same scenarios must find ------------------------------------
 
 
-def leave_what_was_overwritten(patch: pytest.MonkeyPatch) -> None:
-    """Leave somebody's commit in the place of the own log."""
-    patch.setattr(_MirrorReader, "_outcome_there", lambda *_: "kept")
+def keep_overwritten_log(patch: pytest.MonkeyPatch) -> None:
+    """Leave someone else's commit in place of the device's own log."""
+    patch.setattr(_MirrorVerifier, "_decide_disposition", lambda *_: "kept")
 
 
 def sign_unchecked(patch: pytest.MonkeyPatch) -> None:
-    """Sign lines of the journal as they are now, and not as they were written."""
+    """Sign journal lines without checking that they are unchanged."""
 
-    def unchecked(self: Sealer, space: str, after: int) -> tuple[list[tuple[int, bytes]], bool]:
-        return [(seq, line) for seq, _, line in self.journal.read(space, after, 256)], True
+    def unchecked(
+        self: JournalCommitter, space: str, after: int
+    ) -> tuple[list[tuple[int, bytes]], bool]:
+        return [(seq, line) for seq, _, line in self.journal.read_entries(space, after, 256)], True
 
-    patch.setattr(Sealer, "_next", unchecked)
+    patch.setattr(JournalCommitter, "_read_next_entries", unchecked)
 
 
 def stop_at_a_filtered_clone(patch: pytest.MonkeyPatch) -> None:
-    """Take a commit that a filter left in the own clone for a frame of another self."""
-    patch.setattr(Sealer, "_signed", lambda *_: True)
+    """Mistake a commit that a history filter rewrote for a segment from a copy of this device."""
+    patch.setattr(JournalCommitter, "_is_own_segment", lambda *_: True)
 
 
 def hide_the_future(patch: pytest.MonkeyPatch) -> None:
-    """Leave work of a clock that ran ahead to wait for its time."""
-    patch.setattr(frames, "from_ahead", lambda *_: [])
+    """Keep entries from a clock that ran ahead hidden until their time comes."""
+    patch.setattr(frames, "collect_future_entries", lambda *_: [])
 
 
-def drop_a_begun_frame(patch: pytest.MonkeyPatch) -> None:
-    """Take a frame that a crash cut off for one that is done."""
-    plan = Sealer._plan  # noqa: SLF001 - a bug is planted inside
+def drop_interrupted_segment(patch: pytest.MonkeyPatch) -> None:
+    """Treat a segment that a crash interrupted as complete."""
+    plan = JournalCommitter._plan_segment  # noqa: SLF001 - a bug is planted inside
 
-    def done(self: Sealer, space: str) -> Any:  # noqa: ANN401 - as it is
-        begun = any(row[3] is None for row in self.journal.frames(space))
+    def done(self: JournalCommitter, space: str) -> Any:  # noqa: ANN401 - same as the original
+        begun = any(row[3] is None for row in self.journal.list_segments(space))
         return None if begun else plan(self, space)
 
-    patch.setattr(Sealer, "_plan", done)
+    patch.setattr(JournalCommitter, "_plan_segment", done)
 
 
 def adopt_any_hash(patch: pytest.MonkeyPatch) -> None:
-    """Adopt a frame whose lines do not give the running hash that it states."""
+    """Accept a segment whose lines do not match its stated running hash."""
 
-    def lenient(head: Head, stated: FrameStatement, lines: list[bytes]) -> list[Link] | Refusal:
+    def lenient(head: Head, stated: SegmentStatement, lines: list[bytes]) -> list[Link] | Refusal:
         last = head.id
         for line in lines:
-            last = extend(last, line)
-        return check(head, replace(stated, hash=last), lines)
+            last = compute_next_hash(last, line)
+        return validate_segment(head, replace(stated, hash=last), lines)
 
-    patch.setattr(frames, "check", lenient)
+    patch.setattr(frames, "validate_segment", lenient)
 
 
 def fold_twice(patch: pytest.MonkeyPatch) -> None:
-    """Count a vote again when entries come in batches of three and more."""
-    apply = ChoiceFold.apply
+    """Count votes again when entries arrive in batches of three or more."""
+    apply = RankingFold.apply
 
-    def twice(self: ChoiceFold, tables: Tables, entries: Sequence[Entry]) -> None:
+    def twice(self: RankingFold, tables: Tables, entries: Sequence[Entry]) -> None:
         apply(self, tables, entries)
         if len(entries) > 2:
             tables.db.execute("UPDATE tally SET n = n + 1, ups = ups + 1 WHERE n > 0")
 
-    patch.setattr(ChoiceFold, "apply", twice)
+    patch.setattr(RankingFold, "apply", twice)
 
 
 def lose_a_gap(patch: pytest.MonkeyPatch) -> None:
-    """Skip the first of several new entries that are folded at once, and count them all."""
-    fold = View.fold
+    """Skip the first entry of a batch, but record the whole batch as folded."""
+    fold = View.fold_entries
 
     def without_first(self: View, entries: Sequence[Entry]) -> None:
         fold(self, entries[1:] if len(entries) > 2 else entries)
 
-    patch.setattr(View, "fold", without_first)
+    patch.setattr(View, "fold_entries", without_first)
 
 
 def skip_a_sync(patch: pytest.MonkeyPatch) -> None:
-    """Push nothing of logs that have grown past their first frame, and call it done."""
-    lacking = Round._lacking  # noqa: SLF001 - a bug is planted inside
+    """Push nothing for logs that the remote already has, and report success."""
+    lacking = SyncRound._compute_ref_updates  # noqa: SLF001 - a bug is planted inside
 
-    def nothing_new(self: Round, tips: Tips) -> Push:
+    def nothing_new(self: SyncRound, tips: LocalTips) -> Push:
         push = lacking(self, tips)
-        return Push({name: oid for name, oid in push.refs.items() if name not in self.theirs}, {})
+        return Push(
+            {name: oid for name, oid in push.refs.items() if name not in self.remote_tips}, {}
+        )
 
-    patch.setattr(Round, "_lacking", nothing_new)
+    patch.setattr(SyncRound, "_compute_ref_updates", nothing_new)
 
 
 def break_ties_by_arrival(patch: pytest.MonkeyPatch) -> None:
-    """Among equals let the candidate win that was folded first, instead of the smaller id."""
-    rows = candidates.of_task
+    """Break ties by fold order instead of deterministically."""
+    rows = candidates.list_for_task
 
-    def as_they_came(db: sqlite3.Connection, task: str) -> list[NumberedCandidate]:
+    def in_arrival_order(db: sqlite3.Connection, task: str) -> list[NumberedCandidate]:
         return sorted(rows(db, task), key=lambda row: row.number)
 
-    patch.setattr(candidates, "of_task", as_they_came)
+    patch.setattr(candidates, "list_for_task", in_arrival_order)
     patch.setattr(outcome, "sorted", lambda items, **_: list(items), raising=False)
 
 
 PLANTED: Mapping[str, Callable[[pytest.MonkeyPatch], None]] = {
-    "an overwritten log is left": leave_what_was_overwritten,
+    "an overwritten log is left": keep_overwritten_log,
     "a damaged line is signed": sign_unchecked,
     "a filtered clone ends every seal": stop_at_a_filtered_clone,
     "a clock ahead hides work": hide_the_future,
-    "a begun frame is dropped": drop_a_begun_frame,
+    "a begun frame is dropped": drop_interrupted_segment,
     "any running hash is adopted": adopt_any_hash,
     "a skipped sync": skip_a_sync,
     "a lost gap": lose_a_gap,
@@ -258,18 +273,18 @@ PLANTED: Mapping[str, Callable[[pytest.MonkeyPatch], None]] = {
 
 
 @pytest.mark.parametrize("bug", PLANTED)
-def test_a_planted_bug_is_found_and_made_short(
-    bug: str, memory: Path, monkeypatch: pytest.MonkeyPatch
+def test_planted_bug_is_found_and_shrunk(
+    bug: str, tmpfs_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     PLANTED[bug](monkeypatch)
-    for seed in range(PLANTED_LIVES_MAX):
-        lived = live(draw(seed, STEPS), memory)
-        if lived.law and not LONG:
+    for seed in range(PLANTED_SCENARIOS_MAX):
+        result = run_scenario(generate_scenario(seed, STEPS), tmpfs_path)
+        if result.law and not LONG:
             return
-        if lived.law:
-            short = shrink(lived, lambda steps: live(steps, memory))
+        if result.law:
+            short = shrink(result, lambda steps: run_scenario(steps, tmpfs_path))
             print(f"{bug}, seed {seed}:\n{short.script()}")  # noqa: T201 - for `pytest -rP`
             assert len(short.steps) <= SHRUNK_STEPS_MAX, short.script()
-            assert live(short.steps, memory).script() == short.script()
+            assert run_scenario(short.steps, tmpfs_path).script() == short.script()
             return
-    pytest.fail(f"{bug} went unnoticed in {PLANTED_LIVES_MAX} lives")
+    pytest.fail(f"{bug} went unnoticed in {PLANTED_SCENARIOS_MAX} lives")

@@ -1,4 +1,4 @@
-"""A repository in memory, for tests that need no disk; test_repo.py holds it to `Repo`."""
+"""An in-memory repository for tests. test_repo.py checks it against the `Repo` contract."""
 
 from __future__ import annotations
 
@@ -7,77 +7,77 @@ from graphlib import TopologicalSorter
 from hashlib import sha1
 
 from waggle.base.errors import WaggleError
-from waggle.git.locate import PREFIX
+from waggle.git.locate import LOG_REF_PREFIX
 from waggle.git.program import GitFailedError, MissingObjectError, TooLargeError
-from waggle.git.repo import PUBLISHED, Kind, Move, Refs, Repo, entries
-from waggle.history.frames import parents_of
+from waggle.git.repo import PUBLISHED_REF_PREFIXES, ObjectType, Refs, RefUpdate, Repo, parse_tree
+from waggle.history.frames import parse_commit_parents
 
 
 class MemoryRefs(Refs):
-    """Refs that point into a repository in memory."""
+    """The refs of an in-memory repository."""
 
     def __init__(self, repo: Repo) -> None:
         self._repo = repo
-        self._held: dict[str, str] = {}
+        self._oids: dict[str, str] = {}
 
-    def under(self, *prefixes: str) -> dict[str, str]:
-        """Give the refs under any of these prefixes; as in git, a prefix ends where a name does."""
-        whole = tuple(
+    def list_refs(self, *prefixes: str) -> dict[str, str]:
+        """Return the refs under any of `prefixes`, which end at a component boundary as in git."""
+        full_prefixes = tuple(
             prefix[:-1] if prefix.endswith("*") else f"{prefix.rstrip('/')}/" for prefix in prefixes
         )
         return {
             name: oid
-            for name, oid in sorted(self._held.items())
-            if not prefixes or f"{name}/".startswith(whole)
+            for name, oid in sorted(self._oids.items())
+            if not prefixes or f"{name}/".startswith(full_prefixes)
         }
 
-    rare = under
+    list_rare_refs = list_refs
 
     def get(self, name: str) -> str | None:
-        """Give what a ref points at, or None."""
-        return self._held.get(name)
+        """Return the object id of a ref, or None."""
+        return self._oids.get(name)
 
-    def move(self, name: str, new: str, old: str | None) -> None:
+    def compare_and_swap(self, name: str, new: str, old: str | None) -> None:
         """Compare and swap a ref."""
-        self.move_all([(name, new, old)])
+        self.compare_and_swap_all([(name, new, old)])
 
-    def move_all(self, moves: Sequence[Move]) -> None:
-        """Compare and swap many refs: all of them, or none."""
-        for name, new, old in moves:
-            if self._held.get(name) != old or not self._repo.readable(new):
+    def compare_and_swap_all(self, updates: Sequence[RefUpdate]) -> None:
+        """Compare and swap many refs atomically."""
+        for name, new, old in updates:
+            if self._oids.get(name) != old or not self._repo.is_readable(new):
                 raise GitFailedError(("update-ref", name, new), 128, f"cannot lock ref '{name}'")
-        self._held.update((name, new) for name, new, _ in moves)
+        self._oids.update((name, new) for name, new, _ in updates)
 
-    def point(self, name: str, new: str) -> None:
+    def set_ref(self, name: str, new: str) -> None:
         """Point a ref at an object."""
-        self.point_all({name: new})
+        self.set_refs({name: new})
 
-    def point_all(self, refs: Mapping[str, str]) -> None:
+    def set_refs(self, refs: Mapping[str, str]) -> None:
         """Point refs at objects."""
-        self.move_all([(name, new, self._held.get(name)) for name, new in refs.items()])
+        self.compare_and_swap_all([(name, new, self._oids.get(name)) for name, new in refs.items()])
 
-    def drop(self, names: Sequence[str]) -> None:
+    def delete_refs(self, names: Sequence[str]) -> None:
         """Delete refs."""
         for name in names:
-            self._held.pop(name, None)
+            self._oids.pop(name, None)
 
-    def mend(self, name: str) -> None:
-        """Do nothing: no crash leaves anything here."""
+    def repair_ref(self, name: str) -> None:
+        """Do nothing, since crashes leave nothing behind in memory."""
 
-    def sync(self, name: str) -> None:
-        """Do nothing: nothing here is durable."""
+    def fsync_ref(self, name: str) -> None:
+        """Do nothing, since nothing in memory is durable."""
 
 
-class Memory(Repo):
-    """A repository that is gone with its process."""
+class MemoryRepo(Repo):
+    """A repository that exists only in this process."""
 
     def __init__(self) -> None:
-        self._objects: dict[str, tuple[Kind, bytes]] = {}
-        self._kept: set[str] = set()
+        self._objects: dict[str, tuple[ObjectType, bytes]] = {}
+        self._pinned: set[str] = set()
         self.refs = MemoryRefs(self)
 
-    def read(self, oid: str, bytes_max: int | None = None) -> tuple[Kind, bytes]:
-        """Give an object's type and bytes; raise MissingObjectError, TooLargeError."""
+    def read_object(self, oid: str, bytes_max: int | None = None) -> tuple[ObjectType, bytes]:
+        """Return an object's type and content, or raise MissingObjectError or TooLargeError."""
         if oid not in self._objects:
             raise MissingObjectError(oid)
         kind, data = self._objects[oid]
@@ -85,80 +85,93 @@ class Memory(Repo):
             raise TooLargeError(oid, len(data), bytes_max)
         return kind, data
 
-    def write(self, kind: Kind, data: bytes) -> str:
-        """Write an object and give its id."""
+    def write_object(self, kind: ObjectType, data: bytes) -> str:
+        """Write an object and return its id."""
         header = f"{kind} {len(data)}\0".encode()
         oid = sha1(header + data, usedforsecurity=False).hexdigest()
         self._objects[oid] = kind, data
         return oid
 
-    def sync(self, *, reused: bool = True) -> None:
-        """Do nothing: nothing here is durable."""
+    def fsync_objects(self, *, reused: bool = True) -> None:
+        """Do nothing, since nothing in memory is durable."""
 
     def is_ancestor(self, older: str, newer: str) -> bool:
-        """Tell whether a commit is another one or among those before it."""
-        return older in self._objects and older in self.reach([newer])
+        """Return whether `older` is `newer` or one of its ancestors."""
+        return older in self._objects and older in self.find_reachable([newer])
 
-    def ahead(self, commits: Sequence[str], there: Sequence[str] = ()) -> dict[str, list[str]]:
-        """Give what these commits are and stand on that no remote and no log has, nor `there`."""
-        known = self.reach([*self.refs.under(*PUBLISHED).values(), *there])
-        found = {
-            oid: parents_of(data)
-            for oid in self.reach(commits) - known
+    def list_unpublished_commits(
+        self, commits: Sequence[str], excluded: Sequence[str] = ()
+    ) -> dict[str, list[str]]:
+        """Return `commits` and their ancestors that are not on a remote, in a log or excluded."""
+        published = self.find_reachable(
+            [*self.refs.list_refs(*PUBLISHED_REF_PREFIXES).values(), *excluded]
+        )
+        parents_by_commit = {
+            oid: parse_commit_parents(data)
+            for oid in self.find_reachable(commits) - published
             for kind, data in (self._objects[oid],)
             if kind == "commit"
         }
-        order = TopologicalSorter({oid: set(found[oid]) & found.keys() for oid in found})
-        return {oid: found[oid] for oid in order.static_order()}
+        order = TopologicalSorter(
+            {
+                oid: set(parents_by_commit[oid]) & parents_by_commit.keys()
+                for oid in parents_by_commit
+            }
+        )
+        return {oid: parents_by_commit[oid] for oid in order.static_order()}
 
-    def weight(self, newest: Sequence[str], older: Sequence[str] = ()) -> int:
-        """Give how many bytes commits bring beyond `older` and what refs but mirrors hold."""
-        here = [oid for ref, oid in self.refs.under().items() if not ref.startswith(f"{PREFIX}-")]
-        new = self.reach(newest, self.reach([*older, *here]))
+    def measure_new_objects(self, newest: Sequence[str], older: Sequence[str] = ()) -> int:
+        """Return the size of the objects reachable from `newest`, not `older` or local refs."""
+        local_tips = [
+            oid
+            for ref, oid in self.refs.list_refs().items()
+            if not ref.startswith(f"{LOG_REF_PREFIX}-")
+        ]
+        new = self.find_reachable(newest, self.find_reachable([*older, *local_tips]))
         return sum(len(self._objects[oid][1]) for oid in new if oid in self._objects)
 
-    def keep(self, commits: Sequence[str]) -> None:
-        """Hold commits until `collect` may have them; raise `not_found` if one is not whole."""
-        lost = [oid for oid in self.reach(commits) if oid not in self._objects]
+    def pin_commits(self, commits: Sequence[str]) -> None:
+        """Pin commits against garbage collection. Raise `not_found` if one is incomplete."""
+        lost = [oid for oid in self.find_reachable(commits) if oid not in self._objects]
         if lost:
             raise WaggleError("not_found", f"there is no object {lost[0]}", "Write it first.")
-        self._kept.update(commits)
+        self._pinned.update(commits)
 
-    def let_go(self, commits: Sequence[str]) -> None:
-        """Hold these commits no longer."""
-        self._kept.difference_update(commits)
+    def unpin_commits(self, commits: Sequence[str]) -> None:
+        """Unpin `commits`."""
+        self._pinned.difference_update(commits)
 
-    def collecting(self) -> bool:
-        """Tell that nobody removes anything but in `collect`."""
+    def is_gc_running(self) -> bool:
+        """Return False, since objects are only removed by `collect_garbage`."""
         return False
 
-    def collect(self) -> None:
-        """Remove what no ref and no `keep` holds, as `git gc --prune=now` does."""
-        held = self.reach([*self.refs.under().values(), *self._kept])
-        self._objects = {oid: self._objects[oid] for oid in held if oid in self._objects}
+    def collect_garbage(self) -> None:
+        """Remove unreferenced and unpinned objects, like `git gc --prune=now`."""
+        reachable = self.find_reachable([*self.refs.list_refs().values(), *self._pinned])
+        self._objects = {oid: self._objects[oid] for oid in reachable if oid in self._objects}
 
-    def lose(self, oid: str) -> None:
-        """Forget an object, as a disk does."""
+    def lose_object(self, oid: str) -> None:
+        """Delete an object to simulate disk damage."""
         self._objects.pop(oid, None)
 
-    def reach(self, oids: Iterable[str], known: Container[str] = ()) -> set[str]:
-        """Give all that these objects lead to, themselves and what is missing among it.
+    def find_reachable(self, oids: Iterable[str], excluded: Container[str] = ()) -> set[str]:
+        """Return the ids reachable from `oids`, including those of missing objects.
 
-        Nothing is sought below what is `known`.
+        The search stops at `excluded` objects.
         """
-        found: set[str] = set()
-        waiting = list(oids)
-        while waiting:
-            oid = waiting.pop()
-            if oid not in found and oid not in known:
-                found.add(oid)
-                waiting += self._below(oid)
-        return found
+        reachable: set[str] = set()
+        stack = list(oids)
+        while stack:
+            oid = stack.pop()
+            if oid not in reachable and oid not in excluded:
+                reachable.add(oid)
+                stack += self._iter_children(oid)
+        return reachable
 
-    def _below(self, oid: str) -> Iterator[str]:
+    def _iter_children(self, oid: str) -> Iterator[str]:
         kind, data = self._objects.get(oid, ("blob", b""))
         if kind == "tree":
-            yield from (below for _, below in entries(data).values())
+            yield from (child for _, child in parse_tree(data).values())
         if kind == "commit":
             yield data[5:45].decode()
-            yield from parents_of(data)
+            yield from parse_commit_parents(data)

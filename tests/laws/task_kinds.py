@@ -1,4 +1,4 @@
-"""Random entries of the task set's kinds, for a world of few tasks on which all of them meet."""
+"""Random task entries over few tasks, so that they often conflict."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from msgspec import UNSET
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.task_kinds import FIELDS, TaskAdd, TaskBound, TaskEdit, TaskRemove
 
-NOWHERE = "ef" * 32
+UNKNOWN_ID = "ef" * 32
 TITLES = ("make the parser accept comments", "the parser accepts no comments", "ship it")
 LABELS = ("ui", "db", "slow")
 
 
-class Telling(Protocol):
-    """What a generator needs to know of a world."""
+class GeneratorState(Protocol):
+    """The state of a world that these generators need."""
 
     random: Random
     tasks: list[str]
@@ -24,78 +24,78 @@ class Telling(Protocol):
     claims: list[str]
 
 
-def some(world: Telling, ids: list[str], most: int = 3) -> tuple[str, ...]:
-    """Give a few ids, now and then with one of nothing."""
-    known = [*ids[-6:], NOWHERE]
+def choose_ids(world: GeneratorState, ids: list[str], most: int = 3) -> tuple[str, ...]:
+    """Return a few ids, sometimes including an unknown one."""
+    known = [*ids[-6:], UNKNOWN_ID]
     return tuple(world.random.sample(known, world.random.randrange(min(most, len(known)) + 1)))
 
 
-def task(world: Telling) -> str:
-    """Give a task's id, now and then of one that is not here."""
-    return world.random.choice([*world.tasks[-4:], *world.tasks, NOWHERE])
+def choose_task(world: GeneratorState) -> str:
+    """Return a task id, sometimes an unknown one."""
+    return world.random.choice([*world.tasks[-4:], *world.tasks, UNKNOWN_ID])
 
 
-def add(world: Telling) -> TaskAdd:
-    """Give a task, now and then like another, with labels and dependencies in no order."""
-    draw = world.random
+def add(world: GeneratorState) -> TaskAdd:
+    """Return a task, sometimes a duplicate, with unordered labels and dependencies."""
+    rng = world.random
     return TaskAdd(
-        title=draw.choice((*TITLES, f"task {draw.randrange(3)}")),
-        priority=draw.choice((5, 5, 0, 9)),
-        labels=tuple(draw.choices(LABELS, k=draw.randrange(3))),
-        depends=some(world, world.tasks, 2),
-        review=draw.random() < 0.2,
-        assignee=draw.choice(("", "", "codex")),
+        title=rng.choice((*TITLES, f"task {rng.randrange(3)}")),
+        priority=rng.choice((5, 5, 0, 9)),
+        labels=tuple(rng.choices(LABELS, k=rng.randrange(3))),
+        depends=choose_ids(world, world.tasks, 2),
+        review=rng.random() < 0.2,
+        assignee=rng.choice(("", "", "codex")),
     )
 
 
-def edit(world: Telling) -> TaskEdit:
-    """Give an edit of one field or several, over some of what was written before."""
-    draw = world.random
-    target = task(world)
-    fields = draw.sample(FIELDS, k=2)
+def edit(world: GeneratorState) -> TaskEdit:
+    """Return an edit of one or more fields that supersedes some earlier edits."""
+    rng = world.random
+    target = choose_task(world)
+    fields = rng.sample(FIELDS, k=2)
     return TaskEdit(
         task=target,
-        over=(*some(world, world.edits), *((target,) if draw.random() < 0.6 else ())),
-        title=draw.choice(TITLES) if "title" in fields else UNSET,
-        priority=draw.randrange(3) if "priority" in fields else UNSET,
-        labels=tuple(draw.choices(LABELS, k=2)) if "labels" in fields else UNSET,
-        depends=some(world, world.tasks) if "depends" in fields else UNSET,
-        state=draw.choice(("open", "done", "done", "dropped")) if "state" in fields else UNSET,
-        note=draw.choice(("", "half of it")) if "note" in fields else UNSET,
-        review=draw.random() < 0.5 if "review" in fields else UNSET,
-        assignee=draw.choice(("", "claude")) if "assignee" in fields else UNSET,
-        result=draw.choice((None, None, NOWHERE)),
+        over=(*choose_ids(world, world.edits), *((target,) if rng.random() < 0.6 else ())),
+        title=rng.choice(TITLES) if "title" in fields else UNSET,
+        priority=rng.randrange(3) if "priority" in fields else UNSET,
+        labels=tuple(rng.choices(LABELS, k=2)) if "labels" in fields else UNSET,
+        depends=choose_ids(world, world.tasks) if "depends" in fields else UNSET,
+        state=rng.choice(("open", "done", "done", "dropped")) if "state" in fields else UNSET,
+        note=rng.choice(("", "half of it")) if "note" in fields else UNSET,
+        review=rng.random() < 0.5 if "review" in fields else UNSET,
+        assignee=rng.choice(("", "claude")) if "assignee" in fields else UNSET,
+        result=rng.choice((None, None, UNKNOWN_ID)),
     )
 
 
-def bound(world: Telling) -> TaskBound:
-    """Say anew what is work, on any device."""
-    draw = world.random
+def bound(world: GeneratorState) -> TaskBound:
+    """Return a new set of bounds for a task, written on any device."""
+    rng = world.random
     globs = ((), ("setup.py",), ("ci/**", "Makefile"))
     return TaskBound(
-        task=task(world),
-        work=draw.choice(globs),
-        closed=draw.choice(globs),
-        tests=draw.choice(((), ("make check",))),
+        task=choose_task(world),
+        work=rng.choice(globs),
+        closed=rng.choice(globs),
+        tests=rng.choice(((), ("make check",))),
     )
 
 
-def remove(world: Telling) -> TaskRemove:
-    """Give a removal that saw some of the edits."""
-    return TaskRemove(task=task(world), over=some(world, world.edits, 6))
+def remove(world: GeneratorState) -> TaskRemove:
+    """Return a removal that saw some of the edits."""
+    return TaskRemove(task=choose_task(world), over=choose_ids(world, world.edits, 6))
 
 
-def claim(world: Telling) -> TaskClaim:
-    """Give a claim, now and then one that takes over from others."""
-    over = some(world, world.claims) if world.random.random() < 0.4 else ()
-    return TaskClaim(task=task(world), lease_s=world.random.choice((1, 60)), over=over)
+def claim(world: GeneratorState) -> TaskClaim:
+    """Return a claim, sometimes one that takes over from others."""
+    over = choose_ids(world, world.claims) if world.random.random() < 0.4 else ()
+    return TaskClaim(task=choose_task(world), lease_s=world.random.choice((1, 60)), over=over)
 
 
-def renew(world: Telling) -> TaskRenew:
-    """Give a renewal of a claim, of another's too."""
-    return TaskRenew(claim=world.random.choice([*world.claims, NOWHERE]), lease_s=120)
+def renew(world: GeneratorState) -> TaskRenew:
+    """Return a renewal of any claim, including another agent's."""
+    return TaskRenew(claim=world.random.choice([*world.claims, UNKNOWN_ID]), lease_s=120)
 
 
-def release(world: Telling) -> TaskRelease:
-    """Give a release of some claims, of others' too."""
-    return TaskRelease(claims=some(world, world.claims))
+def release(world: GeneratorState) -> TaskRelease:
+    """Return a release of some claims, including other agents'."""
+    return TaskRelease(claims=choose_ids(world, world.claims))

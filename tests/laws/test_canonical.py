@@ -1,4 +1,4 @@
-"""The fast encoder gives the bytes of the light one, for every kind and for whatever text."""
+"""The fast encoder produces the same bytes as the lightweight one, for every kind and any text."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ VALUES = st.recursive(
 
 @given(VALUES)
 def test_both_encoders_give_the_same_bytes(value: object) -> None:
-    assert entry.canonical(value) == line.canonical(value)
+    assert entry.encode_canonical(value) == line.encode_canonical(value)
 
 
 @pytest.mark.parametrize("kind", GENERATORS)
@@ -36,14 +36,16 @@ def test_both_encoders_give_the_same_lines(kind: type[Body]) -> None:
         world.tasks.append("ab" * 32)
         fields = msgspec.to_builtins(GENERATORS[kind](world))
         who = {"name": "ann", "model": "\u00e9\u2028\x7f\\"}
-        light = line.body(kind.KIND, who, fields, key="k", was="ab" * 32)
-        fast = line.body(kind.KIND, who, fields, key="k", was="ab" * 32, encode=entry.canonical)
+        light = line.encode_body(kind.KIND, who, fields, key="k", was="ab" * 32)
+        fast = line.encode_body(
+            kind.KIND, who, fields, key="k", was="ab" * 32, encode=entry.encode_canonical
+        )
         assert fast == light, f"seed {seed}"
 
 
-@pytest.mark.parametrize("encode", [line.canonical, entry.canonical])
-def test_text_that_is_no_unicode_is_refused(encode: Callable[[object], bytes]) -> None:
-    fields = entry.fields_of(TaskAdd(title="\ud800"))
+@pytest.mark.parametrize("encode", [line.encode_canonical, entry.encode_canonical])
+def test_invalid_unicode_is_rejected(encode: Callable[[object], bytes]) -> None:
+    fields = entry.get_body_fields(TaskAdd(title="\ud800"))
     with pytest.raises(WaggleError) as caught:
-        line.body("task.add", {"name": "ann"}, fields, encode=encode)
+        line.encode_body("task.add", {"name": "ann"}, fields, encode=encode)
     assert caught.value.code == "invalid"

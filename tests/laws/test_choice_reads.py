@@ -1,4 +1,4 @@
-"""What is read of results and questions equals what a plain loop over all entries finds."""
+"""The ranking queries return what a plain loop over all entries finds."""
 
 from __future__ import annotations
 
@@ -8,9 +8,17 @@ from typing import TypeGuard, TypeVar
 
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.laws.reference import Recount, worked
-from tests.laws.test_folds import SEEDS, ballots, folded
-from tests.laws.worlds import AGENTS, CALLS, COMMITS, NOWHERE, Made, shuffled, worlds
+from tests.laws.reference import Recount, get_worker_status
+from tests.laws.test_folds import SEEDS, open_folded_view, read_ballots
+from tests.laws.worlds import (
+    AGENTS,
+    CALLS,
+    COMMITS,
+    UNKNOWN_ID,
+    GeneratedWorld,
+    shuffle_into_batches,
+    worlds,
+)
 
 from waggle.choice import candidates, checks, question, rulings, votes
 from waggle.choice.candidates import Candidate
@@ -21,196 +29,234 @@ from waggle.choice.votes import Vote
 from waggle.log.entry import Body, Entry
 from waggle.state.task_kinds import TaskAdd
 
-Of = TypeVar("Of", bound=Body)
+BodyT = TypeVar("BodyT", bound=Body)
 
 
-def told(entries: Sequence[Entry], kind: type[Of]) -> list[tuple[Entry, Of]]:
-    """Give the entries of a kind with their bodies, the latest first."""
-    found = {one.id: (one, one.body) for one in entries if isinstance(one.body, kind)}
-    return sorted(found.values(), key=lambda one: (one[0].at, one[0].id), reverse=True)
+def select_entries(entries: Sequence[Entry], kind: type[BodyT]) -> list[tuple[Entry, BodyT]]:
+    """Return the entries of a kind with their bodies, newest first."""
+    by_id = {item.id: (item, item.body) for item in entries if isinstance(item.body, kind)}
+    return sorted(by_id.values(), key=lambda item: (item[0].at, item[0].id), reverse=True)
 
 
-def standing(results: list[tuple[Entry, Candidate]]) -> list[tuple[Entry, Candidate]]:
-    """Leave out what its own author replaced, unless only the replaced one is of a race."""
+def drop_superseded(published: list[tuple[Entry, Candidate]]) -> list[tuple[Entry, Candidate]]:
+    """Leave out superseded candidates. Only a race candidate supersedes one from a race."""
     replaced = {
         (body.supersedes, body.task, entry.writer, raced)
-        for entry, body in results
+        for entry, body in published
         for raced in {False, body.raced}
     }
     return [
         (entry, body)
-        for entry, body in results
+        for entry, body in published
         if (entry.id, body.task, entry.writer, body.raced) not in replaced
     ]
 
 
 @given(worlds(TaskAdd, *(Candidate,) * 4, Ruling, Rejection), SEEDS, st.integers(1, 3))
-def test_results_are_found_by_author_device_task_and_commit(
-    made: Made, seed: int, limit: int
+def test_candidates_are_found_by_author_device_task_and_commit(
+    world: GeneratedWorld, seed: int, limit: int
 ) -> None:
-    results = told(made.entries, Candidate)
-    recount = Recount(made.entries, made.valid_rulings)
-    with folded(shuffled(Random(seed), made.entries)) as view:
+    published = select_entries(world.entries, Candidate)
+    recount = Recount(world.entries, world.valid_rulings)
+    with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
         db = view.db
-        for log in made.logs:
-            own = [one for one in results if one[0].replica == log.replica]
+        for log in world.logs:
+            own = [item for item in published if item[0].replica == log.replica]
             changes = [(b.task, b.commit, b.base) for _, b in own if b.commit and b.base]
-            assert candidates.published(db, log.replica, limit) == changes[:limit]
-            assert [one.id for one in candidates.latest_of(db, log.replica, limit)] == [
-                entry.id for entry, _ in standing(results) if entry.replica == log.replica
+            assert candidates.list_recent_commits(db, log.replica, limit) == changes[:limit]
+            assert [
+                item.id for item in candidates.list_latest_by_replica(db, log.replica, limit)
+            ] == [
+                entry.id for entry, _ in drop_superseded(published) if entry.replica == log.replica
             ][:limit]
             for writer in (f"{log.replica}/{agent.name}" for agent in AGENTS):
-                his = [one for one in own if one[0].writer == writer]
-                assert sorted(candidates.ids_of(db, writer)) == sorted(e.id for e, _ in his)
-                for task in {body.task for _, body in results}:
-                    assert candidates.of_author(db, task, writer) == [
-                        (e.id, b.result, b.raced) for e, b in his if b.task == task
+                authored = [item for item in own if item[0].writer == writer]
+                assert sorted(candidates.list_ids_by_author(db, writer)) == sorted(
+                    e.id for e, _ in authored
+                )
+                for task in {body.task for _, body in published}:
+                    assert candidates.list_by_author(db, task, writer) == [
+                        (e.id, b.result, b.raced) for e, b in authored if b.task == task
                     ]
-                    assert candidates.commits_of(db, task, writer) == sorted(
-                        (e.id, b.commit) for e, b in standing(his) if b.task == task and b.commit
+                    assert candidates.list_author_commits(db, task, writer) == sorted(
+                        (e.id, b.commit)
+                        for e, b in drop_superseded(authored)
+                        if b.task == task and b.commit
                     )
                 others = [
                     (e.at, e.id, b.task)
-                    for e, b in standing(results)
+                    for e, b in drop_superseded(published)
                     if e.writer != writer and not recount.ruled(e.id)
                 ]
-                assert [one[1:] for one in candidates.to_judge(db, writer, len(results))] == [
+                assert [
+                    item[1:] for item in candidates.list_reviewable(db, writer, len(published))
+                ] == [
                     (entry, task) for at, entry, task in sorted(others, key=lambda e: (-e[0], e[1]))
                 ]
         for commit in COMMITS:
-            known = [commit] if commit in {body.commit for _, body in results} else []
-            assert candidates.proposed(db, [commit, "99" * 20]) == known
-        believed = {log.replica for log in made.logs[:2]}
+            known = [commit] if commit in {body.commit for _, body in published} else []
+            assert candidates.filter_candidate_commits(db, [commit, "99" * 20]) == known
+        trusted = {log.replica for log in world.logs[:2]}
         assert [
-            (one.id, one.task, one.author, one.at, one.commit, one.base, one.worked, one.review)
-            for one in candidates.to_lay(db, believed)
+            (
+                item.id,
+                item.task,
+                item.author,
+                item.at,
+                item.commit,
+                item.base,
+                item.worked,
+                item.review,
+            )
+            for item in candidates.list_landable(db, trusted)
         ] == [
-            (e.id, b.task, e.writer, e.at, b.commit, b.base, worked(b), b.review)
-            for e, b in sorted(results, key=lambda one: (one[0].at, one[0].id))
-            if b.commit and b.base and e.replica in believed
+            (e.id, b.task, e.writer, e.at, b.commit, b.base, get_worker_status(b), b.review)
+            for e, b in sorted(published, key=lambda item: (item[0].at, item[0].id))
+            if b.commit and b.base and e.replica in trusted
         ]
-        ids = [entry.id for entry, _ in results][::2]
-        assert {(o.id, o.ruled, o.worked) for o in candidates.verdicts(db, [*ids, NOWHERE])} == {
-            (e.id, recount.ruled(e.id), worked(b)) for e, b in results if e.id in ids
+        ids = [entry.id for entry, _ in published][::2]
+        assert {
+            (o.id, o.ruled, o.worked) for o in candidates.list_verdicts(db, [*ids, UNKNOWN_ID])
+        } == {
+            (e.id, recount.ruled(e.id), get_worker_status(b)) for e, b in published if e.id in ids
         }
 
 
 @given(worlds(TaskAdd, *(Candidate,) * 2, *(Vote,) * 3, *(Check,) * 2, Ruling, Rejection), SEEDS)
-def test_votes_checks_and_rulings_are_found_by_who_and_on_what(made: Made, seed: int) -> None:
-    recount = Recount(made.entries, made.valid_rulings)
-    last = {key: max(cast, key=_last) for key, cast in recount.ballots().items()}
-    with folded(shuffled(Random(seed), made.entries)) as view:
-        for (candidate, voter), (vote, said) in {
+def test_votes_checks_and_rulings_are_found_by_author_and_subject(
+    world: GeneratedWorld, seed: int
+) -> None:
+    recount = Recount(world.entries, world.valid_rulings)
+    last = {key: max(cast, key=_vote_sort_key) for key, cast in recount.ballots().items()}
+    with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
+        for (candidate, voter), (vote, vote_body) in {
             key: (entry, entry.body) for key, entry in last.items()
         }.items():
-            assert isinstance(said, Vote)
-            assert votes.approves(view.db, voter, candidate) == (said.score > 50)
-            assert not votes.approves(view.db, f"{vote.replica}/nobody", candidate)
+            assert isinstance(vote_body, Vote)
+            assert votes.has_approved(view.db, voter, candidate) == (vote_body.score > 50)
+            assert not votes.has_approved(view.db, f"{vote.replica}/nobody", candidate)
         for candidate in {candidate for candidate, _ in last}:
             assert (
-                votes.against(view.db, candidate)
+                votes.list_rejections(view.db, candidate)
                 == sorted(
-                    (voter, one.body.reason or "")
-                    for (on, voter), one in last.items()
-                    if on == candidate and recount.counts(on, voter)
-                    if isinstance(one.body, Vote) and one.body.score < 50
-                )[: votes.AGAINST_MAX]
+                    (voter, item.body.reason or "")
+                    for (on, voter), item in last.items()
+                    if on == candidate and recount.is_counted(on, voter)
+                    if isinstance(item.body, Vote) and item.body.score < 50
+                )[: votes.LISTED_VOTES_MAX]
             )
-        ran = told(made.entries, Check)
-        for one in (one for ballot in ballots(view) for one in ballot.standings):
-            of_it = [(entry, body) for entry, body in ran if body.candidate == one.id]
-            others = [body for entry, body in of_it if entry.writer != one.author]
-            assert any(body.exam for body in others) or not one.exams.passed + one.exams.failed
-            failing = {command: status for command, status, *_ in checks.failing(view.db, one.id)}
+        ran = select_entries(world.entries, Check)
+        for item in (item for ballot in read_ballots(view) for item in ballot.candidates):
+            of_it = [(entry, body) for entry, body in ran if body.candidate == item.id]
+            others = [body for entry, body in of_it if entry.writer != item.author]
+            assert any(body.exam for body in others) or not item.checks.passed + item.checks.failed
+            failing = {
+                command: status for command, status, *_ in checks.list_failures(view.db, item.id)
+            }
             for command in {"never run", *(body.command for _, body in of_it)}:
                 runs = [(entry.at, body.exit) for entry, body in of_it if body.command == command]
                 newest = {status for at, status in runs if at == max(runs)[0]} or {0}
                 assert failing.get(command, 0) in newest
-        words = [(e.body.task, e.body.made) for e in recount.verdicts if _is_word(e.body)]
-        tasks = {body.task for _, body in told(made.entries, Candidate)} | {NOWHERE}
+        decisions = [(e.body.task, e.body.made) for e in recount.verdicts if _is_decision(e.body)]
+        tasks = {body.task for _, body in select_entries(world.entries, Candidate)} | {UNKNOWN_ID}
         for some in (tasks, *({task} for task in tasks)):
-            assert rulings.spoken_of(view.db, some) == {task for task, _ in words} & some
+            assert (
+                rulings.filter_tasks_with_decisions(view.db, some)
+                == {task for task, _ in decisions} & some
+            )
         assert (
-            rulings.ruled(view.db, tasks)
-            == {e.body.task for e in recount.rulings if _is_word(e.body)} & tasks
+            rulings.filter_tasks_with_rulings(view.db, tasks)
+            == {e.body.task for e in recount.rulings if _is_decision(e.body)} & tasks
         )
         for task in tasks:
-            latest = max((made for on, made in words if on == task), default=0)
-            assert rulings.latest_on(view.db, task) == latest
-        assert rulings.since(view.db) == _since(recount)
+            latest = max((world for on, world in decisions if on == task), default=0)
+            assert rulings.get_latest_decision_time(view.db, task) == latest
+        assert rulings.get_first_decision_times(view.db) == _first_decision_times(recount)
 
 
-def _last(entry: Entry) -> tuple[bool, int]:
+def _vote_sort_key(entry: Entry) -> tuple[bool, int]:
     assert isinstance(entry.body, Vote)
     return entry.body.raced, entry.at
 
 
-def _since(recount: Recount) -> dict[str, int]:
-    """When the first word came on each task, of the last ones of each operator."""
-    said = [one.body for one in recount.verdicts if _is_word(one.body)]
-    said.sort(key=lambda one: (one.made, isinstance(one, Rejection)))
-    ruled = {(one.task, one.operator): one.made for one in said if isinstance(one, Ruling)}
-    last = {(one.task, one.operator, one.candidate): one for one in said}
-    times = [(task, made) for (task, _), made in ruled.items()]
-    times += [(one.task, one.made) for one in last.values() if isinstance(one, Rejection)]
-    return {task: made << 16 for task, made in sorted(times, reverse=True)}
+def _first_decision_times(recount: Recount) -> dict[str, int]:
+    """Return the time of each task's first decision, among each operator's latest ones."""
+    decisions = [item.body for item in recount.verdicts if _is_decision(item.body)]
+    decisions.sort(key=lambda item: (item.made, isinstance(item, Rejection)))
+    ruled = {
+        (item.task, item.operator): item.made for item in decisions if isinstance(item, Ruling)
+    }
+    last = {(item.task, item.operator, item.candidate): item for item in decisions}
+    times = [(task, made_ms) for (task, _), made_ms in ruled.items()]
+    times += [(item.task, item.made) for item in last.values() if isinstance(item, Rejection)]
+    return {task: made_ms << 16 for task, made_ms in sorted(times, reverse=True)}
 
 
-def _is_word(body: Body) -> TypeGuard[Ruling | Rejection]:
+def _is_decision(body: Body) -> TypeGuard[Ruling | Rejection]:
     return isinstance(body, Ruling | Rejection)
 
 
 @given(worlds(TaskAdd, Candidate, Value, Answer), SEEDS)
-def test_answers_are_held_against_what_was_asked_and_say_what_to_try(made: Made, seed: int) -> None:
-    recount = Recount(made.entries, made.valid_rulings)
-    answers = [(e, b) for e, b in told(made.entries, Answer) if e in recount.answers]
-    tried = {(e.replica, b.candidate, b.call) for e, b in told(made.entries, Value)}
-    with folded(shuffled(Random(seed), made.entries)) as view:
-        for task in {body.task for _, body in answers} | {NOWHERE}:
-            mine = [(entry, body) for entry, body in answers if body.task == task]
-            latest = max((body.made for _, body in mine), default=0)
-            assert question.latest_on(view.db, task) == latest
-            for log in made.logs:
-                heard = {b.call for e, b in mine if b.operator or e.replica == log.replica}
-                for entry, _ in told(made.entries, Candidate):
-                    assert question.unasked(view.db, task, entry.id, log.replica) == sorted(
-                        call for call in heard if (log.replica, entry.id, call) not in tried
+def test_answers_grade_values_and_list_unevaluated_calls(world: GeneratedWorld, seed: int) -> None:
+    recount = Recount(world.entries, world.valid_rulings)
+    answers = [(e, b) for e, b in select_entries(world.entries, Answer) if e in recount.answers]
+    tried = {(e.replica, b.candidate, b.call) for e, b in select_entries(world.entries, Value)}
+    with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
+        for task in {body.task for _, body in answers} | {UNKNOWN_ID}:
+            task_answers = [(entry, body) for entry, body in answers if body.task == task]
+            latest = max((body.made for _, body in task_answers), default=0)
+            assert question.get_latest_answer_time(view.db, task) == latest
+            for log in world.logs:
+                answered = {
+                    b.call for e, b in task_answers if b.operator or e.replica == log.replica
+                }
+                for entry, _ in select_entries(world.entries, Candidate):
+                    assert question.list_unevaluated_calls(
+                        view.db, task, entry.id, log.replica
+                    ) == sorted(
+                        call for call in answered if (log.replica, entry.id, call) not in tried
                     )
-        held = question.held(view.db, dict(view.db.execute("SELECT n, task FROM candidate")))
+        graded = question.grade_values(
+            view.db, dict(view.db.execute("SELECT n, task FROM candidate"))
+        )
         for number, result in view.db.execute("SELECT n, id FROM candidate"):
-            of_it = [one for one in held if one.candidate == number]
-            counted = [one for one in of_it if one.signed] or of_it
-            assert sorted((one.call, bool(one.right), one.at) for one in counted) == sorted(
-                (call, *one) for call, rows in recount.answered(result).items() for one in rows
+            of_it = [item for item in graded if item.candidate == number]
+            counted = [item for item in of_it if item.signed] or of_it
+            assert sorted((item.call, bool(item.right), item.at) for item in counted) == sorted(
+                (call, *item)
+                for call, rows in recount.answer_results(result).items()
+                for item in rows
             )
-        for one in (one for ballot in ballots(view) for one in ballot.standings):
-            exams = one.exams
-            assert bool(exams.right or exams.wrong) == bool(recount.answered(one.id))
-            assert not any((exams.tests, exams.mends, exams.breaks, exams.breaks_edited))
+        for item in (item for ballot in read_ballots(view) for item in ballot.candidates):
+            exams = item.checks
+            assert bool(exams.right_answers or exams.wrong_answers) == bool(
+                recount.answer_results(item.id)
+            )
+            assert not any((exams.tests, exams.fixes, exams.breaks, exams.breaks_edited))
 
 
 @given(st.lists(st.lists(st.sampled_from(["1", "2", "raises x"]), min_size=1, max_size=4)))
-def test_the_question_splits_most_and_none_asks_what_all_agree_on(given: list[list[str]]) -> None:
+def test_question_splits_candidates_most_and_skips_unanimous_calls(given: list[list[str]]) -> None:
     outcomes = [
-        (f"{CALLS[0]}{n}", {f"{who}": value for who, value in enumerate(values)})
+        (f"{CALLS[0]}{n}", {f"{candidate}": value for candidate, value in enumerate(values)})
         for n, values in enumerate(given)
     ]
     ranks = [
         (
             any(value == "raises x" for value in values),
-            sum(one == other for one in values for other in values),
+            sum(item == other for item in values for other in values),
             f"{CALLS[0]}{n}",
         )
         for n, values in enumerate(given)
         if len({*values}) > 1
     ]
-    found = question.telling(outcomes)
+    best = question.find_best_question(outcomes)
     if not ranks:
-        assert found is None
+        assert best is None
         return
-    assert found is not None
-    assert found.call == min(ranks, key=lambda rank: rank[:2])[2]
-    values = dict(outcomes)[found.call]
-    assert {who: side.value for side in found.sides for who in side.candidates} == values
-    sizes = [len(side.candidates) for side in found.sides]
+    assert best is not None
+    assert best.call == min(ranks, key=lambda rank: rank[:2])[2]
+    values = dict(outcomes)[best.call]
+    assert {candidate: side.value for side in best.sides for candidate in side.candidates} == values
+    sizes = [len(side.candidates) for side in best.sides]
     assert sizes == sorted(sizes, reverse=True)

@@ -1,7 +1,8 @@
-"""The law of admission, on real git: however logs and decrees arrive, the same entries count.
+"""Admission on real git: the same entries are admitted in whatever order they arrive.
 
-Logs fork, run into the future and carry the operators' decrees on one another: trust, distrust,
-trust again, admission. Stores get them in any order, in frames cut anywhere, and read meanwhile.
+Logs fork, have future timestamps and carry the operators' trust decisions about each other: trust,
+distrust, trust again and admission. Stores receive them in any order, split into arbitrary
+segments, and read in between.
 """
 
 from __future__ import annotations
@@ -13,116 +14,118 @@ from random import Random
 import pytest
 from msgspec import Struct
 from tests.conftest import World
-from tests.laws.post import OPERATORS, Post
-from tests.laws.reference import Recount, admitted
-from tests.laws.worlds import SPACE, Log, entries_of
+from tests.laws.post import OPERATORS, LogCourier
+from tests.laws.reference import Recount, list_admitted_ids
+from tests.laws.worlds import SPACE, Log, decode_entries
 from tests.laws.worlds import World as Tale
 
-from waggle.base.clock import DRIFT_MS_MAX, millis
-from waggle.choice.fold import CHOICE_FOLD
-from waggle.log.chain import follow, start
+from waggle.base.clock import DRIFT_MS_MAX, timestamp_to_millis
+from waggle.choice.fold import RANKING_FOLD
+from waggle.log.chain import make_initial_head, validate_lines
 from waggle.space import LocalSpace
 from waggle.store import config
-from waggle.view.trust import Decree
+from waggle.view.trust import TrustDecision
 
 SEEDS = 400 if os.environ.get("WAGGLE_TESTS") == "soak" else 24
 
 
-class Story(Struct, frozen=True):
-    """Logs with everything that keeps entries from counting."""
+class Scenario(Struct, frozen=True):
+    """Logs that contain every reason for not admitting an entry."""
 
     logs: tuple[Log, ...]
-    """More than one of a replica where it forked."""
-    decrees: tuple[Decree, ...]
-    """The valid ones."""
+    """A forked replica has more than one."""
+    decisions: tuple[TrustDecision, ...]
+    """The valid trust decisions."""
     rulings: frozenset[tuple[str, int]]
     trusted: str | None
-    """The one replica that is trusted without a decree; None where all are."""
+    """The only replica that is trusted without a decision, or None if all are."""
     now_ms: int
 
 
-def tell(seed: int) -> Story:
+def generate_scenario(seed: int) -> Scenario:
     random = Random(seed)
-    tale = Tale(random, decrees=random.choice((3, 9)))
+    generator = Tale(random, decisions=random.choice((3, 9)))
     for _ in range(random.randrange(20, 60)):
-        tale.step()
-        log = random.choice(tale.logs)
-        if random.random() < 0.1 and log.ids and len(tale.logs) < 6:
-            tale.logs.append(log.branch(random.randrange(len(log.ids))))
+        generator.step()
+        log = random.choice(generator.logs)
+        if random.random() < 0.1 and log.ids and len(generator.logs) < 6:
+            generator.logs.append(log.branch(random.randrange(len(log.ids))))
         if random.random() < 0.1:
-            log.at = max(log.at, (tale.now_ms + DRIFT_MS_MAX * random.choice((1, 2, 3))) << 16)
-    return Story(
-        tuple(log for log in tale.logs if log.ids),
-        tuple(tale.valid_decrees),
-        frozenset(tale.valid_rulings),
-        random.choice((None, tale.logs[0].replica)),
-        tale.now_ms,
+            log.at = max(log.at, (generator.now_ms + DRIFT_MS_MAX * random.choice((1, 2, 3))) << 16)
+    return Scenario(
+        tuple(log for log in generator.logs if log.ids),
+        tuple(generator.valid_decisions),
+        frozenset(generator.valid_rulings),
+        random.choice((None, generator.logs[0].replica)),
+        generator.now_ms,
     )
 
 
-def expected(story: Story, now_ms: int) -> dict[str, list[bytes]]:
-    """Give the lines that count, by replica, recounted entry by entry."""
-    found = {}
-    for replica in {log.replica for log in story.logs}:
-        logs = [log for log in story.logs if log.replica == replica]
-        links = [follow(start(SPACE, replica), log.lines)[0] for log in logs]
-        ids = admitted(
-            [[(link.id, link.envelope.at) for link in one] for one in links],
-            [one for one in story.decrees if one.replica == replica],
+def compute_expected_lines(scenario: Scenario, now_ms: int) -> dict[str, list[bytes]]:
+    """Return the admitted lines of each replica, computed entry by entry."""
+    lines = {}
+    for replica in {log.replica for log in scenario.logs}:
+        logs = [log for log in scenario.logs if log.replica == replica]
+        links = [validate_lines(make_initial_head(SPACE, replica), log.lines)[0] for log in logs]
+        ids = list_admitted_ids(
+            [[(link.id, link.envelope.at) for link in item] for item in links],
+            [item for item in scenario.decisions if item.replica == replica],
             now_ms + DRIFT_MS_MAX,
-            listed=story.trusted in {None, replica},
+            listed=scenario.trusted in {None, replica},
         )
-        whole = next(log for log in logs if log.ids[: len(ids)] == ids)
+        complete = next(log for log in logs if log.ids[: len(ids)] == ids)
         if ids:
-            found[replica] = whole.lines[: len(ids)]
-    return found
+            lines[replica] = complete.lines[: len(ids)]
+    return lines
 
 
-def post(world: World, name: str, story: Story) -> Post:
-    if story.trusted is None:
-        return Post(world, name)
-    strict = config.Config(operators=OPERATORS, trust="listed", trusted=(story.trusted,))
-    return Post(world, name, strict)
+def make_courier(world: World, name: str, scenario: Scenario) -> LogCourier:
+    if scenario.trusted is None:
+        return LogCourier(world, name)
+    strict = config.Config(operators=OPERATORS, trust="listed", trusted=(scenario.trusted,))
+    return LogCourier(world, name, strict)
 
 
-def counted(space: LocalSpace) -> dict[str, int]:
-    return {replica: head.seq for replica, head in space.digest()[1].items()}
+def count_admitted(space: LocalSpace) -> dict[str, int]:
+    return {replica: head.seq for replica, head in space.compute_digest()[1].items()}
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_the_same_entries_count_however_they_arrive(seed: int, world: World) -> None:
-    story, random = tell(seed), Random(-seed - 1)
-    later_ms = story.now_ms + random.choice((0, DRIFT_MS_MAX, DRIFT_MS_MAX * 3))
+def test_same_entries_are_admitted_in_any_arrival_order(seed: int, world: World) -> None:
+    scenario, random = generate_scenario(seed), Random(-seed - 1)
+    later_ms = scenario.now_ms + random.choice((0, DRIFT_MS_MAX, DRIFT_MS_MAX * 3))
     digests = []
     for n in range(3):
-        world.clock.now = random.choice((story.now_ms, later_ms))
-        one = post(world, f"store{n}", story)
-        one.deliver_all(random.sample(story.logs, len(story.logs)), random)
+        world.clock.now = random.choice((scenario.now_ms, later_ms))
+        item = make_courier(world, f"store{n}", scenario)
+        item.deliver_all(random.sample(scenario.logs, len(scenario.logs)), random)
         world.clock.now = later_ms
-        lines = expected(story, later_ms)
-        assert counted(one.space) == {replica: len(some) for replica, some in lines.items()}
-        digests.append(one.space.digest())
-        one.space.rebuild()
-        digests.append(one.space.digest())
+        lines = compute_expected_lines(scenario, later_ms)
+        assert count_admitted(item.space) == {replica: len(some) for replica, some in lines.items()}
+        digests.append(item.space.compute_digest())
+        item.space.rebuild_view()
+        digests.append(item.space.compute_digest())
     assert len({str(digest) for digest in digests}) == 1
-    entries = [entry for replica, some in lines.items() for entry in entries_of(replica, some)]
-    votes = Recount(entries, story.rulings).vote_rows()
-    assert one.space.fresh().execute(CHOICE_FOLD.digests["vote"]).fetchall() == votes
+    entries = [entry for replica, some in lines.items() for entry in decode_entries(replica, some)]
+    votes = Recount(entries, scenario.rulings).vote_rows()
+    assert item.space.refresh_view().execute(RANKING_FOLD.digests["vote"]).fetchall() == votes
 
 
-def test_the_stories_hold_everything_that_keeps_entries_from_counting() -> None:
-    met: Counter[str] = Counter()
+def test_scenarios_cover_every_reason_for_not_admitting_entries() -> None:
+    seen: Counter[str] = Counter()
     for seed in range(SEEDS):
-        story = tell(seed)
-        replicas = [log.replica for log in story.logs]
-        met["forked"] += len(set(replicas)) < len(replicas)
-        met["listed"] += story.trusted is not None
-        met["future"] += any(millis(log.at) > story.now_ms + DRIFT_MS_MAX for log in story.logs)
-        met.update({one.KIND for one in story.decrees})
-        lines = expected(story, story.now_ms)
-        met["held back"] += any(
-            len(lines.get(log.replica, ())) < len(log.ids) for log in story.logs
+        scenario = generate_scenario(seed)
+        replicas = [log.replica for log in scenario.logs]
+        seen["forked"] += len(set(replicas)) < len(replicas)
+        seen["listed"] += scenario.trusted is not None
+        seen["future"] += any(
+            timestamp_to_millis(log.at) > scenario.now_ms + DRIFT_MS_MAX for log in scenario.logs
         )
-        met["counts"] += sum(map(len, lines.values())) > 10
-    assert len(met) == 9
-    assert min(met.values()) >= SEEDS // 5, met
+        seen.update({item.KIND for item in scenario.decisions})
+        lines = compute_expected_lines(scenario, scenario.now_ms)
+        seen["held back"] += any(
+            len(lines.get(log.replica, ())) < len(log.ids) for log in scenario.logs
+        )
+        seen["counts"] += sum(map(len, lines.values())) > 10
+    assert len(seen) == 9
+    assert min(seen.values()) >= SEEDS // 5, seen

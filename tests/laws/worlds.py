@@ -1,7 +1,8 @@
-"""Small worlds full of trouble: several logs with everything that may stand in them.
+"""Generators for small, adversarial worlds: several logs with every kind of entry.
 
-A generator per kind. Ids, agents, tasks, commands are few, so that entries meet: re-votes,
-self-votes, checks of one's own, votes on what never comes, superseding another's candidate.
+There is one generator per kind. Ids, agents, tasks and commands are few, so that entries interact:
+repeated votes, self-votes, self-checks, votes on candidates that never arrive, and attempts to
+supersede another author's candidate.
 """
 
 from __future__ import annotations
@@ -16,18 +17,18 @@ from hypothesis import strategies as st
 from msgspec import Struct
 from tests.laws import fact_kinds, task_kinds
 
-from waggle.base.ids import replica_of
+from waggle.base.ids import derive_replica_id
 from waggle.choice.candidates import Brought, Candidate
-from waggle.choice.checks import CHANGED, RIVALS, Check
+from waggle.choice.checks import MUTATED_TESTS, PEER_TESTS, Check
 from waggle.choice.question import Answer, Value
 from waggle.choice.rulings import Rejection, Ruling
 from waggle.choice.verdicts import Verdict, VerdictRecord
 from waggle.choice.votes import Vote
-from waggle.log.chain import follow, start
-from waggle.log.entry import Agent, Body, Entry, envelope, registry
-from waggle.log.line import body as encode
-from waggle.log.line import line as put_clock
-from waggle.log.sshsig import public_text, sign
+from waggle.log.chain import make_initial_head, validate_lines
+from waggle.log.entry import Agent, Body, Entry, build_decoders, decode_envelope
+from waggle.log.line import encode_body as encode
+from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.sshsig import format_public_key, sign_message
 from waggle.state.agent_questions import RunAnswer, RunQuestion
 from waggle.state.asks import AskEnd
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
@@ -41,26 +42,26 @@ from waggle.state.remarks import Remark
 from waggle.state.runs import Checkpoint, RunEnd, RunPlan
 from waggle.state.shared_texts import FileOffer, FileSave
 from waggle.state.task_kinds import TaskAdd, TaskBound, TaskEdit, TaskRemove
-from waggle.view.trust import KINDS, Admit, Decree, Distrust, Hear, Trust
+from waggle.view.trust import DECISION_KINDS, Admit, Distrust, Hear, Trust, TrustDecision
 
 START_MS = 1_767_225_600_000
 SPACE = "main"
-NOWHERE = "ef" * 32
+UNKNOWN_ID = "ef" * 32
 """The id of an entry that never arrives."""
-DECODERS = registry([*KINDS, *(kind for fold in FOLDS for kind in fold.kinds)])
+DECODERS = build_decoders([*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)])
 
 
 def key(number: int) -> Ed25519PrivateKey:
-    """Give the n-th key: 0 to 9 for replicas, 10 and 11 for operators, 12 for a stranger."""
+    """Return the n-th key: 0 to 9 for replicas, 10 and 11 for operators, 12 for an outsider."""
     return Ed25519PrivateKey.from_private_bytes(bytes([number + 1]) * 32)
 
 
 def public(number: int) -> bytes:
-    """Give the n-th public key."""
+    """Return the n-th public key."""
     return key(number).public_key().public_bytes_raw()
 
 
-OPERATORS = frozenset(public_text(public(number)) for number in (10, 11))
+OPERATORS = frozenset(format_public_key(public(number)) for number in (10, 11))
 AGENTS = (
     Agent(name="ann", model="m1", vendor="v1"),
     Agent(name="ann", model="m2"),
@@ -75,35 +76,35 @@ class Log:
 
     def __init__(self, number: int) -> None:
         self.number = number
-        self.replica = replica_of(public(number))
+        self.replica = derive_replica_id(public(number))
         self.at = START_MS << 16
         self.lines: list[bytes] = []
         self.ids: list[str] = []
 
     def append(self, at: int, encoded: bytes) -> str:
-        """Append a line and give its id."""
+        """Append a line and return its id."""
         self.at = max(self.at + 1, at)
         self.lines.append(put_clock(self.at, encoded))
-        links, refusal = follow(start(SPACE, self.replica), self.lines[:])
+        links, refusal = validate_lines(make_initial_head(SPACE, self.replica), self.lines[:])
         assert refusal is None
         self.ids.append(links[-1].id)
         return self.ids[-1]
 
     def branch(self, count: int) -> Log:
-        """Give another history of this log that shares its first entries with it."""
+        """Return a fork of this log that shares its first `count` entries."""
         twin = Log(self.number)
         twin.lines, twin.ids = self.lines[:count], self.ids[:count]
-        twin.at = envelope(twin.lines[-1]).at if twin.lines else twin.at
+        twin.at = decode_envelope(twin.lines[-1]).at if twin.lines else twin.at
         return twin
 
 
 class World:
-    """Logs as they grow, and what is in them so far for later entries to refer to."""
+    """Growing logs, with the ids that later entries can refer to."""
 
-    def __init__(self, random: Random, replicas: int = 3, *, decrees: int = 0) -> None:
-        """`decrees`: how often a decree is made; others are made about 30 times."""
+    def __init__(self, random: Random, replicas: int = 3, *, decisions: int = 0) -> None:
+        """Create empty logs. `decisions` is the weight of trust decisions; others total 30."""
         self.random = random
-        self.kinds = (*_OFTEN, *KINDS * decrees)
+        self.kinds = (*_WEIGHTED_KINDS, *DECISION_KINDS * decisions)
         self.logs = [Log(number) for number in range(replicas)]
         self.now_ms = START_MS
         self.tasks: list[str] = []
@@ -111,29 +112,29 @@ class World:
         self.claims: list[str] = []
         self.facts: list[str] = []
         self.candidates: list[tuple[str, str]] = []
-        """Ids with the tasks that they are for."""
-        self.brought: dict[str, list[str]] = {}
+        """Candidate ids with their task ids."""
+        self.candidates_by_writer: dict[str, list[str]] = {}
         """Candidates by writer."""
         self.made_ms = START_MS
-        """When the last ruling or decree was made."""
+        """The time of the last ruling or trust decision."""
         self.log, self.by = self.logs[0], AGENTS[0]
-        """Who appends next."""
+        """The writer of the next entry."""
         self.valid_rulings: set[tuple[str, int]] = set()
-        """Signature and time of rulings and answers that were made as they have to be made."""
-        self.valid_decrees: list[Decree] = []
-        """Decrees that were made as decrees have to be made."""
+        """The signature and time of each validly signed ruling and answer."""
+        self.valid_decisions: list[TrustDecision] = []
+        """The validly signed trust decisions."""
 
     def task(self) -> str:
-        """Give a task's id, now and then of one that is not here."""
-        return self.random.choice([*self.tasks, *self.tasks, NOWHERE])
+        """Return a task id, sometimes an unknown one."""
+        return self.random.choice([*self.tasks, *self.tasks, UNKNOWN_ID])
 
     def candidate(self, task: str | None = None) -> str:
-        """Give a candidate's id, now and then one of nothing."""
+        """Return a candidate id, sometimes an unknown one."""
         known = [entry for entry, of in self.candidates if task in (None, of)]
-        return self.random.choice([*known, *known, *known, NOWHERE])
+        return self.random.choice([*known, *known, *known, UNKNOWN_ID])
 
     def step(self) -> None:
-        """Let time pass or not, and somebody append something."""
+        """Possibly advance the clock, and append a random entry to a random log."""
         self.now_ms += self.random.choice((0, 0, 1, 40))
         self.log, self.by = self.random.choice(self.logs), self.random.choice(AGENTS)
         kind = self.random.choice(self.kinds if self.tasks else (TaskAdd,))
@@ -153,11 +154,11 @@ class World:
             self.facts.append(entry)
         if isinstance(value, Candidate):
             self.candidates.append((entry, value.task))
-            self.brought.setdefault(f"{log.replica}/{by.name}", []).append(entry)
+            self.candidates_by_writer.setdefault(f"{log.replica}/{by.name}", []).append(entry)
         return entry
 
     def write_junk(self, log: Log) -> None:
-        """Append what this version does not know, or what is not of its form."""
+        """Append an entry of an unknown kind or with invalid fields."""
         kind, fields = self.random.choice(
             (
                 ("vote.retract", {"candidate": self.candidate()}),
@@ -178,7 +179,7 @@ VERDICTS = (Verdict(kind="verified"), Verdict(kind="needs_review"), Verdict(kind
 
 def _candidate(world: World) -> Candidate:
     task = world.task()
-    own = world.brought.get(f"{world.log.replica}/{world.by.name}", [])
+    own = world.candidates_by_writer.get(f"{world.log.replica}/{world.by.name}", [])
     commit = world.random.choice((None, *COMMITS))
     return Candidate(
         task=task,
@@ -216,7 +217,7 @@ def _check(world: World) -> Check:
     return Check(
         candidate=world.candidate(),
         command=world.random.choice(("make test", "lint")),
-        environment=world.random.choice(("linux", "mac", CHANGED, RIVALS)),
+        environment=world.random.choice(("linux", "mac", MUTATED_TESTS, PEER_TESTS)),
         exit=world.random.choice((0, 0, 1, -9)),
         duration_ms=world.random.randrange(3),
         tail=world.random.choice(("", "ok")),
@@ -230,37 +231,39 @@ def _check(world: World) -> Check:
 def _ruling(world: World) -> Ruling:
     task = world.task()
     candidate = world.random.choice((None, world.candidate(task), world.candidate()))
-    return _signed(world, Ruling(task=task, candidate=candidate, **_BARE))
+    return _sign_statement(world, Ruling(task=task, candidate=candidate, **_UNSIGNED))
 
 
 def _rejection(world: World) -> Rejection:
     task = world.task()
-    candidate = world.random.choice((world.candidate(task), world.candidate(task), NOWHERE))
-    return _signed(world, Rejection(task=task, candidate=candidate, **_BARE))
+    candidate = world.random.choice((world.candidate(task), world.candidate(task), UNKNOWN_ID))
+    return _sign_statement(world, Rejection(task=task, candidate=candidate, **_UNSIGNED))
 
 
 def _pause(world: World) -> WorkPause:
     choice = world.random.choice
-    return _signed(
-        world, WorkPause(over=choice((True, False)), reason=choice(("", "red")), **_BARE)
+    return _sign_statement(
+        world, WorkPause(over=choice((True, False)), reason=choice(("", "red")), **_UNSIGNED)
     )
 
 
-_BARE: Mapping[str, Any] = {"made": 0, "operator": "", "signature": ""}
-Said = TypeVar("Said", Ruling, Rejection, WorkPause)
+_UNSIGNED: Mapping[str, Any] = {"made": 0, "operator": "", "signature": ""}
+StatementT = TypeVar("StatementT", Ruling, Rejection, WorkPause)
 
 
-def _signed(world: World, word: Said) -> Said:
-    """Sign an operator's word, most often as it has to be."""
+def _sign_statement(world: World, statement: StatementT) -> StatementT:
+    """Sign an operator's statement, usually correctly."""
     number = world.random.choice((10, 10, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms, world.now_ms + 5))
     world.made_ms = made
-    bare = msgspec.structs.replace(word, made=made, operator=public_text(public(number)))
+    unsigned = msgspec.structs.replace(
+        statement, made=made, operator=format_public_key(public(number))
+    )
     trick = world.random.random()
     signer = 12 if trick < 0.1 else number
     space = "elsewhere" if 0.1 < trick < 0.2 else SPACE
-    signature = sign(key(signer), bare.said(space), bare.SEAL)
-    signed = msgspec.structs.replace(bare, signature=signature)
+    signature = sign_message(key(signer), unsigned.said(space), unsigned.SEAL)
+    signed = msgspec.structs.replace(unsigned, signature=signature)
     if 0.2 < trick < 0.3:  # signed for something else
         signed = msgspec.structs.replace(signed, made=made + 1)
     elif trick >= 0.2 and number != 12:
@@ -280,20 +283,20 @@ def _answer(world: World) -> Answer:
     number = world.random.choice((None, 10, 10, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms))
     world.made_ms = made
-    bare = Answer(
+    unsigned = Answer(
         task=world.task(),
         call=world.random.choice(CALLS),
         value=world.random.choice(("[4, 3, 3]", "[3, 3, 4]")),
         made=made,
-        operator="" if number is None else public_text(public(number)),
+        operator="" if number is None else format_public_key(public(number)),
     )
     if number is None:  # a judge's
-        return bare
+        return unsigned
     trick = world.random.random()
     signer = 12 if trick < 0.1 else number
     space = "elsewhere" if 0.1 < trick < 0.2 else SPACE
-    signature = sign(key(signer), bare.said(space), bare.SEAL)
-    signed = msgspec.structs.replace(bare, signature=signature)
+    signature = sign_message(key(signer), unsigned.said(space), unsigned.SEAL)
+    signed = msgspec.structs.replace(unsigned, signature=signature)
     if 0.2 < trick < 0.3:  # signed for something else
         signed = msgspec.structs.replace(signed, value="[]")
     elif trick >= 0.2 and number != 12:
@@ -301,57 +304,57 @@ def _answer(world: World) -> Answer:
     return signed
 
 
-def _decree(world: World, make: Callable[[dict[str, Any]], Decree]) -> Decree:
-    """Give a decree, mostly a good one; `make` adds what its kind says besides."""
+def _trust_decision(world: World, make: Callable[[dict[str, Any]], TrustDecision]) -> TrustDecision:
+    """Return a trust decision, usually a valid one. `make` adds the fields of its kind."""
     number = world.random.choice((10, 10, 10, 11, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms, world.made_ms))
     world.made_ms = made
-    bare = make(
+    unsigned = make(
         {
             "replica": world.random.choice([log.replica for log in world.logs]),
             "reason": world.random.choice(("", "its key\nwas stolen")),
             "made": made,
-            "operator": public_text(public(number)),
+            "operator": format_public_key(public(number)),
             "signature": "",
         }
     )
     trick = world.random.random()
     signer = 12 if trick < 0.1 else number
     space = "elsewhere" if 0.1 < trick < 0.2 else SPACE
-    signature = sign(key(signer), bare.said(space), bare.SEAL)
-    decree = msgspec.structs.replace(bare, signature=signature)
+    signature = sign_message(key(signer), unsigned.said(space), unsigned.SEAL)
+    decision = msgspec.structs.replace(unsigned, signature=signature)
     if 0.2 < trick < 0.3:  # signed for something else
-        decree = msgspec.structs.replace(decree, made=decree.made + 1)
+        decision = msgspec.structs.replace(decision, made=decision.made + 1)
     elif trick >= 0.2 and number != 12:
-        world.valid_decrees.append(decree)
-    return decree
+        world.valid_decisions.append(decision)
+    return decision
 
 
-def _trust(world: World) -> Decree:
-    return _decree(world, lambda fields: Trust(**fields))
+def _trust(world: World) -> TrustDecision:
+    return _trust_decision(world, lambda fields: Trust(**fields))
 
 
-def _distrust(world: World) -> Decree:
+def _distrust(world: World) -> TrustDecision:
     last = world.random.choice((0, world.random.randrange(30), 2**53))
-    return _decree(world, lambda fields: Distrust(last=last, **fields))
+    return _trust_decision(world, lambda fields: Distrust(last=last, **fields))
 
 
-def _hear(world: World) -> Decree:
-    """Hear who is an operator anyway, or nobody: of whom else is heard test_decrees.py tells."""
-    keys = (public_text(public(10)), public_text(public(11)), "nobody")
-    return _decree(world, lambda fields: Hear(signer=world.random.choice(keys), **fields))
+def _accept_operator(world: World) -> TrustDecision:
+    """Accept an existing operator's key or an invalid one. test_admission.py covers the rest."""
+    keys = (format_public_key(public(10)), format_public_key(public(11)), "nobody")
+    return _trust_decision(world, lambda fields: Hear(signer=world.random.choice(keys), **fields))
 
 
-def _admit(world: World) -> Decree:
-    def make(fields: dict[str, Any]) -> Decree:
+def _admit(world: World) -> TrustDecision:
+    def make(fields: dict[str, Any]) -> TrustDecision:
         logs = [log for log in world.logs if log.replica == fields["replica"]]
         ids = [entry for log in logs for entry in (*log.ids, *log.ids[-3:] * 3)]
-        return Admit(entry=world.random.choice([*ids, NOWHERE]), **fields)
+        return Admit(entry=world.random.choice([*ids, UNKNOWN_ID]), **fields)
 
-    return _decree(world, make)
+    return _trust_decision(world, make)
 
 
-def _brought(world: World) -> Brought:
+def _attached_commits(world: World) -> Brought:
     return Brought(commits=tuple(world.random.sample(COMMITS, k=1)))
 
 
@@ -385,7 +388,7 @@ def _run_question(world: World) -> RunQuestion:
 
 
 def _run_answer(world: World) -> RunAnswer:
-    question = world.random.choice((world.task(), NOWHERE))
+    question = world.random.choice((world.task(), UNKNOWN_ID))
     return RunAnswer(question=question, text="EUR", slot=world.random.choice((None, 2)))
 
 
@@ -394,7 +397,7 @@ def _remark(world: World) -> Remark:
     path, line = choice(((None, None), ("calc.py", None), ("calc.py", 2)))
     return Remark(
         task=task,
-        candidate=choice((world.candidate(task), NOWHERE)),
+        candidate=choice((world.candidate(task), UNKNOWN_ID)),
         text=choice(("rename this", "two\nlines", "\u202e")),
         path=path,
         line=line,
@@ -448,7 +451,7 @@ def _request(world: World) -> EffectRequest:
 def _approval(world: World) -> EffectApproval:
     ids = [entry for log in world.logs for entry in log.ids]
     return EffectApproval(
-        request=world.random.choice([*ids, NOWHERE]),
+        request=world.random.choice([*ids, UNKNOWN_ID]),
         refused=world.random.random() < 0.3,
         made=world.random.randrange(9),
         operator="nobody",
@@ -473,7 +476,7 @@ def _file_save(world: World) -> FileSave:
 
 def _file_offer(world: World) -> FileOffer:
     save = _file_save(world)
-    candidate = world.random.choice((world.candidate(world.task()), NOWHERE))
+    candidate = world.random.choice((world.candidate(world.task()), UNKNOWN_ID))
     return FileOffer(candidate=candidate, path=save.path, base=save.base, text=save.text)
 
 
@@ -486,7 +489,7 @@ GENERATORS: Mapping[type[Body], Callable[[World], Body]] = {
     TaskRenew: task_kinds.renew,
     TaskRelease: task_kinds.release,
     Candidate: _candidate,
-    Brought: _brought,
+    Brought: _attached_commits,
     Vote: _vote,
     Check: _check,
     VerdictRecord: _verdict,
@@ -509,20 +512,20 @@ GENERATORS: Mapping[type[Body], Callable[[World], Body]] = {
     ResultLanded: _landed,
     Join: _join,
     Leave: _leave,
-    FactAssert: fact_kinds.asserted,
-    FactRetract: fact_kinds.retracted,
+    FactAssert: fact_kinds.generate_assertion,
+    FactRetract: fact_kinds.generate_retraction,
     Trust: _trust,
     Distrust: _distrust,
     Admit: _admit,
-    Hear: _hear,
+    Hear: _accept_operator,
     EffectRequest: _request,
     EffectApproval: _approval,
     EffectEnd: _ended,
     FileSave: _file_save,
     FileOffer: _file_offer,
 }
-_OFTEN: tuple[type[Body], ...] = (
-    *(kind for kind in GENERATORS if kind not in KINDS),
+_WEIGHTED_KINDS: tuple[type[Body], ...] = (
+    *(kind for kind in GENERATORS if kind not in DECISION_KINDS),
     *(Candidate,) * 5,
     *(Vote,) * 8,
     *(Check,) * 4,
@@ -534,22 +537,22 @@ _OFTEN: tuple[type[Body], ...] = (
 )
 
 
-class Made(Struct, frozen=True):
-    """A finished world: its entries by log, and which rulings and decrees are valid."""
+class GeneratedWorld(Struct, frozen=True):
+    """A finished world: its logs, and which rulings and trust decisions are valid."""
 
     logs: tuple[Log, ...]
     valid_rulings: frozenset[tuple[str, int]]
-    valid_decrees: tuple[Decree, ...]
+    valid_decisions: tuple[TrustDecision, ...]
 
     @property
     def entries(self) -> list[Entry]:
-        """All valid entries of known kinds, log after log."""
-        return [entry for log in self.logs for entry in entries_of(log.replica, log.lines)]
+        """All valid entries of known kinds, one log after another."""
+        return [entry for log in self.logs for entry in decode_entries(log.replica, log.lines)]
 
 
-def entries_of(replica: str, lines: Sequence[bytes]) -> list[Entry]:
-    """Give the valid entries of known kinds in a log."""
-    links, refusal = follow(start(SPACE, replica), lines)
+def decode_entries(replica: str, lines: Sequence[bytes]) -> list[Entry]:
+    """Return the valid entries of known kinds in a log."""
+    links, refusal = validate_lines(make_initial_head(SPACE, replica), lines)
     assert refusal is None
     entries = []
     for link in links:
@@ -573,26 +576,30 @@ def entries_of(replica: str, lines: Sequence[bytes]) -> list[Entry]:
     return entries
 
 
-def grow(random: Random, steps: int, kinds: tuple[type[Body], ...] = ()) -> Made:
-    """Make a world of so many steps; of `kinds` alone, where some are given."""
+def generate_world(
+    random: Random, steps: int, kinds: tuple[type[Body], ...] = ()
+) -> GeneratedWorld:
+    """Generate a world in `steps` steps, using only `kinds` if any are given."""
     world = World(random)
     world.kinds = kinds or world.kinds
     for _ in range(steps):
         world.step()
         if random.random() < 0.1:
             world.write_junk(random.choice(world.logs))
-    return Made(tuple(world.logs), frozenset(world.valid_rulings), tuple(world.valid_decrees))
+    return GeneratedWorld(
+        tuple(world.logs), frozenset(world.valid_rulings), tuple(world.valid_decisions)
+    )
 
 
 @st.composite
-def worlds(draw: st.DrawFn, *kinds: type[Body], max_steps: int = 60) -> Made:
-    """Give worlds, of all or some kinds; Hypothesis prints the seed of one that breaks a law."""
+def worlds(draw: st.DrawFn, *kinds: type[Body], max_steps: int = 60) -> GeneratedWorld:
+    """Generate worlds of all or some kinds. Hypothesis prints the seed of a failing one."""
     seed = draw(st.integers(0, 2**32 - 1), label="world seed")
-    return grow(Random(seed), draw(st.integers(1, max_steps), label="steps"), kinds)
+    return generate_world(Random(seed), draw(st.integers(1, max_steps), label="steps"), kinds)
 
 
-def shuffled(random: Random, entries: Sequence[Entry]) -> list[list[Entry]]:
-    """Give the entries in some order, in some batches, some of them twice."""
+def shuffle_into_batches(random: Random, entries: Sequence[Entry]) -> list[list[Entry]]:
+    """Return the entries in random order and batches, with some duplicated."""
     again = [entry for entry in entries if random.random() < 0.3]
     order = [*entries, *again]
     random.shuffle(order)

@@ -5,9 +5,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from bench.once.servers import etcd, has_etcd
+from bench.once.servers import has_etcd, run_etcd
 from tests.ledger import places
-from tests.ledger.places import Device, hub
+from tests.ledger.places import Device, create_hub
 
 from waggle.faces.machine import now_ms
 from waggle.ledger import opening
@@ -15,28 +15,30 @@ from waggle.ledger import opening
 
 @pytest.fixture(scope="session")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """The address of a member of etcd that all tests of a process share."""
+    """Yield the address of an etcd member that all tests in a process share."""
     if not has_etcd():
         pytest.skip("etcd is not installed (Debian: etcd-server): its ledger is NOT tested")
-    with etcd(tmp_path_factory.mktemp("etcd") / "data") as address:
+    with run_etcd(tmp_path_factory.mktemp("etcd") / "data") as address:
         yield address
 
 
 class Devices:
-    """Devices of one project, whose ledger lies at `where`; all are closed at the end."""
+    """The devices of one project, with their ledger at `ledger_address`."""
 
-    def __init__(self, folder: Path, url: str, where: str = "") -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, url: str, ledger_address: str = "") -> None:
+        self.directory = directory
         self.url = url
-        self.where = where
+        self.ledger_address = ledger_address
         self.all: list[Device] = []
 
-    def add(self, *, begin: bool = True, clock: Callable[[], int] = now_ms) -> Device:
-        number = len(self.all) if self.url or self.where else 0  # else the repository is the host
-        device = Device(self.folder / f"device-{number}", self.url, clock)
+    def add(self, *, init_ledger: bool = True, clock: Callable[[], int] = now_ms) -> Device:
+        number = (
+            len(self.all) if self.url or self.ledger_address else 0
+        )  # otherwise the repository is the host
+        device = Device(self.directory / f"device-{number}", self.url, clock)
         self.all.append(device)
-        if begin:
-            opening.begin(device.space, self.where)
+        if init_ledger:
+            opening.init_ledger(device.space, self.ledger_address)
         return device
 
     def close(self) -> None:
@@ -45,34 +47,34 @@ class Devices:
 
 
 @pytest.fixture
-def devices(memory: Path) -> Iterator[Devices]:
-    """Devices that share a bare repository at `hub.git`."""
-    made = Devices(memory, str(hub(memory / "hub.git")))
-    yield made
-    made.close()
+def devices(tmpfs_path: Path) -> Iterator[Devices]:
+    """Yield devices that share a bare repository at `hub.git`."""
+    project_devices = Devices(tmpfs_path, str(create_hub(tmpfs_path / "hub.git")))
+    yield project_devices
+    project_devices.close()
 
 
 @pytest.fixture(params=["git", "etcd"])
-def engines(request: pytest.FixtureRequest, devices: Devices) -> Devices:
-    """The same with the ledger on each engine."""
+def backend_devices(request: pytest.FixtureRequest, devices: Devices) -> Devices:
+    """Return devices with their ledger on each backend."""
     if request.param == "etcd":
-        devices.where = request.getfixturevalue("member")
+        devices.ledger_address = request.getfixturevalue("member")
     return devices
 
 
 @pytest.fixture(params=["file", "here", "etcd"])
-def everywhere(request: pytest.FixtureRequest, memory: Path) -> Iterator[Devices]:
-    """The same on each kind of host; `daemon` and `ssh` have to be asked for."""
+def everywhere(request: pytest.FixtureRequest, tmpfs_path: Path) -> Iterator[Devices]:
+    """Yield devices on each kind of host. `daemon` and `ssh` must be requested explicitly."""
     with ExitStack() as stack:
-        url, where = str(hub(memory / "hub.git")), ""
+        url, ledger_address = str(create_hub(tmpfs_path / "hub.git")), ""
         if request.param == "daemon":
-            url = f"{stack.enter_context(places.daemon(memory))}/hub.git"
+            url = f"{stack.enter_context(places.serve_git_daemon(tmpfs_path))}/hub.git"
         elif request.param == "ssh":
-            url = f"ssh://host{memory}/hub.git"
+            url = f"ssh://host{tmpfs_path}/hub.git"
         elif request.param == "here":
             url = ""
         elif request.param == "etcd":
-            where = request.getfixturevalue("member")
-        made = Devices(memory, url, where)
-        yield made
-        made.close()
+            ledger_address = request.getfixturevalue("member")
+        devices = Devices(tmpfs_path, url, ledger_address)
+        yield devices
+        devices.close()

@@ -1,8 +1,8 @@
-"""A process that counts a key up by compare-and-swap, and may be killed at any moment.
+"""A process that increments a key by compare-and-swap and may be killed at any moment.
 
     python counter.py REPOSITORY HISTORY TIMES ALIVE_S
 
-Each call is a row in HISTORY when it begins, and another one with its answer.
+Each call writes one row to HISTORY when it starts and another with its response.
 """
 
 from __future__ import annotations
@@ -13,51 +13,55 @@ import sys
 import time
 
 from waggle.base.errors import WaggleError
-from waggle.faces.machine import outside
-from waggle.git.locate import find
+from waggle.faces.machine import create_runtime
+from waggle.git.locate import find_repository
 from waggle.ledger import opening
-from waggle.ledger.ledger import BeatenError, Ledger
+from waggle.ledger.ledger import Ledger, WriteConflictError
 from waggle.space import LocalSpace
 from waggle.state.folds import FOLDS
 
 KEY = "counter"
 
 
-def count_of(value: bytes | None) -> int:
-    """Give the number in a value; what follows it is drawn, so that no two writes are alike."""
+def parse_count(value: bytes | None) -> int:
+    """Return the number in a value. The rest is random, so that no two writes are equal."""
     return int(value.split()[0]) if value else 0
 
 
-def count_up(ledger: Ledger, history: int) -> bool:
-    """Read and add one; tell whether that was acknowledged."""
+def increment(ledger: Ledger, history_fd: int) -> bool:
+    """Read the counter and add one. Return whether the write was acknowledged."""
 
-    def say(*words: object) -> None:
-        os.write(history, (" ".join(map(str, (time.monotonic_ns(), *words))) + "\n").encode())
+    def record(*fields: object) -> None:
+        os.write(history_fd, (" ".join(map(str, (time.monotonic_ns(), *fields))) + "\n").encode())
 
-    say("read")
+    record("read")
     try:
-        found = ledger.fresh(KEY)
-        value = count_of(found)
-        say("yes", value)
-        say("swap", value, value + 1)
-        ledger.put(KEY, b"%d %s" % (value + 1, os.urandom(8).hex().encode()), found)
-    except BeatenError:
-        say("no")
+        current = ledger.fetch_value(KEY)
+        value = parse_count(current)
+        record("yes", value)
+        record("swap", value, value + 1)
+        ledger.put(KEY, b"%d %s" % (value + 1, os.urandom(8).hex().encode()), current)
+    except WriteConflictError:
+        record("no")
         return False
     except WaggleError as error:
-        say("none", error.code)
+        record("none", error.code)
         return False
-    say("yes")
+    record("yes")
     return True
 
 
-def main(folder: str, path: str, times: str, alive_s: str) -> None:
-    history = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-    with LocalSpace(find(folder, os.environ), "main", FOLDS, outside()) as space:
-        ledger, left = opening.find(space), int(times)
-        signal.setitimer(signal.ITIMER_REAL, float(alive_s))  # its signal ends a process at once
-        while left:
-            left -= count_up(ledger, history)
+def main(directory: str, path: str, times: str, alive_s: str) -> None:
+    history_fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    with LocalSpace(
+        find_repository(directory, os.environ), "main", FOLDS, create_runtime()
+    ) as space:
+        ledger, remaining = opening.open_ledger(space), int(times)
+        signal.setitimer(
+            signal.ITIMER_REAL, float(alive_s)
+        )  # the signal kills the process immediately
+        while remaining:
+            remaining -= increment(ledger, history_fd)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""Whether a history of one register with compare-and-swap could have happened one call at a time.
+"""A linearizability oracle for histories of one compare-and-swap register.
 
-Wing and Gong, "Testing and verifying concurrent objects" (1993): some call that began before any
-other one ended was the first; try each of them, and go on with the rest. States that were tried are
-not tried again (Lowe, "Testing for linearizability", 2017). Knows nothing of ledgers.
+It follows Wing and Gong, "Testing and verifying concurrent objects" (1993): the first operation is
+one that started before any other ended, so try each of those and continue with the rest. Visited
+states are skipped (Lowe, "Testing for linearizability", 2017). It knows nothing about ledgers.
 """
 
 from __future__ import annotations
@@ -13,45 +13,48 @@ from typing import Literal, NamedTuple
 Answer = Literal["yes", "no", "none"]
 
 
-class Call(NamedTuple):
-    """A read, where `over` is what it gave; or a change of `over` into `new`."""
+class RegisterOperation(NamedTuple):
+    """A read that returned `old`, or a swap from `old` to `new`."""
 
-    began: int
-    ended: int
-    over: int
+    start: int
+    end: int
+    old: int
     new: int | None = None
-    answer: Answer = "yes"
-    """`none`: it never came, so the change may happen at any later time, or never."""
+    response: Answer = "yes"
+    """`none` means that there was no response, so the swap may happen at any later time or never.
+    """
 
 
-def _values_after(call: Call, value: int) -> Iterator[int]:
-    """Give what the register has after a call, if it can come now."""
-    if call.new is None:
-        if value == call.over:
+def _iter_next_values(operation: RegisterOperation, value: int) -> Iterator[int]:
+    """Yield the register's value after `operation`, if the operation can come next."""
+    if operation.new is None:
+        if value == operation.old:
             yield value
-    elif value == call.over:
-        if call.answer != "no":
-            yield call.new
-    elif call.answer != "yes":
+    elif value == operation.old:
+        if operation.response != "no":
+            yield operation.new
+    elif operation.response != "yes":
         yield value
 
 
-def is_linear(calls: Sequence[Call], value: int = 0) -> bool:
-    """Tell whether the calls have an order in which each one's answer is right."""
-    certain = sum(1 << at for at, call in enumerate(calls) if call.answer != "none")
-    todo = [((1 << len(calls)) - 1, value)]
-    tried = set(todo)
+def is_linearizable(operations: Sequence[RegisterOperation], value: int = 0) -> bool:
+    """Return whether some order of the operations explains every response."""
+    certain = sum(
+        1 << index for index, operation in enumerate(operations) if operation.response != "none"
+    )
+    todo = [((1 << len(operations)) - 1, value)]
+    visited = set(todo)
     while todo:
-        left, value = todo.pop()
-        if not left & certain:
+        remaining, value = todo.pop()
+        if not remaining & certain:
             return True
-        waiting = [at for at in range(len(calls)) if left >> at & 1]
-        first_end = min(calls[at].ended for at in waiting if certain >> at & 1)
-        for at in waiting:
-            if calls[at].began <= first_end:
-                for after in _values_after(calls[at], value):
-                    state = (left & ~(1 << at), after)
-                    if state not in tried:
-                        tried.add(state)
+        pending = [index for index in range(len(operations)) if remaining >> index & 1]
+        first_end = min(operations[index].end for index in pending if certain >> index & 1)
+        for index in pending:
+            if operations[index].start <= first_end:
+                for next_value in _iter_next_values(operations[index], value):
+                    state = (remaining & ~(1 << index), next_value)
+                    if state not in visited:
+                        visited.add(state)
                         todo.append(state)
     return False

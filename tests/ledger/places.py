@@ -1,4 +1,4 @@
-"""Where ledgers lie in tests: real git hosts and a real member of etcd, on loopback."""
+"""Hosts for ledgers in tests: real git servers and a real etcd member, on loopback."""
 
 from __future__ import annotations
 
@@ -8,35 +8,35 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from bench.once.servers import free_port, serving
+from bench.once.servers import find_free_port, run_server
 from tests.conftest import git
 
 from waggle.faces.machine import now_ms
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.ledger import opening
 from waggle.ledger.ledger import Ledger
-from waggle.ops.device.setup import initialise
+from waggle.ops.device.setup import initialize_store
 from waggle.space import LocalSpace, Runtime
 from waggle.state.folds import FOLDS
 
 SSH = '#!/bin/sh\nexec sh -c "$2"\n'
-"""Stands in for ssh: the host is this machine."""
+"""A stand-in for ssh that runs the command on this machine."""
 
 
 @contextmanager
-def daemon(folder: Path) -> Iterator[str]:
-    """Serve the repositories in a folder by `git daemon`; give their address."""
-    port = free_port()
+def serve_git_daemon(directory: Path) -> Iterator[str]:
+    """Serve the repositories in a directory with `git daemon`, and yield their address."""
+    port = find_free_port()
     argv = (
         "git", "daemon", "--verbose", "--export-all", "--enable=receive-pack", "--reuseaddr",
-        "--listen=127.0.0.1", f"--port={port}", f"--base-path={folder}", str(folder),
+        "--listen=127.0.0.1", f"--port={port}", f"--base-path={directory}", str(directory),
     )  # fmt: skip
-    with serving(argv, "Ready to rumble"):
+    with run_server(argv, "Ready to rumble"):
         yield f"git://127.0.0.1:{port}"
 
 
-def hub(path: Path, **hooks: str) -> Path:
-    """Make a bare repository with hooks, each a shell script."""
+def create_hub(path: Path, **hooks: str) -> Path:
+    """Create a bare repository with the given shell scripts as hooks."""
     subprocess.run(["git", "init", "-q", "--bare", str(path)], check=True)
     for name, script in hooks.items():
         file = path / "hooks" / name.replace("_", "-")
@@ -47,34 +47,37 @@ def hub(path: Path, **hooks: str) -> Path:
 
 
 class Device:
-    """A repository with a store, and the ledger as it is seen from there."""
+    """A repository with a store, and its view of the ledger."""
 
-    def __init__(self, folder: Path, url: str = "", clock: Callable[[], int] = now_ms) -> None:
-        self.folder = folder
-        self._outside = Runtime(now_ms=clock, entropy=os.urandom)
-        if not folder.exists():
-            self._make(url)
+    def __init__(self, directory: Path, url: str = "", clock: Callable[[], int] = now_ms) -> None:
+        self.directory = directory
+        self._runtime = Runtime(now_ms=clock, entropy=os.urandom)
+        if not directory.exists():
+            self._create_repository(url)
         self.space = self.open()
 
-    def _make(self, url: str) -> None:
-        folder = self.folder
-        folder.mkdir(parents=True)
-        git(folder, "init", "-q")
-        # The same in all devices of a test, and another one in each test: it names the project.
-        git(folder, "commit", "-q", "--allow-empty", "-m", str(folder.parent))
+    def _create_repository(self, url: str) -> None:
+        directory = self.directory
+        directory.mkdir(parents=True)
+        git(directory, "init", "-q")
+        # This commit identifies the project: it is equal on a test's devices and differs between
+        # tests.
+        git(directory, "commit", "-q", "--allow-empty", "-m", str(directory.parent))
         if url:
-            git(folder, "remote", "add", "origin", url)
-        ssh = folder / ".git" / "ssh"
+            git(directory, "remote", "add", "origin", url)
+        ssh = directory / ".git" / "ssh"
         ssh.write_text(SSH)
         ssh.chmod(0o755)
-        git(folder, "config", "ssh.variant", "simple")
-        git(folder, "config", "core.sshCommand", str(ssh))
-        initialise(find(str(folder), {}), self._outside)
+        git(directory, "config", "ssh.variant", "simple")
+        git(directory, "config", "core.sshCommand", str(ssh))
+        initialize_store(find_repository(str(directory), {}), self._runtime)
 
     def open(self) -> LocalSpace:
-        return LocalSpace(find(str(self.folder), os.environ), "main", FOLDS, self._outside)
+        return LocalSpace(
+            find_repository(str(self.directory), os.environ), "main", FOLDS, self._runtime
+        )
 
     @property
     def ledger(self) -> Ledger:
-        """The ledger as the settings have it now."""
-        return opening.find(self.space)
+        """The ledger according to the current settings."""
+        return opening.open_ledger(self.space)

@@ -1,4 +1,4 @@
-"""The trial of a git host passes honest ones, and names what lying ones do."""
+"""The host probe passes correct git hosts and identifies the faults of incorrect ones."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import git
-from tests.ledger.places import Device, hub
+from tests.ledger.places import Device, create_hub
 
-from waggle.faces.machine import outside
+from waggle.faces.machine import create_runtime
 from waggle.ledger import opening
-from waggle.ledger.judge import Access, judge
-from waggle.ops.call import Call
+from waggle.ledger.judge import Access, find_violations
+from waggle.ops.call import Context
 from waggle.ops.device.doctor import Examined, doctor
 
 SECONDS = 3
-PATIENCE_S = 60
-LIED = {"error", "warning"}
-LIARS = {
+TIMEOUT_S = 60
+FAILURE_SEVERITIES = {"error", "warning"}
+FAULTY_HOSTS = {
     "both won": """
 case "$2" in git-receive-pack*)
     copy=$(mktemp -d "$hub-XXXXXX"); cp -r "$hub/." "$copy"; sleep 0.3
@@ -46,21 +46,23 @@ case "$2" in git-receive-pack*)
 *) git upload-pack "$hub" ;;
 esac""",
 }
-"""Hosts behind ssh, by what the trial says of them: one without a lock, one that shows a copy which
-is a second behind, and one that forgets."""
+"""Faulty ssh hosts, keyed by the text that the probe reports for them.
+
+One has no lock, one serves a copy that is a second behind, and one loses refs.
+"""
 LOSES_ANSWERS = '[ "$1" != committed ] || [ $(($$ % 3)) -gt 0 ] || kill -9 $PPID'
-LIMITS = """
+RATE_LIMIT_HOOK = """
 [ "$(git for-each-ref refs/waggle-trial | wc -l)" -lt 2 ] && exit
 echo "rate limit exceeded; try again in 2 seconds"
 exit 1"""
 
 
-def examined(device: Device, told: Callable[[str], None] = print) -> Examined:
-    call = Call(
-        cwd=str(device.folder),
+def run_probe(device: Device, report_progress: Callable[[str], None] = print) -> Examined:
+    call = Context(
+        cwd=str(device.directory),
         environ=os.environ,
-        outside=outside(),
-        listen=lambda event: told(event.message or ""),
+        runtime=create_runtime(),
+        on_event=lambda event: report_progress(event.message or ""),
     )
     try:
         return doctor(call, remote=("origin",), minutes=SECONDS / 60)
@@ -68,82 +70,90 @@ def examined(device: Device, told: Callable[[str], None] = print) -> Examined:
         call.close()
 
 
-def said(found: Examined) -> str:
-    return "\n".join(f"{one.severity}: {one.what}" for one in found.diagnoses)
+def format_diagnoses(report: Examined) -> str:
+    return "\n".join(f"{item.severity}: {item.what}" for item in report.diagnoses)
 
 
-def scratch(at: Path) -> str:
-    return git(at, "for-each-ref", "refs/waggle-trial")
+def list_scratch_refs(hub_path: Path) -> str:
+    return git(hub_path, "for-each-ref", "refs/waggle-trial")
 
 
-def test_an_honest_host_passes(memory: Path) -> None:
-    at = hub(memory / "hub.git")
-    device, told = Device(memory / "one", str(at)), list[str]()
-    found = examined(device, told.append)
-    assert found.healthy, said(found)
-    assert "none vanished, no read was old" in said(found)
-    assert "races" in told[-1]
-    assert not scratch(at)
-    path = Path(found.diagnoses[-1].what.split(" has each")[0])
+def test_correct_host_passes(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git")
+    device, progress = Device(tmpfs_path / "one", str(hub_path)), list[str]()
+    report = run_probe(device, progress.append)
+    assert report.healthy, format_diagnoses(report)
+    assert "none vanished, no read was old" in format_diagnoses(report)
+    assert "races" in progress[-1]
+    assert not list_scratch_refs(hub_path)
+    path = Path(report.diagnoses[-1].what.split(" has each")[0])
     history = [Access(**json.loads(row)) for row in path.read_text().splitlines()]
-    assert {one.does for one in history} == {"read", "write"}
-    assert judge(history) == []
+    assert {item.does for item in history} == {"read", "write"}
+    assert find_violations(history) == []
 
 
-def test_lost_answers_are_no_lies(memory: Path) -> None:
-    at = hub(memory / "hub.git", reference_transaction=LOSES_ANSWERS)
-    found = examined(Device(memory / "one", str(at)))
-    assert "both won" not in said(found)
-    assert "vanished " not in said(found)
+def test_lost_responses_are_not_faults(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git", reference_transaction=LOSES_ANSWERS)
+    report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
+    assert "both won" not in format_diagnoses(report)
+    assert "vanished " not in format_diagnoses(report)
 
 
-def liar(folder: Path, lie: str) -> Device:
-    """Give a device whose remote is such a host."""
-    at = hub(folder / "hub.git")
-    device = Device(folder / "one", f"ssh://host{at}")
-    script = f"#!/bin/sh\nhub='{at}'\n{LIARS[lie]}\n"
-    (device.folder / ".git" / "ssh").write_text(script, encoding="utf-8")
+def create_device_with_faulty_host(directory: Path, fault: str) -> Device:
+    """Return a device whose remote has the given fault."""
+    hub_path = create_hub(directory / "hub.git")
+    device = Device(directory / "one", f"ssh://host{hub_path}")
+    script = f"#!/bin/sh\nhub='{hub_path}'\n{FAULTY_HOSTS[fault]}\n"
+    (device.directory / ".git" / "ssh").write_text(script, encoding="utf-8")
     return device
 
 
-def test_a_ledger_waits_for_what_a_host_shows_late(memory: Path) -> None:
-    device = liar(memory, "s old")
-    ledger = opening.begin(device.space)
+def test_ledger_waits_for_a_host_that_serves_stale_refs(tmpfs_path: Path) -> None:
+    device = create_device_with_faulty_host(tmpfs_path, "s old")
+    ledger = opening.init_ledger(device.space)
     for number in range(3):
         ledger.put("lock/x", b"%d" % number, b"%d" % (number - 1) if number else None)
-        assert ledger.look("") == {"lock/x": b"%d" % number}
+        assert ledger.fetch_values("") == {"lock/x": b"%d" % number}
     device.space.close()
 
 
-@pytest.mark.parametrize("lie", LIARS)
-def test_a_lying_host_is_found_out(lie: str, memory: Path) -> None:
-    found = examined(liar(memory, lie))
-    assert found.healthy == (lie == "s old"), said(found)  # a ledger waits for it
-    errors = [one.what for one in found.diagnoses if one.code == "trial" and one.severity in LIED]
-    assert lie in errors[-1], said(found)
-    assert len(errors) == 1 or lie == "vanished", errors  # where nothing stands, both can write
+@pytest.mark.parametrize("fault", FAULTY_HOSTS)
+def test_faulty_host_is_detected(fault: str, tmpfs_path: Path) -> None:
+    report = run_probe(create_device_with_faulty_host(tmpfs_path, fault))
+    assert report.healthy == (fault == "s old"), format_diagnoses(
+        report
+    )  # a ledger waits for stale refs
+    errors = [
+        item.what
+        for item in report.diagnoses
+        if item.code == "trial" and item.severity in FAILURE_SEVERITIES
+    ]
+    assert fault in errors[-1], format_diagnoses(report)
+    assert len(errors) == 1 or fault == "vanished", (
+        errors
+    )  # if the ref vanishes, both writers can succeed
 
 
-def test_a_host_that_wants_a_pause_gets_it_and_was_hardly_judged(memory: Path) -> None:
-    at = hub(memory / "hub.git", pre_receive=LIMITS)
-    found = examined(Device(memory / "one", str(at)))
-    assert "1 times it asked for a pause" in said(found)
-    assert "that says little" in said(found)
-    assert "stays at the remote" in said(found)
+def test_rate_limit_is_honored_and_reported_as_inconclusive(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git", pre_receive=RATE_LIMIT_HOOK)
+    report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
+    assert "1 times it asked for a pause" in format_diagnoses(report)
+    assert "that says little" in format_diagnoses(report)
+    assert "stays at the remote" in format_diagnoses(report)
 
 
-def test_the_next_doctor_deletes_what_a_killed_trial_left(memory: Path) -> None:
-    at = hub(memory / "hub.git")
-    device = Device(memory / "one", str(at))
+def test_next_doctor_deletes_the_refs_of_a_killed_probe(tmpfs_path: Path) -> None:
+    hub_path = create_hub(tmpfs_path / "hub.git")
+    device = Device(tmpfs_path / "one", str(hub_path))
     argv = [sys.executable, "-m", "waggle", "doctor", "--remote", "origin", "--minutes", "9"]
-    with subprocess.Popen(argv, cwd=device.folder, stdout=subprocess.PIPE) as trial:
-        deadline = time.monotonic() + PATIENCE_S
-        while not scratch(at):
+    with subprocess.Popen(argv, cwd=device.directory, stdout=subprocess.PIPE) as probe:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not list_scratch_refs(hub_path):
             assert time.monotonic() < deadline
-            assert trial.poll() is None
-        trial.kill()
-    assert scratch(at)
-    call = Call(cwd=str(device.folder), environ=os.environ, outside=outside())
+            assert probe.poll() is None
+        probe.kill()
+    assert list_scratch_refs(hub_path)
+    call = Context(cwd=str(device.directory), environ=os.environ, runtime=create_runtime())
     doctor(call)
     call.close()
-    assert not scratch(at)
+    assert not list_scratch_refs(hub_path)

@@ -1,4 +1,4 @@
-"""A store that a program opens."""
+"""Fixtures that open a store through the Python API."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from pathlib import Path
 
 import jedi
 import pytest
-from tests.race.conftest import field, real
+from tests.race.conftest import subprocess_workspace, workspace
 
 import waggle
 
-__all__ = ["field", "real"]
+__all__ = ["workspace", "subprocess_workspace"]
 
 
 @pytest.fixture
@@ -28,6 +28,6 @@ def space(top: Path) -> Iterator[waggle.Space]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _own_cache(tmp_path_factory: pytest.TempPathFactory) -> None:
-    """Jedi reads what another test's process is still writing."""
+def _isolate_jedi_cache(tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Give Jedi its own cache, or it may read one that another test process is writing."""
     jedi.settings.cache_directory = str(tmp_path_factory.mktemp("jedi"))

@@ -1,4 +1,4 @@
-"""Errors speak of what their reader has: of Python to a program."""
+"""Errors raised by the Python API use Python syntax."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import waggle
-from waggle.faces.python_words import as_python
+from waggle.faces.python_words import format_python_call
 
 
 @pytest.mark.parametrize(
@@ -24,11 +24,11 @@ from waggle.faces.python_words import as_python
         ("waggle choose --json", "waggle choose --json"),
     ],
 )
-def test_a_command_is_a_call_where_there_is_one(command: str, call: str) -> None:
-    assert as_python(command) == call
+def test_command_line_is_translated_to_python_call(command: str, call: str) -> None:
+    assert format_python_call(command) == call
 
 
-def test_errors_speak_of_arguments_and_calls(space: waggle.Space, top: Path) -> None:
+def test_errors_mention_python_arguments(space: waggle.Space, top: Path) -> None:
     space.publish(space.task.add("name the bees"), text="Bea", by="ann")
     with pytest.raises(waggle.UsageError) as caught:
         space.vote("ann")
@@ -39,7 +39,7 @@ def test_errors_speak_of_arguments_and_calls(space: waggle.Space, top: Path) -> 
     assert "--" not in caught.value.message + caught.value.next_step
 
 
-def test_the_next_step_after_a_doubtful_effect_can_be_pasted(space: waggle.Space) -> None:
+def test_hint_for_in_doubt_effect_is_runnable_python(space: waggle.Space) -> None:
     def ship() -> None:
         raise OSError("no answer")
 
@@ -50,5 +50,5 @@ def test_the_next_step_after_a_doubtful_effect_can_be_pasted(space: waggle.Space
         space.once(key, ship)
     call, other = caught.value.next_step.split("`")[1::2]
     assert (call, other) == (f"space.effects.resolve({key!r}, done=True)", "not_done=True")
-    eval(call, {"space": space})  # noqa: S307 - it is ours
+    eval(call, {"space": space})  # noqa: S307 - waggle generated it
     assert space.once(key, ship) is None

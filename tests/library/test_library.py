@@ -1,4 +1,4 @@
-"""Waggle as the part of another program: threads, event loops, processes, notebooks."""
+"""waggle embedded in another program: threads, event loops, forks and notebooks."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from weakref import WeakSet
 import anyio
 import psutil
 import pytest
-from tests.race.field import FIX, PATIENCE_S, TEST, Field, until
+from tests.race.field import FIX, TEST, WAIT_TIMEOUT_S, Workspace, wait_until
 
 import waggle
 from waggle.faces import forking
@@ -29,12 +29,12 @@ from waggle.shapes import TaskAdd
 
 
 @pytest.fixture(autouse=True)
-def _alone(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let no space count as open that an earlier test of this process has not closed."""
-    monkeypatch.setattr("waggle.space._OPEN.here", WeakSet())
+def _forget_open_spaces(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Ignore any space that an earlier test in this process left open."""
+    monkeypatch.setattr("waggle.space._OPEN_SPACES.here", WeakSet())
 
 
-def test_a_space_is_used_from_any_thread_and_by_several_at_once(space: waggle.Space) -> None:
+def test_space_can_be_used_from_many_threads(space: waggle.Space) -> None:
     async def program() -> str | None:
         task = (await asyncio.to_thread(space.task.add, "name the bees")).task.id
         await asyncio.to_thread(space.publish, task, text="Bea", by="ann")
@@ -44,8 +44,8 @@ def test_a_space_is_used_from_any_thread_and_by_several_at_once(space: waggle.Sp
         return winner.author if winner else None
 
     def trip(name: str) -> str:
-        with space.saga(name) as one:
-            return one.step("book", lambda: space.task.add(name).task.title)
+        with space.saga(name) as saga:
+            return saga.step("book", lambda: space.task.add(name).task.title)
 
     assert asyncio.run(program()) == "ann"
     with ThreadPoolExecutor(8) as others:
@@ -54,21 +54,21 @@ def test_a_space_is_used_from_any_thread_and_by_several_at_once(space: waggle.Sp
         others.submit(space.seal).result()
         assert others.submit(space.digest).result() == space.digest()
         others.submit(space.close).result()
-    assert not stores_open()
+    assert not count_open_stores()
 
 
-def stores_open() -> int:
-    """Count how often this process has a store open."""
-    return sum(one.path.endswith("/journal.db") for one in psutil.Process().open_files())
+def count_open_stores() -> int:
+    """Return how many times this process has a store open."""
+    return sum(file.path.endswith("/journal.db") for file in psutil.Process().open_files())
 
 
 def test_a_forked_process_does_not_use_the_files_of_its_parent(space: waggle.Space) -> None:
-    """SQLite's locks do not come along, and databases have been damaged so."""
+    """SQLite locks are not inherited, and sharing a connection can corrupt the database."""
 
     def add() -> None:
-        before = stores_open()
+        before = count_open_stores()
         space.task.add("name the bees")
-        os._exit(stores_open() - before)
+        os._exit(count_open_stores() - before)
 
     child = get_context("fork").Process(target=add)
     child.start()
@@ -77,86 +77,86 @@ def test_a_forked_process_does_not_use_the_files_of_its_parent(space: waggle.Spa
     assert [task.title for task in space.tasks().tasks] == ["name the bees"]
 
 
-def forked(work: Callable[[], object]) -> int:
-    """Exit status of a forked process that does some work; it fails if that hangs."""
+def run_forked(work: Callable[[], object]) -> int:
+    """Run `work` in a forked process and return its exit status. A hang counts as failure."""
 
-    def limited() -> None:
-        signal.alarm(int(PATIENCE_S))
+    def run_with_timeout() -> None:
+        signal.alarm(int(WAIT_TIMEOUT_S))
         work()
 
-    child = get_context("fork").Process(target=limited)
+    child = get_context("fork").Process(target=run_with_timeout)
     child.start()
     child.join()
     assert child.exitcode is not None
     return child.exitcode
 
 
-def test_what_a_forked_process_writes_is_kept_though_its_parent_closes(
-    top: Path, space: waggle.Space
-) -> None:
-    """Whoever closes a store last clears its log away, and must see that others have it open."""
+def test_forked_writes_survive_parent_closing(top: Path, space: waggle.Space) -> None:
+    """The last process to close a store deletes its WAL, so it must see the child's lock."""
     space.task.add("before")
     context = get_context("fork")
-    went, came = context.Event(), context.Event()
+    parent_closed, child_started = context.Event(), context.Event()
 
     def work() -> None:
         space.task.add("first")
-        came.set()
-        went.wait(PATIENCE_S)
+        child_started.set()
+        parent_closed.wait(WAIT_TIMEOUT_S)
         space.task.add("last")
 
     child = context.Process(target=work)
     child.start()
-    assert came.wait(PATIENCE_S)
+    assert child_started.wait(WAIT_TIMEOUT_S)
     space.close()
     with waggle.open(top) as other:
         assert len(other.task.list().tasks) == 2
-    went.set()
+    parent_closed.set()
     child.join()
     with waggle.open(top) as other:
-        assert [one.title for one in other.task.list().tasks] == ["before", "first", "last"]
+        assert [task.title for task in other.task.list().tasks] == ["before", "first", "last"]
 
 
-def test_a_program_forks_while_its_threads_open_use_and_close_spaces(
+def test_fork_is_safe_while_threads_use_spaces(
     top: Path, space: waggle.Space, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(forking, "WAIT_S", PATIENCE_S)  # a busy machine takes its time
+    monkeypatch.setattr(forking, "WAIT_S", WAIT_TIMEOUT_S)  # allow for a busy machine
     ended = threading.Event()
 
     def write() -> None:
         while not ended.is_set():
             space.fact.add("a", "b", "c")
 
-    def look() -> None:
+    def open_and_read() -> None:
         while not ended.is_set():
             with waggle.open(top) as other:
                 other.task.list()
 
     with ThreadPoolExecutor(4) as threads:
-        working = [threads.submit(work) for work in (write, look, look, look)]
+        working = [
+            threads.submit(work) for work in (write, open_and_read, open_and_read, open_and_read)
+        ]
         try:
-            found = [forked(partial(space.fact.add, "forks", str(n), "x")) for n in range(20)]
+            statuses = [
+                run_forked(partial(space.fact.add, "forks", str(n), "x")) for n in range(20)
+            ]
         finally:
             ended.set()
-        assert [one.result() for one in working] == [None] * 4
-    assert found == [0] * 20
+        assert [future.result() for future in working] == [None] * 4
+    assert statuses == [0] * 20
     assert len(space.fact.get("forks").registers) == 20
 
 
-def test_a_process_that_was_forked_within_a_call_is_told(space: waggle.Space) -> None:
+def test_fork_during_a_call_raises_in_the_child(space: waggle.Space) -> None:
     def work() -> None:
         with pytest.raises(waggle.EnvironmentError, match="forked while a space was in use"):
             space.task.add("x")
 
     with space.lock("one"):
-        assert forked(work) == 0
-    assert forked(partial(space.task.add, "x")) == 0
+        assert run_forked(work) == 0
+    assert run_forked(partial(space.task.add, "x")) == 0
 
 
-def test_a_repository_that_is_cloned_anew_in_its_place_is_written_to(
-    top: Path, space: waggle.Space
-) -> None:
-    """Into the files of the old one anything can be written, and nobody ever reads it."""
+def test_recreated_repository_is_reopened(top: Path, space: waggle.Space) -> None:
+    """Writes to the deleted files would succeed, but nothing would ever read them."""
     space.task.add("gone")
     shutil.rmtree(top / ".git")
     subprocess.run(["git", "init", "-q", str(top)], check=True)
@@ -167,7 +167,7 @@ def test_a_repository_that_is_cloned_anew_in_its_place_is_written_to(
         assert [task.title for task in other.tasks().tasks] == ["name the bees"]
 
 
-def test_a_closed_space_says_so_in_every_thread(space: waggle.Space) -> None:
+def test_closed_space_raises_in_every_thread(space: waggle.Space) -> None:
     space.close()
     with ThreadPoolExecutor(1) as other:
         for call in (space.status, other.submit(space.status).result):
@@ -175,10 +175,10 @@ def test_a_closed_space_says_so_in_every_thread(space: waggle.Space) -> None:
                 call()
 
 
-def test_the_path_that_a_program_names_is_where_it_writes(
+def test_explicit_path_overrides_git_dir_and_later_chdir(
     top: Path, space: waggle.Space, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In a git hook, too; and wherever the program goes meanwhile."""
+    """Git hooks set GIT_DIR, and a program may change its working directory at any time."""
     other = top / "other"
     subprocess.run(["git", "init", "-q", str(other)], check=True)
     monkeypatch.setenv("GIT_DIR", str(top / ".git"))
@@ -192,14 +192,14 @@ def test_the_path_that_a_program_names_is_where_it_writes(
         waggle.open()
 
 
-def test_what_needs_a_terminal_is_no_method(space: waggle.Space) -> None:
-    """`mcp` would take the host's standard output away."""
+def test_terminal_only_commands_are_not_methods(space: waggle.Space) -> None:
+    """`mcp` would take over the host program's stdout."""
     assert {"mcp", "race", "up", "demo", "completion"}.isdisjoint(dir(space))
     with pytest.raises(AttributeError, match=r"use `await waggle.race\(\)`"):
         space.race("make the tests pass")  # type: ignore[attr-defined]
 
 
-def test_a_node_that_cannot_start_leaves_no_file_open(top: Path) -> None:
+def test_failed_daemon_start_leaks_no_files(top: Path) -> None:
     async def program() -> int:
         with pytest.raises(waggle.WaggleError, match="it has no commits"):
             async with waggle.open(top, init=True):
@@ -209,7 +209,7 @@ def test_a_node_that_cannot_start_leaves_no_file_open(top: Path) -> None:
     assert asyncio.run(program()) == asyncio.run(program())
 
 
-def test_the_space_is_the_one_that_commands_use(
+def test_default_space_matches_the_cli(
     top: Path, space: waggle.Space, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert space.name == "main"
@@ -218,9 +218,7 @@ def test_the_space_is_the_one_that_commands_use(
         assert named.name == "reviews"
 
 
-def test_what_others_write_is_followed_without_a_node_until_the_end(
-    top: Path, space: waggle.Space
-) -> None:
+def test_follow_yields_other_writers_entries_without_daemon(top: Path, space: waggle.Space) -> None:
     async def program() -> list[str]:
         titles = []
         entries = space.follow()
@@ -234,13 +232,13 @@ def test_what_others_write_is_followed_without_a_node_until_the_end(
         command = [sys.executable, "-m", "waggle", "task", "add", "name the bees"]
         other = await asyncio.create_subprocess_exec(*command, cwd=top)
         await other.wait()
-        await asyncio.wait_for(follow(), PATIENCE_S)
+        await asyncio.wait_for(follow(), WAIT_TIMEOUT_S)
         return titles
 
     assert asyncio.run(program()) == ["name the bees"]
 
 
-def test_arguments_are_what_python_has(top: Path, space: waggle.Space) -> None:
+def test_arguments_accept_python_types(top: Path, space: waggle.Space) -> None:
     (top / "names.txt").write_text("Bea\n")
     task = space.task.add("name the bees").task
     space.publish(task.id, file=Path("names.txt"), by="ann")
@@ -250,24 +248,26 @@ def test_arguments_are_what_python_has(top: Path, space: waggle.Space) -> None:
         space.publish(7, text="Bea")  # type: ignore[arg-type]
 
 
-def test_results_are_arguments_and_never_mean_another_task(space: waggle.Space) -> None:
+def test_result_objects_are_unambiguous_arguments(space: waggle.Space) -> None:
     first = space.task.add("name the bees")
-    ours = space.publish(first, text="Bea", by="ann")
+    first_result = space.publish(first, text="Bea", by="ann")
     second = space.task.add("name the wasps", depends=[first])
-    theirs = space.publish(second.task, text="Vic", by="ann")
+    second_result = space.publish(second.task, text="Vic", by="ann")
     assert second.task.id != first.task.id
-    assert space.vote("ann", up=True, by="bob").candidate == theirs.candidate.id, "the newest one's"
+    assert space.vote("ann", up=True, by="bob").candidate == second_result.candidate.id, (
+        "the newest one's"
+    )
     choice = space.choose(first)
-    for named in (ours, ours.candidate, choice, choice.winner):
+    for named in (first_result, first_result.candidate, choice, choice.winner):
         assert named is not None
-        assert space.vote(named, up=True, by="eve").candidate == ours.candidate.id
+        assert space.vote(named, up=True, by="eve").candidate == first_result.candidate.id
     assert space.diff(first).diff == space.diff(choice).diff == "Bea"
-    assert space.show(ours).candidates[0].id == ours.candidate.id
+    assert space.show(first_result).candidates[0].id == first_result.candidate.id
     assert space.task.done(first, result=choice).task.id == first.task.id
 
 
-def test_what_a_result_has_not_is_no_argument(space: waggle.Space) -> None:
-    """Without a candidate, None would mean the newest task's winner."""
+def test_result_without_winner_is_rejected_as_argument(space: waggle.Space) -> None:
+    """Passing None through would select the newest task's winner."""
     space.publish(space.task.add("name the wasps"), text="Vic", by="ann")
     nothing = space.choose(space.task.add("name the bees"))
     assert nothing.winner is None
@@ -279,8 +279,8 @@ def test_what_a_result_has_not_is_no_argument(space: waggle.Space) -> None:
         space.vote(nothing.winner, up=True)  # type: ignore[arg-type]
 
 
-def test_not_up_is_down(space: waggle.Space) -> None:
-    """A program votes as it found: `up=passed`."""
+def test_up_false_votes_down(space: waggle.Space) -> None:
+    """A program can pass its finding directly: `up=passed`."""
     space.task.add("name the bees")
     space.publish(text="Bea", by="ann")
     assert [space.vote("ann", up=passed, by="bob").score for passed in (True, False)] == [100, 0]
@@ -289,7 +289,7 @@ def test_not_up_is_down(space: waggle.Space) -> None:
         space.vote("ann", up=True, down=True, by="bob")
 
 
-def test_who_acts_has_a_model(space: waggle.Space) -> None:
+def test_acting_agent_keeps_its_model(space: waggle.Space) -> None:
     ann = waggle.Agent(name="ann", model="large", vendor="hive", session="s1")
 
     async def program() -> waggle.Entry:
@@ -300,7 +300,7 @@ def test_who_acts_has_a_model(space: waggle.Space) -> None:
     assert asyncio.run(program()).by == ann
 
 
-def test_a_notebook_completes_and_explains(space: waggle.Space) -> None:
+def test_notebooks_get_completion_and_help(space: waggle.Space) -> None:
     assert {"open", "race", "Space"} <= set(dir(waggle))
     assert {"task", "import_", "close", "follow"} <= set(dir(space))
     assert str(inspect.signature(space.task.release)) == (
@@ -317,11 +317,13 @@ def test_a_notebook_completes_and_explains(space: waggle.Space) -> None:
     assert repr(space).startswith("waggle.open('/")
 
 
-def test_a_race_has_ended_when_its_scope_has(field: Field, monkeypatch: pytest.MonkeyPatch) -> None:
-    """AnyIO's scopes, which many web frameworks use, cancel until the task has left them."""
-    for name, value in field.env.items():
+def test_race_has_ended_when_its_cancel_scope_exits(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """AnyIO scopes, which many web frameworks use, keep cancelling until the task exits."""
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
-    agent = field.agent("slow", field.wait("never"))
+    agent = workspace.write_agent("slow", workspace.wait_script("never"))
 
     async def program() -> None:
         with anyio.CancelScope() as scope:
@@ -331,44 +333,48 @@ def test_a_race_has_ended_when_its_scope_has(field: Field, monkeypatch: pytest.M
                     loop.call_soon_threadsafe(scope.cancel)
 
             loop = asyncio.get_running_loop()
-            await waggle.race("go", agents=agent, test=TEST, path=field.top, listen=listen)
+            await waggle.race(
+                "go", agents=agent, test=TEST, path=workspace.repo_root, listen=listen
+            )
         assert scope.cancelled_caught
-        assert not field.runs("slow")
+        assert not workspace.is_agent_running("slow")
 
     anyio.run(program)
 
 
-def test_a_check_ends_with_its_space(field: Field, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Or else a program could not end before its tests: a loop waits for its threads."""
-    for name, value in field.env.items():
+def test_closing_space_stops_running_check(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise a program could not exit before its tests: a loop waits for its threads."""
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
-    test = field.agent("slow", field.wait("never"))
-    with ThreadPoolExecutor(1) as other, waggle.open(field.top, init=True) as space:
+    test = workspace.write_agent("slow", workspace.wait_script("never"))
+    with ThreadPoolExecutor(1) as other, waggle.open(workspace.repo_root, init=True) as space:
         space.task.add("make the test pass")
-        field.write({"calc.py": FIX})
+        workspace.write({"calc.py": FIX})
         candidate = space.publish(by="ann").candidate.id
         checking = other.submit(space.check, candidate, test=test)
-        until(lambda: field.runs("slow"), "the test runs")
+        wait_until(lambda: workspace.is_agent_running("slow"), "the test runs")
         space.close()
         with pytest.raises(waggle.WaggleError, match="closed before") as caught:
-            checking.result(PATIENCE_S)
+            checking.result(WAIT_TIMEOUT_S)
     assert caught.value.code == "interrupted"
-    assert not field.runs("slow")
+    assert not workspace.is_agent_running("slow")
 
 
-@pytest.mark.parametrize("begun", [False, True])
-def test_a_race_that_nobody_waits_for_stops_and_can_go_on(
-    field: Field, monkeypatch: pytest.MonkeyPatch, *, begun: bool
+@pytest.mark.parametrize("has_started", [False, True])
+def test_cancelled_race_stops_and_can_be_resumed(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch, *, has_started: bool
 ) -> None:
-    for name, value in field.env.items():
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
-    mended = f"open('calc.py', 'w').write({FIX!r})\n"
-    agent = field.agent("slow", field.wait("go") + mended)
-    trouble: list[dict[str, Any]] = []
+    fix_code = f"open('calc.py', 'w').write({FIX!r})\n"
+    agent = workspace.write_agent("slow", workspace.wait_script("go") + fix_code)
+    loop_errors: list[dict[str, Any]] = []
 
     async def program() -> waggle.RaceResult:
         loop = asyncio.get_running_loop()
-        loop.set_exception_handler(lambda _loop, context: trouble.append(context))
+        loop.set_exception_handler(lambda _loop, context: loop_errors.append(context))
         started = asyncio.Event()
 
         def listen(event: waggle.Event) -> None:
@@ -376,28 +382,30 @@ def test_a_race_that_nobody_waits_for_stops_and_can_go_on(
                 loop.call_soon_threadsafe(started.set)
 
         race = asyncio.create_task(
-            waggle.race("go", agents=agent, test=TEST, path=field.top, listen=listen)
+            waggle.race("go", agents=agent, test=TEST, path=workspace.repo_root, listen=listen)
         )
-        await (started.wait() if begun else asyncio.sleep(0))
+        await (started.wait() if has_started else asyncio.sleep(0))
         race.cancel()
         with pytest.raises(asyncio.CancelledError):
             await race
-        field.go("go")
-        return await waggle.race(resume=True, path=field.top)
+        workspace.unblock("go")
+        return await waggle.race(resume=True, path=workspace.repo_root)
 
     result = asyncio.run(program())
     assert result.winner is not None
     assert result.winner.author == "slow"
-    assert not trouble
+    assert not loop_errors
 
 
-def test_races_leave_the_threads_of_the_loop_to_others(
-    field: Field, monkeypatch: pytest.MonkeyPatch
+def test_races_do_not_occupy_the_default_executor(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A race takes hours, and a loop has few threads: a name server is asked in one, too."""
-    for name, value in field.env.items():
+    """A race takes hours, and the loop needs its few threads for work such as DNS lookups."""
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
-    agents = [field.agent(name, field.wait("never")) for name in ("one", "two")]
+    agents = [
+        workspace.write_agent(name, workspace.wait_script("never")) for name in ("one", "two")
+    ]
 
     async def program() -> None:
         loop, started = asyncio.get_running_loop(), asyncio.Semaphore(0)
@@ -409,33 +417,35 @@ def test_races_leave_the_threads_of_the_loop_to_others(
 
         races = [
             asyncio.create_task(
-                waggle.race("go", agents=agent, test=TEST, path=field.top, listen=listen)
+                waggle.race("go", agents=agent, test=TEST, path=workspace.repo_root, listen=listen)
             )
             for agent in agents
         ]
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             for _ in races:
                 await started.acquire()
-            await asyncio.to_thread(field.runs, "one")
+            await asyncio.to_thread(workspace.is_agent_running, "one")
             for race in races:
                 race.cancel()
             await asyncio.wait(races)
 
     asyncio.run(program())
-    assert not any(map(field.runs, ("one", "two")))
+    assert not any(map(workspace.is_agent_running, ("one", "two")))
 
 
-def test_an_error_in_a_listener_stops_the_race_and_comes_out(
-    field: Field, monkeypatch: pytest.MonkeyPatch
+def test_listener_error_stops_the_race_and_is_raised(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name, value in field.env.items():
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
 
     def listen(event: waggle.Event) -> None:
         if event.event == "started":
             raise KeyError("mine")
 
-    agent = field.agent("slow", field.wait("never"))
+    agent = workspace.write_agent("slow", workspace.wait_script("never"))
     with pytest.raises(KeyError, match="mine"):
-        asyncio.run(waggle.race("go", agents=agent, test=TEST, path=field.top, listen=listen))
-    assert not field.runs("slow")
+        asyncio.run(
+            waggle.race("go", agents=agent, test=TEST, path=workspace.repo_root, listen=listen)
+        )
+    assert not workspace.is_agent_running("slow")

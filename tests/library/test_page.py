@@ -1,4 +1,4 @@
-"""The page for programs, and the platform that stands on it: they run, and type checkers agree."""
+"""The Python examples in the docs and the example platform run and pass type checks."""
 
 from __future__ import annotations
 
@@ -10,48 +10,56 @@ from pathlib import Path
 from textwrap import indent
 
 import pytest
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 ROOT = Path(__file__).parent.parent.parent
 PLATFORM = ROOT / "examples" / "platform" / "service.py"
-BEFORE = """
+PREAMBLE = """
 import waggle
 
 def my_function(prompt: str) -> None: ...
 """
-AROUND = "\nasync def example_{}(space: waggle.Space, result: waggle.RaceResult) -> None:\n"
+FUNCTION_HEADER = (
+    "\nasync def example_{}(space: waggle.Space, result: waggle.RaceResult) -> None:\n"
+)
 
 
-def blocks(page: str) -> list[str]:
+def read_python_blocks(page: str) -> list[str]:
     return re.findall(r"```python\n(.*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
 
 
-def test_the_page_has_the_platform_as_it_is() -> None:
+def test_docs_include_the_current_platform_example() -> None:
     text = PLATFORM.read_text("utf-8")
-    assert blocks("docs/PYTHON.md")[-1] == text
+    assert read_python_blocks("docs/PYTHON.md")[-1] == text
     assert len(text.splitlines()) <= 100
 
 
 @pytest.mark.long
 def test_examples_pass_a_strict_type_checker(tmp_path: Path) -> None:
-    short = [*blocks("README.md"), *blocks("docs/PYTHON.md")[:-1]]
-    functions = [AROUND.format(n) + indent(text, "    ") for n, text in enumerate(short)]
-    (tmp_path / "examples.py").write_text("".join([BEFORE, *functions]))
+    short = [*read_python_blocks("README.md"), *read_python_blocks("docs/PYTHON.md")[:-1]]
+    functions = [FUNCTION_HEADER.format(n) + indent(text, "    ") for n, text in enumerate(short)]
+    (tmp_path / "examples.py").write_text("".join([PREAMBLE, *functions]))
     (tmp_path / "service.py").write_bytes(PLATFORM.read_bytes())
-    done = subprocess.run(
+    process = subprocess.run(
         [sys.executable, "-m", "mypy", "--strict", "examples.py", "service.py"],
         cwd=tmp_path, capture_output=True, text=True, check=False,
     )  # fmt: skip
-    assert done.returncode == 0, done.stdout
+    assert process.returncode == 0, process.stdout
 
 
 @pytest.mark.long
-def test_the_platform_serves_its_customers(field: Field) -> None:
-    done = subprocess.run(
-        [sys.executable, str(PLATFORM)], env=field.env, capture_output=True, text=True, check=False
+def test_the_platform_serves_its_customers(workspace: Workspace) -> None:
+    process = subprocess.run(
+        [sys.executable, str(PLATFORM)],
+        env=workspace.env,
+        capture_output=True,
+        text=True,
+        check=False,
     )
-    assert done.returncode == 0, done.stderr
-    news = [json.loads(line) for line in done.stdout.splitlines()]
-    accepted = [one for one in news if one["event"] == "accepted"]
-    assert {one["customer"] for one in accepted} == {"ann", "bob"}
-    assert {(one["author"], *one["changed"]) for one in accepted} == {("careful", "prices.py")}
+    assert process.returncode == 0, process.stderr
+    events = [json.loads(line) for line in process.stdout.splitlines()]
+    accepted = [event for event in events if event["event"] == "accepted"]
+    assert {event["customer"] for event in accepted} == {"ann", "bob"}
+    assert {(event["author"], *event["changed"]) for event in accepted} == {
+        ("careful", "prices.py")
+    }

@@ -1,4 +1,4 @@
-"""Races in a program: events as they come, functions as agents."""
+"""Races from Python: streaming events, and functions as agents."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable
 
 import pytest
-from tests.race.field import FIX, PATIENCE_S, TEST, Field
+from tests.race.field import FIX, TEST, WAIT_TIMEOUT_S, Workspace
 
 import waggle
 
@@ -35,18 +35,20 @@ def write():
 
 
 @pytest.fixture
-def program(field: Field, monkeypatch: pytest.MonkeyPatch) -> Field:
-    """A field whose user is this process."""
-    for name, value in field.env.items():
+def program(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> Workspace:
+    """Return a test repository whose environment is applied to this process."""
+    for name, value in workspace.env.items():
         monkeypatch.setenv(name, value)
-    return field
+    return workspace
 
 
-def test_events_come_one_by_one_and_the_result_after_them(
-    program: Field, caplog: pytest.LogCaptureFixture
+def test_events_are_streamed_before_the_result(
+    program: Workspace, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def platform() -> tuple[list[str], waggle.RaceResult]:
-        race = waggle.start_race("go", agents=program.fixer(), test=TEST, path=program.top)
+        race = waggle.start_race(
+            "go", agents=program.write_fixer(), test=TEST, path=program.repo_root
+        )
         names: list[str] = [event.event async for event in race]
         assert [event async for event in race] == []
         return names, await race
@@ -59,10 +61,10 @@ def test_events_come_one_by_one_and_the_result_after_them(
     assert "fixer: ended: done" in caplog.messages
 
 
-def test_a_race_stops_with_whoever_reads_its_events(program: Field) -> None:
+def test_cancelling_the_event_reader_stops_the_race(program: Workspace) -> None:
     async def platform() -> None:
-        agent = program.agent("slow", program.wait("never"))
-        race = waggle.start_race("go", agents=agent, test=TEST, path=program.top)
+        agent = program.write_agent("slow", program.wait_script("never"))
+        race = waggle.start_race("go", agents=agent, test=TEST, path=program.repo_root)
 
         async def read() -> None:
             async for event in race:
@@ -70,26 +72,26 @@ def test_a_race_stops_with_whoever_reads_its_events(program: Field) -> None:
                     reader.cancel()
 
         reader = asyncio.create_task(read())
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             await asyncio.wait({reader})
             with pytest.raises(asyncio.CancelledError):
                 await race
 
     asyncio.run(platform())
-    assert not program.runs("slow")
+    assert not program.is_agent_running("slow")
 
 
-def test_an_error_ends_the_events(program: Field) -> None:
+def test_an_error_ends_the_events(program: Workspace) -> None:
     async def platform() -> None:
-        async for _ in waggle.start_race("go", agents="there-is-none", path=program.top):
+        async for _ in waggle.start_race("go", agents="there-is-none", path=program.repo_root):
             pass
 
     with pytest.raises(waggle.EnvironmentError, match="no program there-is-none"):
         asyncio.run(platform())
 
 
-def test_functions_are_agents(program: Field, monkeypatch: pytest.MonkeyPatch) -> None:
-    package = program.folder / "platform" / "hive"
+def test_functions_are_agents(program: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
+    package = program.directory / "platform" / "hive"
     package.mkdir(parents=True)
     for name, text in (("__init__", ""), ("agents", MODULE), ("repairs", REPAIRS)):
         (package / f"{name}.py").write_text(text)
@@ -97,7 +99,9 @@ def test_functions_are_agents(program: Field, monkeypatch: pytest.MonkeyPatch) -
     from hive.agents import Team, lazy  # type: ignore[import-not-found]
 
     result = asyncio.run(
-        waggle.race("mend it", agents=[Team.careful, lazy], test=TEST, path=program.top)
+        waggle.race(
+            "mend it", agents=[Team.unsandboxed_args, lazy], test=TEST, path=program.repo_root
+        )
     )
     assert [(run.agent, run.status) for run in result.runs] == [
         ("careful", "done"), ("lazy", "empty"),
@@ -108,24 +112,24 @@ def test_functions_are_agents(program: Field, monkeypatch: pytest.MonkeyPatch) -
 
 class Bot:
     def work(self, prompt: str) -> None:
-        """Need an object, which another process does not have."""
+        """Stand for a bound method, whose instance another process does not have."""
 
 
 @functools.wraps(Bot)
 def wrapping(_prompt: str) -> None:
-    """Go by another one's name."""
+    """Stand for a function that reports another object's name."""
 
 
 @pytest.mark.parametrize("agent", [lambda _: None, Bot().work, wrapping])
-def test_what_another_process_cannot_find_is_no_agent(
-    program: Field, agent: Callable[[str], None]
+def test_unimportable_function_is_rejected_as_agent(
+    program: Workspace, agent: Callable[[str], None]
 ) -> None:
     with pytest.raises(waggle.InvalidError, match="another process cannot find"):
-        asyncio.run(waggle.race("go", agents=agent, path=program.top))
+        asyncio.run(waggle.race("go", agents=agent, path=program.repo_root))
 
 
-def test_a_script_races_its_own_functions(program: Field) -> None:
-    script = program.folder / "own.py"
+def test_a_script_races_its_own_functions(program: Workspace) -> None:
+    script = program.directory / "own.py"
     script.write_text(
         "import asyncio, waggle\n\n"
         f"def mend(prompt):\n    open('calc.py', 'w').write({FIX!r})\n\n"
@@ -133,7 +137,11 @@ def test_a_script_races_its_own_functions(program: Field) -> None:
         f"    result = asyncio.run(waggle.race('go', agents=mend, test={TEST!r}))\n"
         "    print(result.winner.author)\n"
     )
-    done = subprocess.run(
-        [sys.executable, str(script)], cwd=program.top, capture_output=True, text=True, check=False
+    process = subprocess.run(
+        [sys.executable, str(script)],
+        cwd=program.repo_root,
+        capture_output=True,
+        text=True,
+        check=False,
     )
-    assert done.stdout == "mend\n", done.stderr
+    assert process.stdout == "mend\n", process.stderr

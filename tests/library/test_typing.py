@@ -1,4 +1,4 @@
-"""What a program's author is told: by the editor, by the type checker, by the values' own types."""
+"""What editors, type checkers and result types offer to a Python programmer."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 import waggle
 from waggle import shapes
-from waggle.base.shape import Shape
+from waggle.base.shape import Model
 
 
 @pytest.mark.parametrize(
@@ -23,17 +23,17 @@ from waggle.base.shape import Shape
     ],
 )
 def test_editors_complete_what_is_typed(typed: str, offered: set[str]) -> None:
-    found = jedi.Script(f"import waggle\n{typed}").complete()
-    assert offered <= {one.name for one in found}
+    completions = jedi.Script(f"import waggle\n{typed}").is_remote_complete()
+    assert offered <= {completion.name for completion in completions}
 
 
-def test_every_value_that_programs_meet_can_be_written_as_json() -> None:
+def test_every_public_type_is_serializable() -> None:
     kinds = [getattr(shapes, name) for name in shapes.__all__]
     kinds += [waggle.RaceResult, waggle.Event, waggle.Entry, waggle.Agent]
-    assert [kind for kind in kinds if not issubclass(kind, (Shape, dict))] == []
+    assert [kind for kind in kinds if not issubclass(kind, (Model, dict))] == []
 
 
-def test_a_result_is_written_as_the_command_prints_it(space: waggle.Space) -> None:
+def test_to_dict_matches_cli_json(space: waggle.Space) -> None:
     task = space.task.add("name the bees").task
     choice = space.choose(task.id)
     assert json.loads(json.dumps(choice.to_dict())) == msgspec.to_builtins(choice)

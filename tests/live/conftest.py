@@ -1,4 +1,4 @@
-"""Nodes on the live path, and a folder with a short name for their sockets."""
+"""Fixtures for live sync: peer processes, and a directory with a short path for their sockets."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ import tempfile
 from collections.abc import Iterator
 
 import pytest
-from tests.live.nodes import Nodes
+from tests.live.nodes import PeerGroup
 
 
 @pytest.fixture
-def meeting() -> Iterator[str]:
-    """A folder with a short path: pytest's own are too long for a socket's name."""
-    folder = tempfile.mkdtemp(prefix="waggle-")
-    yield folder
-    shutil.rmtree(folder)
+def discovery_dir() -> Iterator[str]:
+    """Yield a directory with a short path, because pytest's are too long for a socket."""
+    directory = tempfile.mkdtemp(prefix="waggle-")
+    yield directory
+    shutil.rmtree(directory)
 
 
 @pytest.fixture
-def nodes(meeting: str) -> Iterator[Nodes]:
-    """Nodes in processes of their own; whatever is left of them is killed at the end."""
-    nodes = Nodes(meeting)
+def nodes(discovery_dir: str) -> Iterator[PeerGroup]:
+    """Yield a group of peer processes, and kill those that remain at the end."""
+    nodes = PeerGroup(discovery_dir)
     yield nodes
-    nodes.end()
+    nodes.close()

@@ -1,4 +1,4 @@
-"""Starting nodes in processes of their own, and waiting for what they say."""
+"""Start live sync peers in their own processes, and wait for their events."""
 
 from __future__ import annotations
 
@@ -17,86 +17,88 @@ import msgspec
 from waggle.sync.zenoh import LiveSettings
 
 _NODE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node.py")
-PATIENCE_S = 20
+TIMEOUT_S = 20
 
 
-def eventually(what: str, holds: Callable[[], bool]) -> None:
-    """Look until a condition holds."""
-    end = time.monotonic() + PATIENCE_S
-    while not holds():
-        assert time.monotonic() < end, f"waited in vain: {what}"
+def wait_until(description: str, condition: Callable[[], bool]) -> None:
+    """Poll until a condition holds."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline, f"waited in vain: {description}"
         time.sleep(0.005)
 
 
-class Node:
-    """A running node, and all that it has said so far."""
+class PeerProcess:
+    """A running peer process and the events that it has printed so far."""
 
     def __init__(self, replica: str, settings: LiveSettings) -> None:
         self.replica = replica
         self.events: list[list[Any]] = []
-        self._news = threading.Condition()
+        self._changed = threading.Condition()
         self.process = subprocess.Popen(
             [sys.executable, "-W", "error", _NODE, replica, msgspec.json.encode(settings).decode()],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
         )
-        self._reader = threading.Thread(target=self._read)
+        self._reader = threading.Thread(target=self._read_events)
         self._reader.start()
 
-    def _read(self) -> None:
+    def _read_events(self) -> None:
         assert self.process.stdout
         for row in self.process.stdout:
             if not row.endswith("\n"):
-                return  # it was killed while it printed
-            with self._news:
+                return  # it was killed while printing
+            with self._changed:
                 self.events.append(json.loads(row))
-                self._news.notify_all()
+                self._changed.notify_all()
 
-    def wait(self, what: str, holds: Callable[[list[list[Any]]], bool]) -> None:
-        """Wait until its events fulfil a condition."""
-        with self._news:
-            done = self._news.wait_for(lambda: holds(self.events), PATIENCE_S)
-            assert done, f"{self.replica[:4]} waited in vain: {what}; it said {self.events[-20:]}"
+    def wait_for(self, description: str, condition: Callable[[list[list[Any]]], bool]) -> None:
+        """Wait until its events satisfy a condition."""
+        with self._changed:
+            done = self._changed.wait_for(lambda: condition(self.events), TIMEOUT_S)
+            assert done, (
+                f"{self.replica[:4]} waited in vain: {description}; it said {self.events[-20:]}"
+            )
 
-    def hears(self, node: Node, what: str, text: str = "", times: int = 1) -> None:
-        """Wait until it has heard something of another node."""
-        event = ["heard", node.replica, what, text]
-        self.wait(f"{event}", lambda events: events.count(event) >= times)
+    def wait_for_event(self, node: PeerProcess, kind: str, text: str = "", times: int = 1) -> None:
+        """Wait until it has received an event from another peer."""
+        event = ["heard", node.replica, kind, text]
+        self.wait_for(f"{event}", lambda events: events.count(event) >= times)
 
-    def count(self, replica: str, what: str, text: str = "") -> int:
-        """Count how often it has heard something of a node."""
-        with self._news:
-            return self.events.count(["heard", replica, what, text])
+    def count_events(self, replica: str, kind: str, text: str = "") -> int:
+        """Count how often it has received an event from a peer."""
+        with self._changed:
+            return self.events.count(["heard", replica, kind, text])
 
-    def meets(self, *others: Node) -> None:
-        """Wait until it and the others see one another."""
+    def wait_for_connection(self, *others: PeerProcess) -> None:
+        """Wait until it and the other peers see each other."""
         for other in others:
-            self.hears(other, "here")
-            other.hears(self, "here")
+            self.wait_for_event(other, "here")
+            other.wait_for_event(self, "here")
 
-    def do(self, *command: object) -> None:
-        """Tell it to do something."""
+    def send_command(self, *command: object) -> None:
+        """Send it a command."""
         assert self.process.stdin
         self.process.stdin.write(json.dumps(command) + "\n")
         self.process.stdin.flush()
 
     def kill(self) -> None:
-        """SIGKILL it, and wait until it is gone."""
+        """Send SIGKILL and wait until it has exited."""
         self.process.kill()
         self.process.wait()
 
-    def stop(self) -> None:
-        """Stop it, as Ctrl-Z does, and wait until it stands."""
+    def suspend(self) -> None:
+        """Suspend it, as Ctrl-Z does, and wait until it has stopped."""
         self.process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOWAIT)
 
-    def go_on(self) -> None:
-        """Let it run on."""
+    def resume(self) -> None:
+        """Resume it."""
         self.process.send_signal(signal.SIGCONT)
 
-    def end(self) -> None:
-        """Kill it if it still runs, and close everything."""
+    def close(self) -> None:
+        """Kill it if it is still running, and close its pipes."""
         self.kill()
         self._reader.join()
         for pipe in (self.process.stdin, self.process.stdout):
@@ -104,26 +106,26 @@ class Node:
                 pipe.close()
 
 
-class Nodes:
-    """Nodes that meet in one folder."""
+class PeerGroup:
+    """Peer processes that share one discovery directory."""
 
-    def __init__(self, meeting: str) -> None:
-        self.meeting = meeting
-        self._all: list[Node] = []
+    def __init__(self, discovery_dir: str) -> None:
+        self.discovery_dir = discovery_dir
+        self._all: list[PeerProcess] = []
 
-    def begin(self, replica: str = "", **settings: Any) -> Node:  # noqa: ANN401 (any setting)
-        """Start a node, with a replica of its own if none is given."""
-        settings.setdefault("meeting", self.meeting)
-        node = Node(replica or f"{len(self._all) + 1:04x}" * 8, LiveSettings(**settings))
+    def spawn(self, replica: str = "", **settings: Any) -> PeerProcess:  # noqa: ANN401 (any setting)
+        """Start a peer, with a new replica id if none is given."""
+        settings.setdefault("meeting", self.discovery_dir)
+        node = PeerProcess(replica or f"{len(self._all) + 1:04x}" * 8, LiveSettings(**settings))
         self._all.append(node)
         return node
 
-    def start(self, replica: str = "", **settings: Any) -> Node:  # noqa: ANN401 (any setting)
-        """Start a node and wait until it is open."""
-        node = self.begin(replica, **settings)
-        node.wait("open", lambda events: ["open"] in events)
+    def start(self, replica: str = "", **settings: Any) -> PeerProcess:  # noqa: ANN401 (any setting)
+        """Start a peer and wait until it is open."""
+        node = self.spawn(replica, **settings)
+        node.wait_for("open", lambda events: ["open"] in events)
         return node
 
-    def end(self) -> None:
+    def close(self) -> None:
         for node in self._all:
-            node.end()
+            node.close()

@@ -1,4 +1,4 @@
-"""Nodes in processes of their own find one another, whoever is killed, stopped or late."""
+"""Peers in separate processes find each other, even if some are killed, suspended or late."""
 
 from __future__ import annotations
 
@@ -7,115 +7,117 @@ import socket
 from pathlib import Path
 
 import pytest
-from tests.live.nodes import Node, Nodes
+from tests.live.nodes import PeerGroup, PeerProcess
 
 pytestmark = pytest.mark.skipif(os.name != "posix", reason="stops and kills by signals")
 
 
-def free_port() -> int:
+def find_free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as server:
         port: int = server.getsockname()[1]
     return port
 
 
-def talk(*nodes: Node, text: str) -> None:
-    """Let every node say something that all others have to hear."""
+def assert_all_exchange(*nodes: PeerProcess, text: str) -> None:
+    """Have every peer publish a message, and wait until all others have received it."""
     for node in nodes:
-        node.do("said", text)
-    for one in nodes:
-        for other in nodes:
-            if one is not other:
-                one.hears(other, "said", text)
+        node.send_command("said", text)
+    for receiver in nodes:
+        for sender in nodes:
+            if receiver is not sender:
+                receiver.wait_for_event(sender, "said", text)
 
 
-def test_three_nodes_meet_the_first_is_killed_and_a_fourth_joins(nodes: Nodes) -> None:
+def test_peers_stay_connected_after_the_first_is_killed_and_a_fourth_joins(
+    nodes: PeerGroup,
+) -> None:
     first, second, third = (nodes.start() for _ in range(3))
-    first.meets(second, third)
-    second.meets(third)
-    talk(first, second, third, text="all")
+    first.wait_for_connection(second, third)
+    second.wait_for_connection(third)
+    assert_all_exchange(first, second, third, text="all")
     first.kill()
-    second.hears(first, "gone")
-    third.hears(first, "gone")
-    talk(second, third, text="two")
+    second.wait_for_event(first, "gone")
+    third.wait_for_event(first, "gone")
+    assert_all_exchange(second, third, text="two")
     fourth = nodes.start()
-    fourth.meets(second, third)
-    talk(second, third, fourth, text="four")
-    assert fourth.count(first.replica, "here") == 0
+    fourth.wait_for_connection(second, third)
+    assert_all_exchange(second, third, fourth, text="four")
+    assert fourth.count_events(first.replica, "here") == 0
 
 
-def test_nodes_that_start_at_once_all_meet(nodes: Nodes) -> None:
-    started = [nodes.begin() for _ in range(5)]
+def test_peers_started_concurrently_all_connect(nodes: PeerGroup) -> None:
+    started = [nodes.spawn() for _ in range(5)]
     for number, node in enumerate(started):
-        node.meets(*started[:number])
-    talk(*started, text="hello")
+        node.wait_for_connection(*started[:number])
+    assert_all_exchange(*started, text="hello")
 
 
-def test_a_killed_node_comes_back_under_its_name(nodes: Nodes) -> None:
-    one, other = nodes.start(), nodes.start()
-    one.meets(other)
-    one.kill()
-    other.hears(one, "gone")
-    again = nodes.start(one.replica)
-    again.hears(other, "here")
-    other.hears(again, "here", times=2)
-    talk(again, other, text="back")
+def test_killed_peer_can_restart_with_the_same_id(nodes: PeerGroup) -> None:
+    first, other = nodes.start(), nodes.start()
+    first.wait_for_connection(other)
+    first.kill()
+    other.wait_for_event(first, "gone")
+    restarted = nodes.start(first.replica)
+    restarted.wait_for_event(other, "here")
+    other.wait_for_event(restarted, "here", times=2)
+    assert_all_exchange(restarted, other, text="back")
 
 
-def test_a_stopped_node_keeps_nobody_from_meeting_and_is_met_when_it_goes_on(nodes: Nodes) -> None:
-    stopped, witness = nodes.start(), nodes.start()
-    stopped.meets(witness)
-    stopped.stop()
+def test_suspended_peer_blocks_no_discovery_and_reconnects_on_resume(nodes: PeerGroup) -> None:
+    suspended, observer = nodes.start(), nodes.start()
+    suspended.wait_for_connection(observer)
+    suspended.suspend()
     late = nodes.start()
-    late.meets(witness)
-    talk(witness, late, text="without")
-    stopped.go_on()
-    stopped.meets(late)
-    talk(stopped, witness, late, text="with")
+    late.wait_for_connection(observer)
+    assert_all_exchange(observer, late, text="without")
+    suspended.resume()
+    suspended.wait_for_connection(late)
+    assert_all_exchange(suspended, observer, late, text="with")
 
 
-def test_nodes_meet_by_ports_where_sockets_cannot_be(nodes: Nodes) -> None:
-    nodes.meeting = os.path.join(nodes.meeting, "x" * 100)
-    one, other = nodes.start(), nodes.start()
-    one.meets(other)
-    one.kill()
-    other.hears(one, "gone")
+def test_peers_use_ports_if_the_socket_path_is_too_long(nodes: PeerGroup) -> None:
+    nodes.discovery_dir = os.path.join(nodes.discovery_dir, "x" * 100)
+    first, other = nodes.start(), nodes.start()
+    first.wait_for_connection(other)
+    first.kill()
+    other.wait_for_event(first, "gone")
     third = nodes.start()
-    third.meets(other)
-    talk(other, third, text="by port")
+    third.wait_for_connection(other)
+    assert_all_exchange(other, third, text="by port")
 
 
-def test_what_a_node_leaves_behind_is_gone_when_it_closes(nodes: Nodes) -> None:
+def test_closing_removes_the_socket_files(nodes: PeerGroup) -> None:
     node = nodes.start()
-    node.do("close")
-    node.wait("closed", lambda events: ["closed", True] in events)
-    assert [path.name for path in Path(nodes.meeting).rglob("*.sock*")] == []
+    node.send_command("close")
+    node.wait_for("closed", lambda events: ["closed", True] in events)
+    assert [path.name for path in Path(nodes.discovery_dir).rglob("*.sock*")] == []
 
 
-def test_clients_of_a_router_hear_one_another_and_find_it_again(nodes: Nodes) -> None:
-    endpoint = f"tcp/127.0.0.1:{free_port()}"
+def test_router_clients_exchange_messages_and_reconnect(nodes: PeerGroup) -> None:
+    endpoint = f"tcp/127.0.0.1:{find_free_port()}"
     clients = [
         nodes.start(meeting=None, mode="client", connect=(endpoint,)) for _ in range(2)
-    ]  # before there is a router
+    ]  # before the router exists
     router = nodes.start(meeting=None, mode="router", listen=(endpoint,))
-    clients[0].meets(clients[1], router)
-    router.meets(clients[1])
-    talk(*clients, router, text="through")
+    clients[0].wait_for_connection(clients[1], router)
+    router.wait_for_connection(clients[1])
+    assert_all_exchange(*clients, router, text="through")
     router.kill()
-    clients[0].hears(router, "gone")
-    again = nodes.start(meeting=None, mode="router", listen=(endpoint,))
-    again.meets(*clients)
-    clients[0].hears(clients[1], "here", times=2)
-    clients[1].hears(clients[0], "here", times=2)
-    talk(*clients, again, text="again")
+    clients[0].wait_for_event(router, "gone")
+    restarted = nodes.start(meeting=None, mode="router", listen=(endpoint,))
+    restarted.wait_for_connection(*clients)
+    clients[0].wait_for_event(clients[1], "here", times=2)
+    clients[1].wait_for_event(clients[0], "here", times=2)
+    assert_all_exchange(*clients, restarted, text="again")
 
 
-def test_peers_that_name_one_endpoint_all_hear_one_another(nodes: Nodes) -> None:
-    endpoint = f"tcp/127.0.0.1:{free_port()}"
+def test_peers_with_one_common_endpoint_all_connect(nodes: PeerGroup) -> None:
+    endpoint = f"tcp/127.0.0.1:{find_free_port()}"
     listen = ("tcp/127.0.0.1:0",)
     others = [nodes.start(meeting=None, listen=listen, connect=(endpoint,)) for _ in range(2)]
-    known = nodes.start(meeting=None, listen=(endpoint,))
-    known.meets(*others)
-    others[0].meets(others[1])
-    known.kill()
-    others[0].hears(known, "gone")
-    talk(*others, text="by gossip")
+    seed = nodes.start(meeting=None, listen=(endpoint,))
+    seed.wait_for_connection(*others)
+    others[0].wait_for_connection(others[1])
+    seed.kill()
+    others[0].wait_for_event(seed, "gone")
+    assert_all_exchange(*others, text="by gossip")

@@ -1,8 +1,8 @@
-"""A hostile node that says junk as fast as it can, beside two honest nodes that hear each other.
+"""A hostile peer floods two honest sync daemons with junk.
 
-It is a bare Zenoh session in a process of its own, which keeps no rule: it has seen the honest
-nodes' keys and speaks under many names. What the honest ones write goes through, no write waits,
-and memory stays within bounds, because queues do.
+It is a bare Zenoh session in its own process that follows no rules: it has seen the honest daemons'
+keys and publishes under many names. The honest writes get through, no write blocks, and memory
+stays bounded because the queues are.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from pathlib import Path
 from typing import IO
 
 import psutil
-from tests.node.test_up import clones, node, said, titles
-from tests.store.voices import Voice
+from tests.node.test_up import clones, list_titles, run_daemon, run_json
+from tests.store.voices import LiveWriter
 
 from waggle.sync import wire
-from waggle.sync.wire import MESSAGE_BYTES_MAX, Ask, Hello, LogPosition
+from waggle.sync.wire import MESSAGE_BYTES_MAX, Hello, LogPosition, LogRequest
 
 __all__ = ["clones"]
 MEMORY_BYTES_MAX = 192 * 1024 * 1024
-"""What a node may come to hold: the inbox's 64 MiB, frames that wait, and what it is itself."""
+"""A daemon's memory budget: the inbox's 64 MiB, queued segments, and the process itself."""
 FLOOD = """
 import itertools, json, queue, sys, zenoh
 config = zenoh.Config()
@@ -47,35 +47,35 @@ for turn in itertools.count():
 """
 
 
-def junk() -> list[tuple[str, str]]:
-    """What is said: no messages, hellos of many logs, signed lines with bad signatures, frames."""
-    voice = Voice(9).write(20)
-    right = wire.encode(voice.say(1, 20))
+def build_junk_messages() -> list[tuple[str, str]]:
+    """Return garbage, hellos with many logs, lines with bad signatures, and bogus segments."""
+    writer = LiveWriter(9).append_lines(20)
+    valid = wire.encode_message(writer.make_message(1, 20))
     hello = Hello(
         space="main",
-        replica=voice.replica,
-        held=tuple(LogPosition(f"{n:032x}", 9, "ab" * 8) for n in range(wire.HELD_MAX)),
+        replica=writer.replica,
+        held=tuple(LogPosition(f"{n:032x}", 9, "ab" * 8) for n in range(wire.HELLO_LOGS_MAX)),
     )
-    ask = Ask(space="main", replica=voice.replica, after=0, limit=4096)
+    request = LogRequest(space="main", replica=writer.replica, after=0, limit=4096)
     messages = [
         ("said", b"junk"),
-        ("said", right[:-1] + bytes((right[-1] ^ 1,))),
-        ("said", right.replace(b"task.add", b"task.axx")),
-        ("hello", wire.encode(hello)),
-        ("frame", wire.encode(ask)),
+        ("said", valid[:-1] + bytes((valid[-1] ^ 1,))),
+        ("said", valid.replace(b"task.add", b"task.axx")),
+        ("hello", wire.encode_message(hello)),
+        ("frame", wire.encode_message(request)),
         ("frame", b"\1\2" + bytes(MESSAGE_BYTES_MAX // 8)),
     ]
-    return [(what, data.hex()) for what, data in messages]
+    return [(topic, data.hex()) for topic, data in messages]
 
 
-def goes_on(lines: IO[str]) -> None:
-    """Wait until it has gone on for 200 turns more."""
+def wait_for_progress(lines: IO[str]) -> None:
+    """Wait until the flood has run for another 200 iterations."""
     assert [lines.readline() for _ in range(2)] == ["flooding\n"] * 2, "it ended by itself"
 
 
 @contextmanager
-def flood(runtime: Path) -> Iterator[Callable[[], None]]:
-    """Flood all nodes that meet in a folder for as long as the context lasts."""
+def run_flood(runtime: Path) -> Iterator[Callable[[], None]]:
+    """Flood all daemons in a discovery directory within this context."""
     endpoints = [f"unixsock-stream/{path}" for path in runtime.rglob("*.sock")]
     with subprocess.Popen(
         [sys.executable, "-c", FLOOD, json.dumps(endpoints)],
@@ -84,31 +84,31 @@ def flood(runtime: Path) -> Iterator[Callable[[], None]]:
         try:
             assert process.stdin
             assert process.stdout
-            process.stdin.write(json.dumps(junk()))
+            process.stdin.write(json.dumps(build_junk_messages()))
             process.stdin.close()
             lines = process.stdout
-            goes_on(lines)
-            yield lambda: goes_on(lines)
+            wait_for_progress(lines)
+            yield lambda: wait_for_progress(lines)
         finally:
             process.kill()
 
 
-def test_a_flood_drowns_neither_what_the_honest_write_nor_their_memory(
+def test_flood_blocks_no_honest_writes_and_memory_stays_bounded(
     clones: list[Path],
 ) -> None:
-    one, two = clones
-    with node(one) as first, node(two) as second:
-        titles(two, said(one, "task", "add", "before")["token"])
-        with flood(Path(os.environ["XDG_RUNTIME_DIR"])) as goes_on:
-            tokens = [said(one, "task", "add", f"during {n}")["token"] for n in range(3)]
+    clone_a, clone_b = clones
+    with run_daemon(clone_a) as first, run_daemon(clone_b) as second:
+        list_titles(clone_b, run_json(clone_a, "task", "add", "before")["token"])
+        with run_flood(Path(os.environ["XDG_RUNTIME_DIR"])) as wait_for_flood:
+            tokens = [run_json(clone_a, "task", "add", f"during {n}")["token"] for n in range(3)]
             wanted = ["before", *(f"during {n}" for n in range(3))]
-            assert titles(two, tokens[-1]) == wanted
-            back = said(two, "task", "add", "back")["token"]
-            assert titles(one, back) == sorted([*wanted, "back"])
-            goes_on()
+            assert list_titles(clone_b, tokens[-1]) == wanted
+            back = run_json(clone_b, "task", "add", "back")["token"]
+            assert list_titles(clone_a, back) == sorted([*wanted, "back"])
+            wait_for_flood()
             for process in (first, second):
                 used = psutil.Process(process.pid).memory_info().rss
                 assert used < MEMORY_BYTES_MAX, f"{used >> 20} MiB"
-        assert titles(two, said(one, "task", "add", "later")["token"]) == sorted(
+        assert list_titles(clone_b, run_json(clone_a, "task", "add", "later")["token"]) == sorted(
             [*wanted, "back", "later"]
         )

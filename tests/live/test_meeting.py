@@ -1,4 +1,4 @@
-"""The folder where nodes meet: who is listed, whose folder it is, what is left behind."""
+"""The discovery directory: which endpoints are listed, who may own it, and stale files."""
 
 from __future__ import annotations
 
@@ -12,115 +12,116 @@ from pathlib import Path
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.sync.meeting import PATH_BYTES_MAX, joining
+from waggle.sync.meeting import PATH_BYTES_MAX, reserve_endpoint
 
 pytestmark = pytest.mark.skipif(os.name != "posix", reason="sockets in folders are POSIX")
 
 
-def listen(path: str) -> socket.socket:
+def listen_on_socket(path: str) -> socket.socket:
     server = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     server.bind(path)
     server.listen()
     return server
 
 
-def test_the_first_finds_nobody_and_the_second_finds_the_first(meeting: str) -> None:
-    with joining(meeting, "one") as first:
+def test_second_daemon_finds_the_first(discovery_dir: str) -> None:
+    with reserve_endpoint(discovery_dir, "one") as first:
         path = first.endpoint.removeprefix("unixsock-stream/")
-        server = listen(path)
-    with server, joining(meeting, "one") as second:
-        assert first.others == ()
-        assert second.others == (first.endpoint,)
+        server = listen_on_socket(path)
+    with server, reserve_endpoint(discovery_dir, "one") as second:
+        assert first.peers == ()
+        assert second.peers == (first.endpoint,)
         assert second.endpoint != first.endpoint
 
 
-@pytest.mark.parametrize("how", ["killed", "refused"])
-def test_a_name_that_answers_no_more_is_removed(meeting: str, how: str) -> None:
-    path = os.path.join(meeting, "gone-0.sock")
-    if how == "killed":
+@pytest.mark.parametrize("cause", ["killed", "refused"])
+def test_dead_socket_is_removed(discovery_dir: str, cause: str) -> None:
+    path = os.path.join(discovery_dir, "gone-0.sock")
+    if cause == "killed":
         code = f"import socket, signal, os; s = socket.socket(socket.AF_UNIX); s.bind({path!r}); s.listen(); os.kill(os.getpid(), {int(signal.SIGKILL)})"  # noqa: E501
         subprocess.run([sys.executable, "-c", code], check=False)
     else:
-        listen(path).close()
+        listen_on_socket(path).close()
     Path(f"{path}.lock").touch()
-    with joining(meeting, "one") as seat:
-        assert seat.others == ()
-    assert not [name for name in os.listdir(meeting) if name.startswith("gone")]
+    with reserve_endpoint(discovery_dir, "one") as endpoints:
+        assert endpoints.peers == ()
+    assert not [name for name in os.listdir(discovery_dir) if name.startswith("gone")]
 
 
-def test_one_that_is_too_busy_to_answer_is_somebody(meeting: str) -> None:
-    path = os.path.join(meeting, "busy-0.sock")
+def test_busy_socket_counts_as_alive(discovery_dir: str) -> None:
+    path = os.path.join(discovery_dir, "busy-0.sock")
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(path)
         server.listen(0)
-        waiting = []
-        for _ in range(3):  # more than the queue of connections holds
+        clients = []
+        for _ in range(3):  # more than the connection backlog holds
             client = socket.socket(socket.AF_UNIX)
             client.settimeout(0)
-            waiting.append(client)
+            clients.append(client)
             client.connect_ex(path)
-        with joining(meeting, "one") as seat:
-            assert seat.others == (f"unixsock-stream/{path}",)
-        for client in waiting:
+        with reserve_endpoint(discovery_dir, "one") as endpoints:
+            assert endpoints.peers == (f"unixsock-stream/{path}",)
+        for client in clients:
             client.close()
 
 
-def test_a_path_too_long_for_a_socket_becomes_a_port_on_loopback(meeting: str) -> None:
-    folder = os.path.join(meeting, "x" * PATH_BYTES_MAX)
-    with joining(folder, "one") as seat:
-        port = int(seat.endpoint.removeprefix("tcp/127.0.0.1:"))
+def test_overlong_socket_path_falls_back_to_a_loopback_port(discovery_dir: str) -> None:
+    directory = os.path.join(discovery_dir, "x" * PATH_BYTES_MAX)
+    with reserve_endpoint(directory, "one") as endpoints:
+        port = int(endpoints.endpoint.removeprefix("tcp/127.0.0.1:"))
         server = socket.create_server(("127.0.0.1", port))
-        seat.taken()
-    with server, joining(folder, "two") as second:
-        assert second.others == (seat.endpoint,)
-    with joining(folder, "three") as third:
-        assert third.others == ()
-    assert os.listdir(folder) == ["meeting.lock"]
-    seat.leave()  # it is gone already
+        endpoints.announce()
+    with server, reserve_endpoint(directory, "two") as second:
+        assert second.peers == (endpoints.endpoint,)
+    with reserve_endpoint(directory, "three") as third:
+        assert third.peers == ()
+    assert os.listdir(directory) == ["meeting.lock"]
+    endpoints.withdraw()  # already removed
 
 
-@pytest.mark.parametrize("sign", ["?", "#", ";", "="])
-def test_a_path_that_would_mean_something_else_to_zenoh_is_no_socket(
-    meeting: str, sign: str
-) -> None:
-    with joining(os.path.join(meeting, f"a{sign}b"), "one") as seat:
-        assert seat.endpoint.startswith("tcp/127.0.0.1:")
+@pytest.mark.parametrize("character", ["?", "#", ";", "="])
+def test_path_with_zenoh_syntax_falls_back_to_a_port(discovery_dir: str, character: str) -> None:
+    with reserve_endpoint(os.path.join(discovery_dir, f"a{character}b"), "one") as endpoints:
+        assert endpoints.endpoint.startswith("tcp/127.0.0.1:")
 
 
 @pytest.mark.parametrize("content", [b"", b"70000", b"0", b"-1", b"x", b"\xff", b"1 and more"])
-def test_a_file_that_names_no_port_is_nobody(meeting: str, content: bytes) -> None:
-    path = Path(meeting, "odd-0.port")
+def test_invalid_port_file_is_removed(discovery_dir: str, content: bytes) -> None:
+    path = Path(discovery_dir, "odd-0.port")
     path.write_bytes(content)
-    with joining(meeting, "one") as seat:
-        assert seat.others == ()
+    with reserve_endpoint(discovery_dir, "one") as endpoints:
+        assert endpoints.peers == ()
     assert not path.exists()
 
 
-def test_a_folder_that_others_can_enter_is_refused(meeting: str) -> None:
-    os.chmod(meeting, 0o711)  # noqa: S103 - what is refused
-    with pytest.raises(WaggleError, match="others than you"), joining(meeting, "one"):
-        pass
-
-
-def test_a_link_to_a_folder_is_refused(meeting: str) -> None:
-    link = os.path.join(meeting, "link")
-    os.mkdir(os.path.join(meeting, "real"), 0o700)
-    os.symlink("real", link)
-    with pytest.raises(WaggleError, match="no folder"), joining(link, "one"):
-        pass
-
-
-def test_a_folder_that_cannot_be_made_is_refused(meeting: str) -> None:
-    Path(meeting, "file").touch()
+def test_directory_accessible_to_others_is_rejected(discovery_dir: str) -> None:
+    os.chmod(discovery_dir, 0o711)  # noqa: S103 - the mode under test
     with (
-        pytest.raises(WaggleError, match="cannot meet"),
-        joining(os.path.join(meeting, "file", "x"), "one"),
+        pytest.raises(WaggleError, match="others than you"),
+        reserve_endpoint(discovery_dir, "one"),
     ):
         pass
 
 
-def test_names_that_are_no_nodes_are_left_alone(meeting: str) -> None:
-    Path(meeting, "notes.txt").touch()
-    with joining(meeting, "one") as seat:
-        assert seat.others == ()
-    assert Path(meeting, "notes.txt").exists()
+def test_symlink_to_a_directory_is_rejected(discovery_dir: str) -> None:
+    link = os.path.join(discovery_dir, "link")
+    os.mkdir(os.path.join(discovery_dir, "real"), 0o700)
+    os.symlink("real", link)
+    with pytest.raises(WaggleError, match="no folder"), reserve_endpoint(link, "one"):
+        pass
+
+
+def test_directory_that_cannot_be_created_is_rejected(discovery_dir: str) -> None:
+    Path(discovery_dir, "file").touch()
+    with (
+        pytest.raises(WaggleError, match="cannot meet"),
+        reserve_endpoint(os.path.join(discovery_dir, "file", "x"), "one"),
+    ):
+        pass
+
+
+def test_unrelated_files_are_left_alone(discovery_dir: str) -> None:
+    Path(discovery_dir, "notes.txt").touch()
+    with reserve_endpoint(discovery_dir, "one") as endpoints:
+        assert endpoints.peers == ()
+    assert Path(discovery_dir, "notes.txt").exists()

@@ -1,4 +1,4 @@
-"""One node on the live path, beside good peers, slow ones and hostile ones."""
+"""A live sync peer with well-behaved, slow and hostile peers."""
 
 from __future__ import annotations
 
@@ -16,71 +16,73 @@ from typing import Any
 
 import pytest
 import zenoh
-from tests.live.nodes import PATIENCE_S, Nodes, eventually
+from tests.live.nodes import TIMEOUT_S, PeerGroup, wait_until
 
 from waggle.base.errors import WaggleError
 from waggle.sync import peer as peers
-from waggle.sync.peer import Peer, PeerEvent, on_loop
-from waggle.sync.wire import KINDS, MESSAGE_BYTES_MAX, Key, space_key
+from waggle.sync.peer import Peer, PeerEvent, make_loop_waker
+from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, Key, compute_space_key
 from waggle.sync.zenoh import LiveSettings
 
 PROJECT = "ab" * 16
-KEY = space_key(PROJECT, "main")
+KEY = compute_space_key(PROJECT, "main")
 ONE, TWO, THREE = ("1" * 32, "2" * 32, "3" * 32)
 
 
-class Watched:
-    """A peer in this process, and all that it took so far."""
+class ObservedPeer:
+    """A peer in this process, and the events that it has received so far."""
 
     def __init__(self, replica: str, settings: LiveSettings, project: str = PROJECT) -> None:
-        self.news = threading.Event()
-        self.heard: list[PeerEvent] = []
-        self.peer = Peer(settings, project, replica, self.news.set)
+        self.woken = threading.Event()
+        self.events: list[PeerEvent] = []
+        self.peer = Peer(settings, project, replica, self.woken.set)
 
-    def until(self, what: str, holds: Callable[[], bool]) -> None:
-        """Take what comes until a condition holds."""
-        while not holds():
-            heard = [(one.what, one.data[:20]) for one in self.heard[-9:]]
-            assert self.news.wait(PATIENCE_S), f"waited in vain: {what}; heard {heard}"
-            self.news.clear()
-            while taken := self.peer.take():
-                self.heard += taken
+    def wait_until(self, description: str, condition: Callable[[], bool]) -> None:
+        """Collect events until a condition holds."""
+        while not condition():
+            recent = [(event.kind, event.data[:20]) for event in self.events[-9:]]
+            assert self.woken.wait(TIMEOUT_S), f"waited in vain: {description}; heard {recent}"
+            self.woken.clear()
+            while taken := self.peer.take_events():
+                self.events += taken
 
-    def hears(self, text: bytes, node: str | None = None) -> None:
-        self.until(
+    def wait_for_message(self, text: bytes, node: str | None = None) -> None:
+        self.wait_until(
             repr(text),
-            lambda: any(one.data == text and node in (None, one.node) for one in self.heard),
+            lambda: any(event.data == text and node in (None, event.node) for event in self.events),
         )
 
-    def hears_again(self, speaker: Watched) -> None:
-        """Let another speak until this one hears it: a link that was full drops at first."""
+    def wait_for_link_recovery(self, publisher: ObservedPeer) -> None:
+        """Have another peer publish until this one receives it. A congested link drops first."""
 
-        def heard() -> bool:
-            speaker.peer.publish("main", "hello", b"again")
-            taken = self.peer.take(100_000)
-            self.heard += taken
-            return any(one.data == b"again" for one in taken)
+        def is_received() -> bool:
+            publisher.peer.publish("main", "hello", b"again")
+            taken = self.peer.take_events(100_000)
+            self.events += taken
+            return any(event.data == b"again" for event in taken)
 
-        eventually("to be heard again", heard)
+        wait_until("to be heard again", is_received)
 
-    def meets(self, *nodes: str, space: str = "main") -> None:
-        self.until("meeting", lambda: self.peer.present(space) >= set(nodes))
+    def wait_for_peers(self, *nodes: str, space: str = "main") -> None:
+        self.wait_until("meeting", lambda: self.peer.list_connected_replicas(space) >= set(nodes))
 
-    def texts(self) -> list[bytes]:
-        return [one.data for one in self.heard if one.what == "said"]
+    def list_texts(self) -> list[bytes]:
+        return [event.data for event in self.events if event.kind == "said"]
 
 
 @pytest.fixture
-def watch(meeting: str) -> Iterator[Callable[..., Watched]]:
-    """Open peers in this process that meet in one folder."""
-    opened: list[Watched] = []
+def open_peer(discovery_dir: str) -> Iterator[Callable[..., ObservedPeer]]:
+    """Yield a function that opens peers in this process, in one discovery directory."""
+    opened: list[ObservedPeer] = []
 
-    def start(replica: str, *spaces: str, **more: Any) -> Watched:  # noqa: ANN401 (any setting)
-        project = more.pop("project", PROJECT)
-        watched = Watched(replica, LiveSettings(**{"meeting": meeting} | more), project)
-        opened.append(watched)
-        watched.peer.open(spaces or ("main",))
-        return watched
+    def start(replica: str, *spaces: str, **settings: Any) -> ObservedPeer:  # noqa: ANN401 (any setting)
+        project = settings.pop("project", PROJECT)
+        observed = ObservedPeer(
+            replica, LiveSettings(**{"meeting": discovery_dir} | settings), project
+        )
+        opened.append(observed)
+        observed.peer.open(spaces or ("main",))
+        return observed
 
     yield start
     for watched in opened:
@@ -88,13 +90,13 @@ def watch(meeting: str) -> Iterator[Callable[..., Watched]]:
 
 
 @pytest.fixture
-def stranger(meeting: str) -> Iterator[Callable[[], zenoh.Session]]:
-    """Open bare Zenoh sessions that can reach the peers and keep no rule."""
+def open_hostile_session(discovery_dir: str) -> Iterator[Callable[[], zenoh.Session]]:
+    """Yield a function that opens bare Zenoh sessions, which follow no rules."""
     sessions: list[zenoh.Session] = []
 
     def start() -> zenoh.Session:
         config = zenoh.Config()
-        paths = [f"unixsock-stream/{path}" for path in Path(meeting).rglob("*.sock")]
+        paths = [f"unixsock-stream/{path}" for path in Path(discovery_dir).rglob("*.sock")]
         config.insert_json5("connect/endpoints", json.dumps(paths))
         config.insert_json5("scouting/multicast/enabled", "false")
         sessions.append(zenoh.open(config))
@@ -105,102 +107,102 @@ def stranger(meeting: str) -> Iterator[Callable[[], zenoh.Session]]:
         session.close()  # type: ignore[no-untyped-call]
 
 
-Watch = Callable[..., Watched]
-Stranger = Callable[[], zenoh.Session]
+PeerFactory = Callable[..., ObservedPeer]
+SessionFactory = Callable[[], zenoh.Session]
 
 
-# --- good peers --------------------------------------------------------------------------------
+# --- --- Well-behaved peers --- ------------------------------------------------------------------
 
 
-def test_what_one_says_the_others_hear_in_order_and_it_does_not_hear_itself(watch: Watch) -> None:
-    one, two, three = watch(ONE), watch(TWO), watch(THREE)
-    one.meets(TWO, THREE)
+def test_messages_reach_other_peers_in_order_but_not_the_sender(open_peer: PeerFactory) -> None:
+    peer_a, peer_b, peer_c = open_peer(ONE), open_peer(TWO), open_peer(THREE)
+    peer_a.wait_for_peers(TWO, THREE)
     texts = [b"%d" % number for number in range(100)]
     for text in texts:
-        assert one.peer.publish("main", "said", text)
-    for other in (two, three):
-        other.hears(texts[-1])
-        assert other.texts() == texts
-        assert {one.node for one in other.heard if one.what == "said"} == {ONE}
-    two.peer.publish("main", "frame", b"frame")
-    one.hears(b"frame", TWO)
-    assert one.texts() == []
+        assert peer_a.peer.publish("main", "said", text)
+    for other in (peer_b, peer_c):
+        other.wait_for_message(texts[-1])
+        assert other.list_texts() == texts
+        assert {peer_a.node for peer_a in other.events if peer_a.kind == "said"} == {ONE}
+    peer_b.peer.publish("main", "frame", b"frame")
+    peer_a.wait_for_message(b"frame", TWO)
+    assert peer_a.list_texts() == []
 
 
-def test_a_space_is_heard_by_those_who_joined_it(watch: Watch) -> None:
-    one, two = watch(ONE, "a", "b"), watch(TWO, "b")
-    two.meets(ONE, space="b")
-    one.peer.publish("a", "said", b"in a")
-    one.peer.publish("b", "said", b"in b")
-    two.hears(b"in b")
-    assert two.texts() == [b"in b"]
-    two.peer.join("a")
-    two.peer.join("a")
-    one.meets(TWO, space="a")
-    one.peer.publish("a", "said", b"again")
-    one.peer.publish("b", "said", b"end")
-    two.hears(b"end")
-    assert two.texts() == [b"in b", b"again", b"end"]
+def test_messages_reach_only_peers_that_joined_the_space(open_peer: PeerFactory) -> None:
+    peer_a, peer_b = open_peer(ONE, "a", "b"), open_peer(TWO, "b")
+    peer_b.wait_for_peers(ONE, space="b")
+    peer_a.peer.publish("a", "said", b"in a")
+    peer_a.peer.publish("b", "said", b"in b")
+    peer_b.wait_for_message(b"in b")
+    assert peer_b.list_texts() == [b"in b"]
+    peer_b.peer.join_space("a")
+    peer_b.peer.join_space("a")
+    peer_a.wait_for_peers(TWO, space="a")
+    peer_a.peer.publish("a", "said", b"again")
+    peer_a.peer.publish("b", "said", b"end")
+    peer_b.wait_for_message(b"end")
+    assert peer_b.list_texts() == [b"in b", b"again", b"end"]
 
 
-def test_two_projects_do_not_mix(watch: Watch, meeting: str) -> None:
-    other = watch(ONE, project="cd" * 16)
-    one, two = watch(TWO), watch(THREE)
-    one.meets(THREE)
-    assert (one.peer.links, other.peer.links) == (1, 0)
+def test_two_projects_do_not_mix(open_peer: PeerFactory, discovery_dir: str) -> None:
+    other = open_peer(ONE, project="cd" * 16)
+    peer_a, peer_b = open_peer(TWO), open_peer(THREE)
+    peer_a.wait_for_peers(THREE)
+    assert (peer_a.peer.link_count, other.peer.link_count) == (1, 0)
     other.peer.publish("main", "said", b"other project")
-    two.peer.publish("main", "said", b"end")
-    one.hears(b"end")
-    assert one.texts() == [b"end"]
-    assert len(os.listdir(meeting)) == 2
+    peer_b.peer.publish("main", "said", b"end")
+    peer_a.wait_for_message(b"end")
+    assert peer_a.list_texts() == [b"end"]
+    assert len(os.listdir(discovery_dir)) == 2
 
 
-def test_a_question_is_answered_by_the_node_that_is_asked(watch: Watch) -> None:
-    one, two, three = watch(ONE), watch(TWO), watch(THREE)
-    one.meets(TWO, THREE)
+def test_request_is_answered_by_the_addressed_peer(open_peer: PeerFactory) -> None:
+    peer_a, peer_b, peer_c = open_peer(ONE), open_peer(TWO), open_peer(THREE)
+    peer_a.wait_for_peers(TWO, THREE)
 
-    def answer(node: Watched, stop: threading.Event) -> None:
+    def respond(node: ObservedPeer, stop: threading.Event) -> None:
         while not stop.is_set():
-            for asked in node.peer.take_asks():
-                asked.question.answer([node.peer.replica.encode(), asked.question.data])
-            node.news.wait(0.01)
+            for query in node.peer.take_queries():
+                query.request.send_response([node.peer.replica.encode(), query.request.data])
+            node.woken.wait(0.01)
 
     stop = threading.Event()
-    threads = [threading.Thread(target=answer, args=(node, stop)) for node in (two, three)]
+    threads = [threading.Thread(target=respond, args=(node, stop)) for node in (peer_b, peer_c)]
     for thread in threads:
         thread.start()
     try:
-        ask = one.peer.ask
-        assert ask("main", TWO, b"?", timeout_s=PATIENCE_S) == [TWO.encode(), b"?"]
-        assert ask("main", THREE, b"?", timeout_s=PATIENCE_S) == [THREE.encode(), b"?"]
-        assert ask("main", TWO, b"?", timeout_s=PATIENCE_S, bytes_max=2) == [b"?"]
+        ask = peer_a.peer.send_request
+        assert ask("main", TWO, b"?", timeout_s=TIMEOUT_S) == [TWO.encode(), b"?"]
+        assert ask("main", THREE, b"?", timeout_s=TIMEOUT_S) == [THREE.encode(), b"?"]
+        assert ask("main", TWO, b"?", timeout_s=TIMEOUT_S, bytes_max=2) == [b"?"]
     finally:
         stop.set()
         for thread in threads:
             thread.join()
-    assert one.peer.ask("main", "f" * 32, b"nobody", timeout_s=PATIENCE_S) == []
+    assert peer_a.peer.send_request("main", "f" * 32, b"nobody", timeout_s=TIMEOUT_S) == []
 
 
-def test_a_node_that_is_asked_and_does_not_answer_holds_nobody_for_long(watch: Watch) -> None:
-    one, two = watch(ONE), watch(TWO)
-    one.meets(TWO)
-    assert one.peer.ask("main", TWO, b"?", timeout_s=0.05) == []
-    (asked,) = two.peer.take_asks()
-    asked.question.answer([b"too late"])
-    asked.question.drop()
+def test_request_to_an_unresponsive_peer_times_out(open_peer: PeerFactory) -> None:
+    peer_a, peer_b = open_peer(ONE), open_peer(TWO)
+    peer_a.wait_for_peers(TWO)
+    assert peer_a.peer.send_request("main", TWO, b"?", timeout_s=0.05) == []
+    (query,) = peer_b.peer.take_queries()
+    query.request.send_response([b"too late"])
+    query.request.drop()
 
 
-def test_nodes_find_one_another_on_the_network_when_they_may(watch: Watch) -> None:
+def test_peers_find_each_other_by_multicast_if_enabled(open_peer: PeerFactory) -> None:
     require_multicast()
-    one = watch(ONE, meeting=None, discover=True, open=True)
-    two = watch(TWO, meeting=None, discover=True, open=True)
-    one.meets(TWO)
-    two.peer.publish("main", "said", b"over the network")
-    one.hears(b"over the network")
+    peer_a = open_peer(ONE, meeting=None, discover=True, open=True)
+    peer_b = open_peer(TWO, meeting=None, discover=True, open=True)
+    peer_a.wait_for_peers(TWO)
+    peer_b.peer.publish("main", "said", b"over the network")
+    peer_a.wait_for_message(b"over the network")
 
 
 def require_multicast() -> None:
-    """Skip where this machine does not hear its own multicast."""
+    """Skip the test if this machine does not receive its own multicast."""
     group = ("224.0.0.224", 17446)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
@@ -214,101 +216,106 @@ def require_multicast() -> None:
             pytest.skip(f"there is no multicast here: {error}")
 
 
-def test_the_loop_is_woken_and_a_closed_loop_is_left_alone(watch: Watch, meeting: str) -> None:
-    one = watch(ONE)
+def test_waker_wakes_the_loop_and_ignores_a_closed_loop(
+    open_peer: PeerFactory, discovery_dir: str
+) -> None:
+    peer_a = open_peer(ONE)
 
-    async def hear() -> tuple[Peer, list[PeerEvent]]:
-        arrived, heard = asyncio.Event(), list[PeerEvent]()
-        wake = on_loop(asyncio.get_running_loop(), arrived.set)
-        peer = Peer(LiveSettings(meeting=meeting), PROJECT, TWO, wake)
+    async def receive() -> tuple[Peer, list[PeerEvent]]:
+        arrived, events = asyncio.Event(), list[PeerEvent]()
+        wake = make_loop_waker(asyncio.get_running_loop(), arrived.set)
+        peer = Peer(LiveSettings(meeting=discovery_dir), PROJECT, TWO, wake)
         peer.open(["main"])
-        await asyncio.to_thread(one.meets, TWO)
-        one.peer.publish("main", "said", b"wake")
-        while not any(item.data == b"wake" for item in heard):
-            await asyncio.wait_for(arrived.wait(), PATIENCE_S)
+        await asyncio.to_thread(peer_a.wait_for_peers, TWO)
+        peer_a.peer.publish("main", "said", b"wake")
+        while not any(item.data == b"wake" for item in events):
+            await asyncio.wait_for(arrived.wait(), TIMEOUT_S)
             arrived.clear()
-            while taken := peer.take():
-                heard += taken
-        return peer, heard
+            while taken := peer.take_events():
+                events += taken
+        return peer, events
 
-    peer, heard = asyncio.run(hear())
-    assert heard[-1] == PeerEvent("main", ONE, "said", b"wake")
-    one.peer.publish("main", "said", b"nobody is left to wake")
-    one.peer.publish("main", "said", b"nor now")
+    peer, events = asyncio.run(receive())
+    assert events[-1] == PeerEvent("main", ONE, "said", b"wake")
+    peer_a.peer.publish("main", "said", b"nobody is left to wake")
+    peer_a.peer.publish("main", "said", b"nor now")
     assert peer.close()
 
 
-# --- slow peers --------------------------------------------------------------------------------
+# --- --- Slow peers --- --------------------------------------------------------------------------
 
 
-def test_a_stopped_reader_keeps_its_link_and_nobody_else_waits(nodes: Nodes, watch: Watch) -> None:
-    """Whoever waits for it would close its link in the end, and it would be gone."""
-    stopped, one, two = nodes.start(), watch(ONE), watch(TWO)
-    one.meets(stopped.replica, TWO)
-    stopped.wait("meeting", lambda events: ["heard", ONE, "here", ""] in events)
-    stopped.stop()
+def test_suspended_receiver_keeps_its_link_and_blocks_nobody(
+    nodes: PeerGroup, open_peer: PeerFactory
+) -> None:
+    """A publisher that waited for it would eventually close its link and disconnect it."""
+    suspended, peer_a, peer_b = nodes.start(), open_peer(ONE), open_peer(TWO)
+    peer_a.wait_for_peers(suspended.replica, TWO)
+    suspended.wait_for("meeting", lambda events: ["heard", ONE, "here", ""] in events)
+    suspended.suspend()
     for _ in range(32):
-        one.peer.publish("main", "frame", bytes(1024 * 1024))
+        peer_a.peer.publish("main", "frame", bytes(1024 * 1024))
         for _ in range(100):
-            one.peer.publish("main", "said", b"x" * 600)
-    two.hears_again(one)
-    stopped.go_on()
+            peer_a.peer.publish("main", "said", b"x" * 600)
+    peer_b.wait_for_link_recovery(peer_a)
+    suspended.resume()
 
-    def heard() -> bool:
-        one.peer.publish("main", "hello", b"again")
-        return stopped.count(ONE, "hello", "again") > 0
+    def is_received() -> bool:
+        peer_a.peer.publish("main", "hello", b"again")
+        return suspended.count_events(ONE, "hello", "again") > 0
 
-    eventually("to be heard again", heard)
-    one.heard += one.peer.take()
-    assert not [item for item in one.heard if item.what == "gone"]
+    wait_until("to be heard again", is_received)
+    peer_a.events += peer_a.peer.take_events()
+    assert not [item for item in peer_a.events if item.kind == "gone"]
 
 
-def test_a_node_that_does_not_take_loses_what_is_new_and_can_count_it(
-    watch: Watch, monkeypatch: pytest.MonkeyPatch
+def test_slow_consumer_drops_the_newest_messages_and_counts_them(
+    open_peer: PeerFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(peers, "HEARD_BYTES_MAX", 64 * 1024)
-    slow = watch(ONE)
+    monkeypatch.setattr(peers, "EVENTS_BYTES_MAX", 64 * 1024)
+    slow = open_peer(ONE)
     monkeypatch.undo()
-    quick, speaker = watch(TWO), watch(THREE)
-    speaker.meets(ONE, TWO)
+    quick, publisher = open_peer(TWO), open_peer(THREE)
+    publisher.wait_for_peers(ONE, TWO)
     for number in range(200):
-        speaker.peer.publish("main", "said", b"%d" % number)
-    quick.hears(b"199")
-    eventually("the loss", lambda: slow.peer.dropped >= 100)
-    slow.heard += slow.peer.take()
-    numbers = [int(text) for text in slow.texts()]
+        publisher.peer.publish("main", "said", b"%d" % number)
+    quick.wait_for_message(b"199")
+    wait_until("the loss", lambda: slow.peer.dropped_count >= 100)
+    slow.events += slow.peer.take_events()
+    numbers = [int(text) for text in slow.list_texts()]
     assert numbers[:40] == list(range(40))
-    assert quick.peer.dropped == 0
+    assert quick.peer.dropped_count == 0
 
 
-# --- hostile peers -----------------------------------------------------------------------------
+# --- --- Hostile peers --- -----------------------------------------------------------------------
 
 
-def test_what_is_not_of_our_form_is_counted_and_the_rest_goes_on(
-    watch: Watch, stranger: Stranger
+def test_malformed_messages_are_counted_and_others_get_through(
+    open_peer: PeerFactory, open_hostile_session: SessionFactory
 ) -> None:
-    one, hostile = watch(ONE), stranger()
-    said = Key(KEY, TWO, "said").text()
-    surely = zenoh.CongestionControl.BLOCK  # else a busy machine drops some
-    hostile.put(f"waggle/1/{KEY}/**", b"wild", congestion_control=surely)
-    hostile.put(f"waggle/1/{KEY}/{'x' * 32}/said", b"no replica", congestion_control=surely)
+    peer_a, hostile = open_peer(ONE), open_hostile_session()
+    lines_key = Key(KEY, TWO, "said").to_key_expr()
+    blocking = zenoh.CongestionControl.BLOCK  # otherwise a busy machine drops some
+    hostile.put(f"waggle/1/{KEY}/**", b"wild", congestion_control=blocking)
+    hostile.put(f"waggle/1/{KEY}/{'x' * 32}/said", b"no replica", congestion_control=blocking)
     for size in (MESSAGE_BYTES_MAX + 1, 2 * MESSAGE_BYTES_MAX):
-        hostile.put(said, bytes(size), congestion_control=surely)
-    hostile.delete(said, congestion_control=surely)
+        hostile.put(lines_key, bytes(size), congestion_control=blocking)
+    hostile.delete(lines_key, congestion_control=blocking)
     replies = hostile.get(f"waggle/1/{KEY}/*/ask", payload=b"who is there?")
     assert list(replies) == []
-    hostile.put(said, b"end")
-    one.hears(b"end")
-    assert [item for item in one.heard if item.what != "said"] == []
-    assert one.texts() == [b"end"]
-    # The wild key meets a subscription for each kind; what is far too large is never put together.
-    assert one.peer.strays == len(KINDS) + 1 + 1 + 1 + 1
+    hostile.put(lines_key, b"end")
+    peer_a.wait_for_message(b"end")
+    assert [item for item in peer_a.events if item.kind != "said"] == []
+    assert peer_a.list_texts() == [b"end"]
+    # The wildcard key matches one subscription per topic. The far too large message is never
+    # reassembled.
+    assert peer_a.peer.malformed_count == len(PUBLISHED_TOPICS) + 1 + 1 + 1 + 1
 
 
-def test_an_asker_that_blocks_holds_neither_publisher_nor_link(watch: Watch) -> None:
-    """Its question is rewritten: with an answer that may block, its link would be closed."""
-    victim, other = watch(ONE), watch(TWO)
-    victim.meets(TWO)
+def test_blocking_requester_stalls_neither_publisher_nor_link(open_peer: PeerFactory) -> None:
+    """Its query's congestion control is overridden, or a blocking response would close its link."""
+    victim, other = open_peer(ONE), open_peer(TWO)
+    victim.wait_for_peers(TWO)
     code = (
         "import json, os, signal, sys, zenoh\n"
         "config = zenoh.Config()\n"
@@ -323,40 +330,44 @@ def test_an_asker_that_blocks_holds_neither_publisher_nor_link(watch: Watch) -> 
         "session.put(sys.argv[4], b'still there')\n"
         "sys.stdin.readline()\n"
     )
-    folder = Path(victim.peer.settings.meeting or "", PROJECT[:16])
+    directory = Path(victim.peer.settings.meeting or "", PROJECT[:16])
     arguments = (
-        json.dumps([f"unixsock-stream/{folder}/{ONE[:16]}-0.sock"]),
-        Key(KEY, THREE, "here").text(),
-        Key(KEY, ONE, "ask").text(),
-        Key(KEY, THREE, "said").text(),
+        json.dumps([f"unixsock-stream/{directory}/{ONE[:16]}-0.sock"]),
+        Key(KEY, THREE, "here").to_key_expr(),
+        Key(KEY, ONE, "ask").to_key_expr(),
+        Key(KEY, THREE, "said").to_key_expr(),
     )
-    with subprocess.Popen([sys.executable, "-c", code, *arguments], stdin=subprocess.PIPE) as asker:
+    with subprocess.Popen(
+        [sys.executable, "-c", code, *arguments], stdin=subprocess.PIPE
+    ) as requester:
         try:
-            victim.meets(THREE)
-            questions = list[peers.SpaceQuery]()
+            victim.wait_for_peers(THREE)
+            queries = list[peers.SpaceQuery]()
 
-            def asked() -> bool:
-                questions.extend(victim.peer.take_asks())
-                return bool(questions)
+            def has_query() -> bool:
+                queries.extend(victim.peer.take_queries())
+                return bool(queries)
 
-            victim.until("the question", asked)
-            assert asker.stdin
-            asker.stdin.write(b"\n")
-            asker.stdin.flush()
-            os.waitid(os.P_PID, asker.pid, os.WSTOPPED | os.WNOWAIT)
-            questions[0].question.answer([bytes(1024 * 1024)] * 20)
+            victim.wait_until("the question", has_query)
+            assert requester.stdin
+            requester.stdin.write(b"\n")
+            requester.stdin.flush()
+            os.waitid(os.P_PID, requester.pid, os.WSTOPPED | os.WNOWAIT)
+            queries[0].request.send_response([bytes(1024 * 1024)] * 20)
             victim.peer.publish("main", "said", b"end")
-            other.hears(b"end")
-            asker.send_signal(signal.SIGCONT)
-            victim.hears(b"still there")
-            assert not [item for item in victim.heard if item.what == "gone"]
+            other.wait_for_message(b"end")
+            requester.send_signal(signal.SIGCONT)
+            victim.wait_for_message(b"still there")
+            assert not [item for item in victim.events if item.kind == "gone"]
         finally:
-            asker.kill()
+            requester.kill()
 
 
-def test_too_many_questions_end_at_once(watch: Watch, stranger: Stranger) -> None:
-    watch(ONE)
-    hostile = stranger()
+def test_excess_requests_are_dropped_immediately(
+    open_peer: PeerFactory, open_hostile_session: SessionFactory
+) -> None:
+    open_peer(ONE)
+    hostile = open_hostile_session()
     ended = threading.Semaphore(0)
 
     def ignore(reply: zenoh.Reply) -> None:
@@ -364,70 +375,72 @@ def test_too_many_questions_end_at_once(watch: Watch, stranger: Stranger) -> Non
 
     for _ in range(300):
         hostile.get(
-            Key(KEY, ONE, "ask").text(),
+            Key(KEY, ONE, "ask").to_key_expr(),
             zenoh.handlers.Callback(ignore, drop=ended.release, indirect=False),
             payload=b"?", timeout=3600,
         )  # fmt: skip
     for _ in range(300 - 128):
-        assert ended.acquire(timeout=PATIENCE_S)
+        assert ended.acquire(timeout=TIMEOUT_S)
 
 
-def test_a_message_that_is_too_large_is_not_sent(watch: Watch) -> None:
+def test_oversized_message_is_not_sent(open_peer: PeerFactory) -> None:
     with pytest.raises(WaggleError, match="the limit is"):
-        watch(ONE).peer.publish("main", "frame", bytes(MESSAGE_BYTES_MAX + 1))
+        open_peer(ONE).peer.publish("main", "frame", bytes(MESSAGE_BYTES_MAX + 1))
 
 
-# --- opening and closing -----------------------------------------------------------------------
+# --- --- Opening and closing --- -----------------------------------------------------------------
 
 
-def test_closing_again_or_what_was_never_open_does_nothing(meeting: str) -> None:
-    peer = Peer(LiveSettings(meeting=meeting), PROJECT, ONE, lambda: None)
+def test_closing_twice_or_before_opening_does_nothing(discovery_dir: str) -> None:
+    peer = Peer(LiveSettings(meeting=discovery_dir), PROJECT, ONE, lambda: None)
     assert peer.close()
-    again = Peer(LiveSettings(meeting=meeting), PROJECT, ONE, lambda: None)
-    again.open(["main"])
-    assert again.close()
-    assert again.close()
-    assert not again.publish("main", "said", b"x")
-    assert again.ask("main", TWO, b"?", timeout_s=1) == []
-    assert again.links == 0
+    opened = Peer(LiveSettings(meeting=discovery_dir), PROJECT, ONE, lambda: None)
+    opened.open(["main"])
+    assert opened.close()
+    assert opened.close()
+    assert not opened.publish("main", "said", b"x")
+    assert opened.send_request("main", TWO, b"?", timeout_s=1) == []
+    assert opened.link_count == 0
 
 
-@pytest.mark.parametrize("trouble", ["port", "folder", "space"])
-def test_what_fails_to_open_is_closed_and_says_why(meeting: str, trouble: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        endpoint = f"tcp/127.0.0.1:{taken.getsockname()[1]}"
-        settings = LiveSettings(meeting=meeting, listen=(endpoint,) if trouble == "port" else ())
-        if trouble == "folder":
-            os.mkdir(os.path.join(meeting, PROJECT[:16]), 0o755)
+@pytest.mark.parametrize("cause", ["port", "folder", "space"])
+def test_failed_open_cleans_up_and_gives_a_hint(discovery_dir: str, cause: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as occupied:
+        endpoint = f"tcp/127.0.0.1:{occupied.getsockname()[1]}"
+        settings = LiveSettings(
+            meeting=discovery_dir, listen=(endpoint,) if cause == "port" else ()
+        )
+        if cause == "folder":
+            os.mkdir(os.path.join(discovery_dir, PROJECT[:16]), 0o755)
         peer = Peer(settings, PROJECT, ONE, lambda: None)
         with pytest.raises(WaggleError) as caught:
-            peer.open(["no/space" if trouble == "space" else "main"])
+            peer.open(["no/space" if cause == "space" else "main"])
     assert caught.value.next_step
     assert peer.close()
-    assert not list(Path(meeting).rglob("*.sock*"))
+    assert not list(Path(discovery_dir).rglob("*.sock*"))
 
 
-def test_a_client_without_its_router_opens_and_closes(meeting: str) -> None:
+def test_a_client_without_its_router_opens_and_closes(discovery_dir: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         endpoint = f"tcp/127.0.0.1:{silent.getsockname()[1]}"
-        settings = LiveSettings(meeting=meeting, mode="client", connect=(endpoint,))
+        settings = LiveSettings(meeting=discovery_dir, mode="client", connect=(endpoint,))
         peer = Peer(settings, PROJECT, ONE, lambda: None)
         peer.open(["main"])
-        assert not peer.present("main")
+        assert not peer.list_connected_replicas("main")
         assert peer.close()
 
 
-def test_peers_that_are_gone_or_stopped_do_not_keep_it_from_closing(
-    nodes: Nodes, watch: Watch
+def test_killed_or_suspended_peers_do_not_block_closing(
+    nodes: PeerGroup, open_peer: PeerFactory
 ) -> None:
-    killed, stopped, one = nodes.start(), nodes.start(), watch(ONE)
-    one.meets(killed.replica, stopped.replica)
+    killed, suspended, peer_a = nodes.start(), nodes.start(), open_peer(ONE)
+    peer_a.wait_for_peers(killed.replica, suspended.replica)
     killed.kill()
-    stopped.stop()
-    assert one.peer.close()
+    suspended.suspend()
+    assert peer_a.peer.close()
 
 
-LEAVE = (
+EXIT_SCRIPT = (
     "import sys, threading\n"
     "from waggle.sync.peer import Peer\n"
     "from waggle.sync.zenoh import LiveSettings\n"
@@ -439,37 +452,39 @@ LEAVE = (
 )
 
 
-def leave(meeting: str, how: str) -> None:
-    """Run a program that opens a peer and ends; it must end in time and in silence."""
-    done = subprocess.run(
-        [sys.executable, "-W", "error", "-c", LEAVE, meeting, how],
-        capture_output=True, check=False, timeout=PATIENCE_S,
+def run_exit_script(meeting: str, mode: str) -> None:
+    """Run a program that opens a peer and exits. It must exit in time and print nothing."""
+    result = subprocess.run(
+        [sys.executable, "-W", "error", "-c", EXIT_SCRIPT, meeting, mode],
+        capture_output=True, check=False, timeout=TIMEOUT_S,
     )  # fmt: skip
-    assert (done.returncode, done.stdout, done.stderr) == (0, b"", b"")
+    assert (result.returncode, result.stdout, result.stderr) == (0, b"", b"")
 
 
-def test_a_program_ends_in_silence_while_others_speak_to_it(watch: Watch, meeting: str) -> None:
-    speaker, ended = watch(TWO), threading.Event()
+def test_program_exits_silently_while_receiving_messages(
+    open_peer: PeerFactory, discovery_dir: str
+) -> None:
+    publisher, ended = open_peer(TWO), threading.Event()
 
-    def speak() -> None:
+    def publish_continuously() -> None:
         while not ended.wait(0.0002):
-            speaker.peer.publish("main", "said", b"x")
+            publisher.peer.publish("main", "said", b"x")
 
-    thread = threading.Thread(target=speak)
+    thread = threading.Thread(target=publish_continuously)
     thread.start()
     try:
         for _ in range(5):
-            leave(meeting, "hear and leave")
+            run_exit_script(discovery_dir, "hear and leave")
     finally:
         ended.set()
         thread.join()
 
 
-def test_a_program_ends_although_it_never_closed_and_a_peer_never_answered(meeting: str) -> None:
-    folder = os.path.join(meeting, PROJECT[:16])
-    os.mkdir(folder, 0o700)
+def test_program_exits_without_closing_despite_an_unresponsive_peer(discovery_dir: str) -> None:
+    directory = os.path.join(discovery_dir, PROJECT[:16])
+    os.mkdir(directory, 0o700)
     with socket.socket(socket.AF_UNIX) as silent:
-        silent.bind(os.path.join(folder, "silent-0.sock"))
+        silent.bind(os.path.join(directory, "silent-0.sock"))
         silent.listen()
-        leave(meeting, "close")
-        leave(meeting, "leave")
+        run_exit_script(discovery_dir, "close")
+        run_exit_script(discovery_dir, "leave")

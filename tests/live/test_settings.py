@@ -1,4 +1,4 @@
-"""Settings: the defaults open nothing, and what contradicts itself is refused."""
+"""Live sync settings: the defaults open no port, and inconsistent settings are rejected."""
 
 from __future__ import annotations
 
@@ -8,30 +8,35 @@ from typing import Any
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.sync.zenoh import LiveSettings, check, on_machine, on_network
+from waggle.sync.zenoh import (
+    LiveSettings,
+    build_local_config,
+    build_network_config,
+    validate_settings,
+)
 
 TLS: dict[str, Any] = {"ca": "/ca.pem", "certificate": "/c.pem", "key": "/k.pem"}
 
 
 def test_the_defaults_reach_this_machine_only() -> None:
-    check(LiveSettings(meeting="/run/me"))
-    assert not LiveSettings(meeting="/run/me").networked
-    local = on_machine("unixsock-stream//run/me/a.sock", ["unixsock-stream//run/me/b.sock"])
+    validate_settings(LiveSettings(meeting="/run/me"))
+    assert not LiveSettings(meeting="/run/me").is_networked
+    local = build_local_config("unixsock-stream//run/me/a.sock", ["unixsock-stream//run/me/b.sock"])
     assert local["transport/link/protocols"] == ["unixsock-stream"]
     assert "tcp" not in json.dumps(local)
     assert local["scouting/multicast/enabled"] is False
 
 
 def test_discovery_listens_on_a_free_port_of_all_addresses() -> None:
-    network = on_network(LiveSettings(discover=True))
+    network = build_network_config(LiveSettings(discover=True))
     assert network["listen/endpoints"] == ["tcp/[::]:0"]
     assert network["scouting/multicast/enabled"] is True
 
 
-def test_with_certificates_nothing_goes_in_the_clear() -> None:
+def test_certificates_disable_unencrypted_protocols() -> None:
     settings = LiveSettings(discover=True, connect=("quic/hub:7447",), **TLS)
-    check(settings)
-    network = on_network(settings)
+    validate_settings(settings)
+    network = build_network_config(settings)
     assert network["transport/link/protocols"] == ["quic", "tls"]
     assert network["transport/link/tls/enable_mtls"] is True
 
@@ -45,16 +50,16 @@ OPEN: dict[str, dict[str, Any]] = {
 
 
 @pytest.mark.parametrize("name", OPEN)
-def test_strangers_take_part_only_where_the_user_says_so(name: str) -> None:
+def test_unauthenticated_network_access_requires_opt_in(name: str) -> None:
     with pytest.raises(WaggleError, match="whoever reaches this node writes") as caught:
-        check(LiveSettings(**OPEN[name]))
+        validate_settings(LiveSettings(**OPEN[name]))
     assert "open = true" in caught.value.next_step
-    check(LiveSettings(**OPEN[name], open=True))
+    validate_settings(LiveSettings(**OPEN[name], open=True))
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.8.8.8", "[::1]", "localhost"])
 def test_this_machine_needs_no_certificates(host: str) -> None:
-    check(LiveSettings(listen=(f"tcp/{host}:0",), connect=(f"tcp/{host}:7447",)))
+    validate_settings(LiveSettings(listen=(f"tcp/{host}:0",), connect=(f"tcp/{host}:7447",)))
 
 
 BAD: dict[str, LiveSettings] = {
@@ -75,8 +80,8 @@ BAD: dict[str, LiveSettings] = {
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_what_contradicts_itself_is_refused(name: str) -> None:
+def test_inconsistent_settings_are_rejected(name: str) -> None:
     with pytest.raises(WaggleError) as caught:
-        check(BAD[name])
+        validate_settings(BAD[name])
     assert caught.value.code == "invalid"
     assert caught.value.next_step

@@ -1,4 +1,4 @@
-"""TLS by certificates: who has one of the same authority is heard, and nobody else."""
+"""With TLS, only peers that have a certificate from the same authority are accepted."""
 
 from __future__ import annotations
 
@@ -12,23 +12,25 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from tests.live.nodes import Nodes
+from tests.live.nodes import PeerGroup
 
 DAY = dt.timedelta(days=1)
 
 
 class Authority:
-    """Signs certificates for nodes at 127.0.0.1."""
+    """A certificate authority for peers at 127.0.0.1."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
         self.key = ec.generate_private_key(ec.SECP256R1())
-        self.name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, folder.name)])
-        folder.mkdir()
-        signed = self._signed(self.name, self.key, x509.BasicConstraints(ca=True, path_length=0))
-        self.ca = self._write("ca.pem", signed.public_bytes(serialization.Encoding.PEM))
+        self.name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, directory.name)])
+        directory.mkdir()
+        signed = self._sign_certificate(
+            self.name, self.key, x509.BasicConstraints(ca=True, path_length=0)
+        )
+        self.ca = self._write_file("ca.pem", signed.public_bytes(serialization.Encoding.PEM))
 
-    def _signed(
+    def _sign_certificate(
         self, name: x509.Name, key: ec.EllipticCurvePrivateKey, extension: x509.ExtensionType
     ) -> x509.Certificate:
         now = dt.datetime.now(dt.UTC)
@@ -39,15 +41,15 @@ class Authority:
         )  # fmt: skip
         return builder.add_extension(extension, critical=True).sign(self.key, hashes.SHA256())
 
-    def _write(self, name: str, data: bytes) -> str:
-        path = self.folder / name
+    def _write_file(self, name: str, data: bytes) -> str:
+        path = self.directory / name
         path.write_bytes(data)
         return str(path)
 
-    def node(self, name: str) -> dict[str, Any]:
-        """Give the settings of a node with a certificate of its own."""
+    def issue_peer_settings(self, name: str) -> dict[str, Any]:
+        """Return the settings of a peer with its own certificate."""
         key = ec.generate_private_key(ec.SECP256R1())
-        where = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
+        alt_name = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
         subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         pem = serialization.Encoding.PEM
         secret = key.private_bytes(
@@ -56,32 +58,32 @@ class Authority:
         return {
             "meeting": None,
             "ca": self.ca,
-            "certificate": self._write(
-                f"{name}.pem", self._signed(subject, key, where).public_bytes(pem)
+            "certificate": self._write_file(
+                f"{name}.pem", self._sign_certificate(subject, key, alt_name).public_bytes(pem)
             ),
-            "key": self._write(f"{name}.key", secret),
+            "key": self._write_file(f"{name}.key", secret),
         }
 
 
-@pytest.mark.parametrize("shown", ["a forged certificate", "none"])
+@pytest.mark.parametrize("credential", ["a forged certificate", "none"])
 @pytest.mark.parametrize("mode", ["client", "peer"])
-def test_only_those_with_a_certificate_of_the_same_authority_are_heard(
-    nodes: Nodes, tmp_path: Path, mode: str, shown: str
+def test_only_peers_certified_by_the_same_authority_are_accepted(
+    nodes: PeerGroup, tmp_path: Path, mode: str, credential: str
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         endpoint = f"tls/127.0.0.1:{server.getsockname()[1]}"
     ours, theirs = Authority(tmp_path / "ours"), Authority(tmp_path / "theirs")
-    hub = nodes.start(mode="router", listen=(endpoint,), **ours.node("hub"))
-    # A stranger who trusts our authority, so that only its own certificate is in the way.
-    foreign = theirs.node("stranger") | {"ca": ours.ca}
-    if shown == "none":
+    hub = nodes.start(mode="router", listen=(endpoint,), **ours.issue_peer_settings("hub"))
+    # The intruder trusts our authority, so that only its own certificate can stop it.
+    foreign = theirs.issue_peer_settings("stranger") | {"ca": ours.ca}
+    if credential == "none":
         foreign = {"meeting": None, "ca": ours.ca}
-    stranger = nodes.start(mode=mode, connect=(endpoint,), **foreign)
-    friend = nodes.start(mode=mode, connect=(endpoint,), **ours.node("friend"))
-    friend.meets(hub)
+    intruder = nodes.start(mode=mode, connect=(endpoint,), **foreign)
+    friend = nodes.start(mode=mode, connect=(endpoint,), **ours.issue_peer_settings("friend"))
+    friend.wait_for_connection(hub)
     for _ in range(5):
-        stranger.do("said", "let me in")
-        friend.do("said", "hello")
-    hub.hears(friend, "said", "hello", times=5)
-    assert hub.count(stranger.replica, "here") == 0
-    assert hub.count(stranger.replica, "said", "let me in") == 0
+        intruder.send_command("said", "let me in")
+        friend.send_command("said", "hello")
+    hub.wait_for_event(friend, "said", "hello", times=5)
+    assert hub.count_events(intruder.replica, "here") == 0
+    assert hub.count_events(intruder.replica, "said", "let me in") == 0

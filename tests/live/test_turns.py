@@ -1,4 +1,4 @@
-"""A node's turns: they come at once when something wakes them, and one that fails ends the node."""
+"""A daemon's steps run immediately on a wake-up, and a failing step ends the daemon."""
 
 from __future__ import annotations
 
@@ -6,47 +6,47 @@ import asyncio
 
 import pytest
 
-from waggle.sync.node import Turns
+from waggle.sync.node import StepRunner
 
 
 class Work:
-    """Takes one thing a turn, and rests after each 0."""
+    """Consumes one item per step, and goes idle after each 0."""
 
-    def __init__(self, *things: int) -> None:
-        self.left = [*things]
-        self.rests = asyncio.Event()
+    def __init__(self, *items: int) -> None:
+        self.remaining = [*items]
+        self.idle = asyncio.Event()
 
-    def turn(self) -> bool:
-        more = self.left.pop(0) > 0
+    def step(self) -> bool:
+        more = self.remaining.pop(0) > 0
         if not more:
-            self.rests.set()
+            self.idle.set()
         return more
 
 
-def test_turns_go_on_while_there_is_more_and_come_when_woken() -> None:
-    async def take() -> None:
-        work, turns = Work(2, 1, 0, 0), Turns()
-        turns.wake()
-        assert len(work.left) == 4, "it does not run yet"
-        running = asyncio.create_task(turns.go(work.turn))
-        await work.rests.wait()
-        assert work.left == [0]
-        turns.wake()
-        assert not work.left
+def test_steps_continue_while_there_is_work_and_run_on_wakeup() -> None:
+    async def run_steps() -> None:
+        work, runner = Work(2, 1, 0, 0), StepRunner()
+        runner.wake()
+        assert len(work.remaining) == 4, "it does not run yet"
+        running = asyncio.create_task(runner.run(work.step))
+        await work.idle.wait()
+        assert work.remaining == [0]
+        runner.wake()
+        assert not work.remaining
         running.cancel()
         await asyncio.wait([running])
-        turns.wake()  # it would raise: nothing is left
+        runner.wake()  # a step would raise, because no items remain
 
-    asyncio.run(take())
+    asyncio.run(run_steps())
 
 
-def test_an_error_in_a_turn_comes_out_of_them_and_not_where_it_was_woken() -> None:
+def test_step_error_is_raised_by_run_and_not_by_wake() -> None:
     async def fail() -> None:
-        work, turns = Work(0), Turns()
-        running = asyncio.create_task(turns.go(work.turn))
-        await work.rests.wait()
-        turns.wake()
-        turns.wake()
+        work, runner = Work(0), StepRunner()
+        running = asyncio.create_task(runner.run(work.step))
+        await work.idle.wait()
+        runner.wake()
+        runner.wake()
         await running
 
     with pytest.raises(IndexError):

@@ -1,4 +1,4 @@
-"""Lines as typed values: the registry's rules, validation, references that follow `was`."""
+"""Typed entries: the rules for kinds, validation, and references that follow `was`."""
 
 from __future__ import annotations
 
@@ -12,11 +12,20 @@ from hypothesis import strategies as st
 from waggle.base.clock import ENTRY_BYTES_MAX
 from waggle.base.errors import WaggleError
 from waggle.choice.votes import Vote
-from waggle.log.entry import Agent, Body, called, envelope, fields_of, follow, registry, validate
-from waggle.log.line import body, line
+from waggle.log.entry import (
+    Agent,
+    Body,
+    build_decoders,
+    decode_envelope,
+    format_writer,
+    get_body_fields,
+    resolve_references,
+    validate_body,
+)
+from waggle.log.line import encode_body, prepend_timestamp
 from waggle.state.folds import FOLDS
 
-DECODERS = registry(kind for fold in FOLDS for kind in fold.kinds)
+DECODERS = build_decoders(kind for fold in FOLDS for kind in fold.kinds)
 OLD, NEW, OTHER = "aa" * 32, "bb" * 32, "cc" * 32
 
 
@@ -37,21 +46,21 @@ class Several(Body, frozen=True, kw_only=True):
 
 
 @pytest.mark.parametrize("kinds", [(Early,), (Reserved,), (Vote, Vote)])
-def test_kinds_that_break_the_rules_are_not_registered(kinds: tuple[type[Body], ...]) -> None:
+def test_invalid_kinds_cannot_be_registered(kinds: tuple[type[Body], ...]) -> None:
     with pytest.raises(ValueError, match="breaks the rules"):
-        registry(kinds)
+        build_decoders(kinds)
 
 
 @given(st.integers(0, 100), st.text(st.characters(codec="utf-8"), max_size=50))
-def test_a_body_reads_back_as_it_was_written(score: int, reason: str) -> None:
+def test_body_round_trips(score: int, reason: str) -> None:
     value = Vote(candidate=OLD, score=score, reason=reason)
-    encoded = body(value.KIND, Agent(name="ann").fields(), fields_of(value))
-    validate(DECODERS[value.KIND], encoded)
-    assert DECODERS[value.KIND](line(5, encoded)) == value
+    encoded = encode_body(value.KIND, Agent(name="ann").fields(), get_body_fields(value))
+    validate_body(DECODERS[value.KIND], encoded)
+    assert DECODERS[value.KIND](prepend_timestamp(5, encoded)) == value
 
 
 def test_defaults_are_not_written() -> None:
-    assert fields_of(Vote(candidate=OLD, score=1)) == {"candidate": OLD, "score": 1}
+    assert get_body_fields(Vote(candidate=OLD, score=1)) == {"candidate": OLD, "score": 1}
 
 
 @pytest.mark.parametrize(
@@ -65,16 +74,16 @@ def test_defaults_are_not_written() -> None:
         {"candidate": OLD, "score": "1"},
     ],
 )
-def test_a_body_that_no_reader_would_take_is_not_written(fields: dict[str, object]) -> None:
+def test_invalid_body_is_not_written(fields: dict[str, object]) -> None:
     with pytest.raises(WaggleError) as caught:
-        validate(DECODERS["vote.cast"], body("vote.cast", {"name": "ann"}, fields))
+        validate_body(DECODERS["vote.cast"], encode_body("vote.cast", {"name": "ann"}, fields))
     assert caught.value.code == "invalid"
     assert "nothing was appended" in caught.value.next_step
 
 
-def test_fields_of_a_later_version_are_skipped() -> None:
-    written = body("vote.cast", {"name": "ann"}, {"candidate": OLD, "score": 1, "zeal": [1]})
-    assert DECODERS["vote.cast"](line(5, written)) == Vote(candidate=OLD, score=1)
+def test_unknown_fields_are_ignored() -> None:
+    written = encode_body("vote.cast", {"name": "ann"}, {"candidate": OLD, "score": 1, "zeal": [1]})
+    assert DECODERS["vote.cast"](prepend_timestamp(5, written)) == Vote(candidate=OLD, score=1)
 
 
 @pytest.mark.parametrize(
@@ -94,25 +103,29 @@ def test_fields_of_a_later_version_are_skipped() -> None:
         b'{"at":1,"by":{"name":"a"},"kind":"x.y","z":"' + b"x" * ENTRY_BYTES_MAX + b'"}',
     ],
 )
-def test_what_is_no_entry(raw: bytes) -> None:
+def test_malformed_envelopes_are_rejected(raw: bytes) -> None:
     with pytest.raises(msgspec.DecodeError):
-        envelope(raw)
+        decode_envelope(raw)
 
 
-def test_an_agent_shows_only_what_is_set() -> None:
+def test_agent_fields_omit_unset_values() -> None:
     assert Agent(name="a", model="m").fields() == {"name": "a", "model": "m"}
 
 
-def test_references_follow_what_was_appended_again() -> None:
-    assert follow(Vote(candidate=NEW, score=1), {NEW: OLD}) == Vote(candidate=OLD, score=1)
+def test_references_resolve_to_original_ids() -> None:
+    assert resolve_references(Vote(candidate=NEW, score=1), {NEW: OLD}) == Vote(
+        candidate=OLD, score=1
+    )
     untouched = Vote(candidate=OTHER, score=1)
-    assert follow(untouched, {NEW: OLD}) is untouched
+    assert resolve_references(untouched, {NEW: OLD}) is untouched
 
 
-def test_each_of_several_references_follows() -> None:
-    assert follow(Several(names=(OTHER, NEW)), {NEW: OLD}) == Several(names=(OTHER, OLD))
+def test_every_reference_in_a_tuple_is_resolved() -> None:
+    assert resolve_references(Several(names=(OTHER, NEW)), {NEW: OLD}) == Several(
+        names=(OTHER, OLD)
+    )
     for untouched in (Several(names=(OTHER,)), Several()):
-        assert follow(untouched, {NEW: OLD}) is untouched
+        assert resolve_references(untouched, {NEW: OLD}) is untouched
 
 
 HERE, THERE = "aa" * 16, "8c1d22aa" * 4
@@ -136,5 +149,5 @@ HERE, THERE = "aa" * 16, "8c1d22aa" * 4
         (f"{THERE}/{'ann ' * 30}", f"{'ann ' * 7}a…@8c1d22aa"),
     ],
 )
-def test_agents_of_other_devices_are_told_apart(writer: str, name: str) -> None:
-    assert called(writer, HERE) == name
+def test_remote_agents_cannot_impersonate_local_ones(writer: str, name: str) -> None:
+    assert format_writer(writer, HERE) == name

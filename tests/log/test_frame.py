@@ -1,4 +1,4 @@
-"""Frames as commit messages: what is stated reads back, anything else is no frame."""
+"""Segment commit messages round-trip, and other messages are rejected."""
 
 from __future__ import annotations
 
@@ -7,41 +7,41 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import FRAME_BYTES_MAX, FRAME_ENTRIES_MAX
-from waggle.log.chain import Refusal, follow, start
+from waggle.base.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
+from waggle.log.chain import Refusal, make_initial_head, validate_lines
 from waggle.log.frame import (
-    FrameStatement,
-    check,
-    commit_bytes,
-    identity,
-    message,
-    parse_message,
-    signed_bytes,
-    split_lines,
+    SegmentStatement,
+    add_commit_signature,
+    encode_commit,
+    format_commit_identity,
+    format_segment_message,
+    parse_segment_message,
+    split_entry_lines,
+    validate_segment,
 )
-from waggle.log.line import body, line
+from waggle.log.line import encode_body, prepend_timestamp
 
 REPLICA = "ab" * 16
-HEAD = start("main", REPLICA)
-LINES = [line(at, body("x.y", {"name": "a"}, {})) for at in (1, 2, 3)]
-GOOD = FrameStatement(
-    space="main", replica=REPLICA, first=1, last=3, hash=follow(HEAD, LINES)[0][-1].id
+HEAD = make_initial_head("main", REPLICA)
+LINES = [prepend_timestamp(at, encode_body("x.y", {"name": "a"}, {})) for at in (1, 2, 3)]
+VALID_STATEMENT = SegmentStatement(
+    space="main", replica=REPLICA, first=1, last=3, hash=validate_lines(HEAD, LINES)[0][-1].id
 )
 
 
 @given(st.integers(1, 2**40), st.integers(0, 99), st.lists(st.sampled_from(["a.b", "c.d"])))
-def test_a_statement_reads_back_from_its_message(first: int, more: int, kinds: list[str]) -> None:
-    stated = msgspec.structs.replace(GOOD, first=first, last=first + more)
-    assert parse_message(message(stated, kinds)) == stated
+def test_statement_round_trips_through_message(first: int, more: int, kinds: list[str]) -> None:
+    statement = msgspec.structs.replace(VALID_STATEMENT, first=first, last=first + more)
+    assert parse_segment_message(format_segment_message(statement, kinds)) == statement
 
 
-def test_the_first_line_tells_people_what_is_in_it() -> None:
-    text = message(GOOD, ["vote.cast", "task.add", "vote.cast"])
+def test_subject_line_summarizes_entries() -> None:
+    text = format_segment_message(VALID_STATEMENT, ["vote.cast", "task.add", "vote.cast"])
     assert text.splitlines()[0] == "waggle 1-3: 1 task.add, 2 vote.cast"
 
 
 @pytest.mark.parametrize(
-    ("part", "by"),
+    ("part", "replacement"),
     [
         ("space: main\n", ""),
         ("space: main\n", "space: main\nspace: other\n"),
@@ -54,21 +54,21 @@ def test_the_first_line_tells_people_what_is_in_it() -> None:
         ("\n\n", "\n"),
     ],
 )
-def test_other_messages_are_no_frames(part: str, by: str) -> None:
-    text = message(GOOD, ["x.y"])
+def test_malformed_messages_are_rejected(part: str, replacement: str) -> None:
+    text = format_segment_message(VALID_STATEMENT, ["x.y"])
     assert part in text
     with pytest.raises(ValueError, match="the commit"):
-        parse_message(text.replace(part, by))
+        parse_segment_message(text.replace(part, replacement))
 
 
-def test_a_good_frame_gives_its_links() -> None:
-    links = check(HEAD, GOOD, LINES)
+def test_valid_segment_yields_links() -> None:
+    links = validate_segment(HEAD, VALID_STATEMENT, LINES)
     assert not isinstance(links, Refusal)
     assert [link.line for link in links] == LINES
 
 
 @pytest.mark.parametrize(
-    ("changes", "lines", "why"),
+    ("changes", "lines", "reason"),
     [
         ({"first": 2, "last": 4}, LINES, "follows seq 0"),
         ({"last": 2}, LINES, "another number"),
@@ -78,34 +78,39 @@ def test_a_good_frame_gives_its_links() -> None:
         ({}, LINES[:2] + LINES[:1], "clock"),
         ({}, [LINES[0], LINES[2], LINES[1]], "clock"),
         (
-            {"last": FRAME_ENTRIES_MAX + 1},
-            LINES[:1] * (FRAME_ENTRIES_MAX + 1),
+            {"last": SEGMENT_ENTRIES_MAX + 1},
+            LINES[:1] * (SEGMENT_ENTRIES_MAX + 1),
             "holds none or more",
         ),
     ],
 )
-def test_a_wrong_frame_is_refused(changes: dict[str, object], lines: list[bytes], why: str) -> None:
-    refusal = check(HEAD, msgspec.structs.replace(GOOD, **changes), lines)
+def test_invalid_segment_is_refused(
+    changes: dict[str, object], lines: list[bytes], reason: str
+) -> None:
+    refusal = validate_segment(HEAD, msgspec.structs.replace(VALID_STATEMENT, **changes), lines)
     assert isinstance(refusal, Refusal)
-    assert why in refusal.reason
+    assert reason in refusal.reason
 
 
-def test_entries_end_in_a_newline_and_are_not_too_many_bytes() -> None:
-    assert split_lines(b"a\nb\n") == [b"a", b"b"]
-    assert split_lines(b"\n") == [b""]
-    for blob in (b"", b"a", b"a\nb", b"x" * FRAME_BYTES_MAX + b"\n"):
+def test_entries_must_end_with_newline_and_fit_size_limit() -> None:
+    assert split_entry_lines(b"a\nb\n") == [b"a", b"b"]
+    assert split_entry_lines(b"\n") == [b""]
+    for blob in (b"", b"a", b"a\nb", b"x" * SEGMENT_BYTES_MAX + b"\n"):
         with pytest.raises(ValueError, match="the commit"):
-            split_lines(blob)
+            split_entry_lines(blob)
 
 
-def test_a_commit_is_put_together_as_git_reads_it() -> None:
-    raw = commit_bytes(
-        tree="11" * 20, parents=["22" * 20, "33" * 20], who=identity(REPLICA, 7), text="a\n\nb\n"
+def test_commit_is_encoded_in_git_format() -> None:
+    raw = encode_commit(
+        tree="11" * 20,
+        parents=["22" * 20, "33" * 20],
+        author=format_commit_identity(REPLICA, 7),
+        text="a\n\nb\n",
     )
-    who = f"waggle {REPLICA[:12]} <{REPLICA}@waggle.invalid> 7 +0000"
+    author = f"waggle {REPLICA[:12]} <{REPLICA}@waggle.invalid> 7 +0000"
     assert raw.decode() == (
         f"tree {'11' * 20}\nparent {'22' * 20}\nparent {'33' * 20}\n"
-        f"author {who}\ncommitter {who}\n\na\n\nb\n"
+        f"author {author}\ncommitter {author}\n\na\n\nb\n"
     )
-    signed = signed_bytes(raw, "BEGIN\nrow\nEND\n").decode()
-    assert f"committer {who}\ngpgsig BEGIN\n row\n END\n\na\n\nb\n" in signed
+    signed = add_commit_signature(raw, "BEGIN\nrow\nEND\n").decode()
+    assert f"committer {author}\ngpgsig BEGIN\n row\n END\n\na\n\nb\n" in signed

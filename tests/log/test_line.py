@@ -1,4 +1,4 @@
-"""Writing a line: canonical, within its limits, or an error that says what to do."""
+"""Lines are encoded canonically and within limits, or fail with a helpful error."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from hypothesis import strategies as st
 
 from waggle.base.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
 from waggle.base.errors import WaggleError
-from waggle.log.chain import follow, start
-from waggle.log.entry import canonical as fast
+from waggle.log.chain import make_initial_head, validate_lines
+from waggle.log.entry import encode_canonical as fast
 from waggle.log.line import (
-    body,
-    callers_key,
-    canonical,
-    check_callers_key,
-    check_key,
-    check_name,
-    key_in_line,
-    line,
-    words_of,
+    encode_body,
+    encode_canonical,
+    format_caller_key,
+    hash_request,
+    prepend_timestamp,
+    to_line_key,
+    validate_caller_key,
+    validate_key,
+    validate_name,
 )
 
 BY = {"name": "ann"}
@@ -35,24 +35,27 @@ NAMES = st.text("bcdefghijklmnop", min_size=1, max_size=8).filter(lambda n: n no
 
 
 @given(st.integers(1, 2**62), st.dictionaries(NAMES, VALUES, max_size=5))
-def test_a_line_is_canonical_and_reads_back(at: int, fields: dict[str, object]) -> None:
-    written = line(at, body("task.add", BY, fields))
-    whole = {**fields, "at": at, "by": BY, "kind": "task.add"}
-    assert json.loads(written) == whole
-    sorted_again = json.dumps(whole, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+def test_line_is_canonical_and_round_trips(at: int, fields: dict[str, object]) -> None:
+    written = prepend_timestamp(at, encode_body("task.add", BY, fields))
+    expected = {**fields, "at": at, "by": BY, "kind": "task.add"}
+    assert json.loads(written) == expected
+    sorted_again = json.dumps(expected, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     assert written == sorted_again.encode()
     assert b"\n" not in written
 
 
 @given(st.integers(1, 2**62), st.dictionaries(NAMES, VALUES, max_size=5))
-def test_what_is_written_is_what_readers_take(at: int, fields: dict[str, object]) -> None:
-    links, refusal = follow(start("main", "ab" * 16), [line(at, body("new.kind", BY, fields))])
+def test_encoded_lines_pass_validation(at: int, fields: dict[str, object]) -> None:
+    links, refusal = validate_lines(
+        make_initial_head("main", "ab" * 16),
+        [prepend_timestamp(at, encode_body("new.kind", BY, fields))],
+    )
     assert refusal is None
     assert links[0].envelope.at == at
 
 
-def test_key_and_former_id_stand_in_the_line() -> None:
-    written = body("task.add", BY, {"title": "x"}, key="k", was="ab" * 32)
+def test_line_includes_key_and_original_id() -> None:
+    written = encode_body("task.add", BY, {"title": "x"}, key="k", was="ab" * 32)
     assert json.loads(written) == {
         "by": BY,
         "key": "k",
@@ -62,63 +65,66 @@ def test_key_and_former_id_stand_in_the_line() -> None:
     }
 
 
-def test_the_longest_line_passes_and_a_longer_one_says_what_to_do() -> None:
-    empty = len(body("task.add", BY, {"title": ""}))
+def test_longest_line_is_accepted_and_longer_one_is_rejected() -> None:
+    empty = len(encode_body("task.add", BY, {"title": ""}))
     longest = ENTRY_BYTES_MAX - 32 - empty
-    assert len(line(2**63 - 1, body("task.add", BY, {"title": "x" * longest}))) <= ENTRY_BYTES_MAX
+    assert (
+        len(prepend_timestamp(2**63 - 1, encode_body("task.add", BY, {"title": "x" * longest})))
+        <= ENTRY_BYTES_MAX
+    )
     with pytest.raises(WaggleError) as caught:
-        body("task.add", BY, {"title": "x" * (longest + 1)})
+        encode_body("task.add", BY, {"title": "x" * (longest + 1)})
     assert caught.value.code == "limit"
     assert str(ENTRY_BYTES_MAX) in caught.value.message
 
 
-def test_the_limit_counts_bytes_and_not_characters() -> None:
+def test_size_limit_counts_bytes_not_characters() -> None:
     with pytest.raises(WaggleError, match="limit"):
-        body("task.add", BY, {"title": "é" * (ENTRY_BYTES_MAX // 2)})
+        encode_body("task.add", BY, {"title": "é" * (ENTRY_BYTES_MAX // 2)})
 
 
-def test_half_a_surrogate_pair_is_no_text() -> None:
+def test_lone_surrogate_is_rejected() -> None:
     with pytest.raises(WaggleError) as caught:
-        body("task.add", BY, {"title": "\ud800"})
+        encode_body("task.add", BY, {"title": "\ud800"})
     assert caught.value.code == "invalid"
 
 
 @pytest.mark.parametrize("value", [float("nan"), float("inf")])
-def test_what_json_cannot_say_is_not_written(value: float) -> None:
+def test_non_finite_floats_are_rejected(value: float) -> None:
     with pytest.raises(ValueError, match="JSON"):
-        body("task.add", BY, {"title": value})
+        encode_body("task.add", BY, {"title": value})
 
 
 @given(VALUES)
-def test_both_encoders_write_the_same_bytes(value: object) -> None:
-    assert fast(value) == canonical(value)
+def test_both_encoders_produce_same_bytes(value: object) -> None:
+    assert fast(value) == encode_canonical(value)
 
 
 @pytest.mark.parametrize("name", ["a", "Ann Lee", "éß", "x" * NAME_CHARS_MAX])
-def test_names(name: str) -> None:
-    assert check_name("agent", name) == name
+def test_valid_names_are_accepted(name: str) -> None:
+    assert validate_name("agent", name) == name
 
 
 @pytest.mark.parametrize("name", ["", " a", "a ", "a\nb", "a\x1b[31m", "x" * (NAME_CHARS_MAX + 1)])
-def test_names_that_would_break_a_line_or_a_terminal(name: str) -> None:
+def test_unsafe_names_are_rejected(name: str) -> None:
     with pytest.raises(WaggleError) as caught:
-        check_name("agent", name)
+        validate_name("agent", name)
     assert caught.value.code == "invalid"
 
 
-def test_keys() -> None:
-    assert check_key(None) is None
-    assert check_key("x" * KEY_CHARS_MAX) == "x" * KEY_CHARS_MAX
+def test_keys_must_be_printable_and_bounded() -> None:
+    assert validate_key(None) is None
+    assert validate_key("x" * KEY_CHARS_MAX) == "x" * KEY_CHARS_MAX
     for key in ("", "a\n", "x" * (KEY_CHARS_MAX + 1)):
         with pytest.raises(WaggleError) as caught:
-            check_key(key)
+            validate_key(key)
         assert caught.value.code == "invalid"
 
 
-def test_a_callers_key_stands_in_the_line_as_it_was_given() -> None:
-    words = words_of("task add", {"title": "x"})
-    assert key_in_line(callers_key("ann", "k", words)) == "k"
-    assert key_in_line(callers_key("ann", "k", words, "note")) == "k/note"
-    assert check_callers_key("racer/1") == "racer/1"
+def test_caller_key_appears_in_line_unchanged() -> None:
+    request_digest = hash_request("task add", {"title": "x"})
+    assert to_line_key(format_caller_key("ann", "k", request_digest)) == "k"
+    assert to_line_key(format_caller_key("ann", "k", request_digest, "note")) == "k/note"
+    assert validate_caller_key("racer/1") == "racer/1"
     with pytest.raises(WaggleError, match="races write under"):
-        check_callers_key("race/1")
+        validate_caller_key("race/1")

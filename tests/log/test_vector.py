@@ -1,4 +1,4 @@
-"""Session tokens: each vector has one, and nothing else is taken for one."""
+"""Each vector has exactly one session token, and anything else is rejected."""
 
 from __future__ import annotations
 
@@ -7,38 +7,38 @@ from base64 import urlsafe_b64encode
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.log.vector import LOGS_MAX, PREFIX, decode, encode
+from waggle.log.vector import LOGS_MAX, TOKEN_PREFIX, decode_token, encode_token
 
 
-def row(replica: int, seq: int) -> bytes:
+def encode_row(replica: int, seq: int) -> bytes:
     return replica.to_bytes(16, "big") + seq.to_bytes(6, "big") + b"\xab\xcd\xef\x01"
 
 
-def token(*rows: bytes) -> str:
-    return PREFIX + urlsafe_b64encode(b"".join(rows)).decode().rstrip("=")
+def make_token(*rows: bytes) -> str:
+    return TOKEN_PREFIX + urlsafe_b64encode(b"".join(rows)).decode().rstrip("=")
 
 
-def test_a_token_names_as_many_logs_as_the_limit_says() -> None:
-    rows = [row(replica, 1) for replica in range(1, LOGS_MAX + 2)]
-    whole = token(*rows[:-1])
-    assert encode(decode(whole)) == whole
+def test_token_may_name_up_to_log_limit() -> None:
+    rows = [encode_row(replica, 1) for replica in range(1, LOGS_MAX + 2)]
+    largest = make_token(*rows[:-1])
+    assert encode_token(decode_token(largest)) == largest
     with pytest.raises(WaggleError, match="is no token"):
-        decode(token(*rows))
+        decode_token(make_token(*rows))
 
 
 @pytest.mark.parametrize(
-    "word",
+    "text",
     [
-        token(row(2, 1), row(1, 1)),
-        token(row(1, 1), row(1, 2)),
-        token(row(1, 0)),
-        token(row(1, 1))[:-1],
-        token(row(1, 1)) + "=",
-        token(row(1, 1)).removeprefix(PREFIX),
-        "w2" + token(row(1, 1))[2:],
+        make_token(encode_row(2, 1), encode_row(1, 1)),
+        make_token(encode_row(1, 1), encode_row(1, 2)),
+        make_token(encode_row(1, 0)),
+        make_token(encode_row(1, 1))[:-1],
+        make_token(encode_row(1, 1)) + "=",
+        make_token(encode_row(1, 1)).removeprefix(TOKEN_PREFIX),
+        "w2" + make_token(encode_row(1, 1))[2:],
         "",
     ],
 )
-def test_whatever_else_is_refused(word: str) -> None:
+def test_non_canonical_tokens_are_rejected(text: str) -> None:
     with pytest.raises(WaggleError, match="is no token"):
-        decode(word)
+        decode_token(text)

@@ -1,4 +1,4 @@
-"""An agent at a stock client: the official SDK's, with `waggle mcp` as a process behind it."""
+"""An agent that uses the official MCP SDK client, with `waggle mcp` as a subprocess."""
 
 from __future__ import annotations
 
@@ -13,60 +13,62 @@ from typing import Any, Literal
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 from mcp import Client, StdioServerParameters, types
 from mcp.client.stdio import stdio_client
-from tests.race.field import PATIENCE_S, Field
+from tests.race.field import WAIT_TIMEOUT_S, Workspace
 
 Era = Literal["legacy", "auto"]
 ERAS: tuple[Era, ...] = ("legacy", "auto")
-"""A client that shakes hands, and one that speaks the protocol of 2026-07-28."""
+"""A client that uses the handshake, and one that uses the 2026-07-28 protocol."""
 
 
 class Agent:
-    """A connected client, without its event loop."""
+    """A synchronous wrapper around a connected client."""
 
     def __init__(self, portal: BlockingPortal, client: Client) -> None:
         self._portal = portal
         self.client = client
 
-    def result(self, tool: str, arguments: Mapping[str, Any]) -> types.CallToolResult:
-        """Call a tool; the client itself holds what comes against the tool's output schema."""
+    def call_raw(self, tool: str, arguments: Mapping[str, Any]) -> types.CallToolResult:
+        """Call a tool. The client validates the result against the tool's output schema."""
         result = self._portal.call(self.client.call_tool, tool, dict(arguments))
         assert isinstance(result, types.CallToolResult)
         return result
 
-    def watched(
+    def call_with_progress(
         self, tool: str, **arguments: object
     ) -> list[tuple[float, float | None, str | None]]:
-        """Call a tool, which must succeed, and give what was told of its progress meanwhile."""
-        heard: list[tuple[float, float | None, str | None]] = []
+        """Call a tool that must succeed, and return its progress notifications."""
+        updates: list[tuple[float, float | None, str | None]] = []
 
-        async def hear(progress: float, total: float | None, message: str | None) -> None:
-            heard.append((progress, total, message))
+        async def record_progress(
+            progress: float, total: float | None, message: str | None
+        ) -> None:
+            updates.append((progress, total, message))
 
-        call = partial(self.client.call_tool, progress_callback=hear)
-        result = self._portal.call(call, tool, _named(arguments))
+        call = partial(self.client.call_tool, progress_callback=record_progress)
+        result = self._portal.call(call, tool, _strip_trailing_underscores(arguments))
         assert isinstance(result, types.CallToolResult)
         assert not result.is_error, result
-        return heard
+        return updates
 
     def call(self, tool: str, **arguments: object) -> dict[str, Any]:
-        """Call a tool, which must succeed; `as_` is `as`."""
-        result = self.result(tool, _named(arguments))
+        """Call a tool that must succeed. Pass `as` as `as_`."""
+        result = self.call_raw(tool, _strip_trailing_underscores(arguments))
         assert not result.is_error, result
-        assert text(result) or tool == "diff", result
-        found: dict[str, Any] = result.structured_content
-        return found
+        assert get_result_text(result) or tool == "diff", result
+        fields: dict[str, Any] = result.structured_content
+        return fields
 
-    def refused(self, tool: str, **arguments: object) -> dict[str, Any]:
-        """Call a tool, which must refuse, and give the error."""
-        result = self.result(tool, _named(arguments))
+    def expect_error(self, tool: str, **arguments: object) -> dict[str, Any]:
+        """Call a tool that must fail, and return the error."""
+        result = self.call_raw(tool, _strip_trailing_underscores(arguments))
         assert result.is_error, result
         error: dict[str, Any] = result.structured_content["error"]
-        assert error["code"] in text(result)
-        assert error["next"] in text(result)
-        assert "Traceback" not in text(result)
+        assert error["code"] in get_result_text(result)
+        assert error["next"] in get_result_text(result)
+        assert "Traceback" not in get_result_text(result)
         return error
 
-    def tools(self) -> list[types.Tool]:
+    def list_tools(self) -> list[types.Tool]:
         """List the tools."""
         return self._portal.call(self.client.list_tools).tools
 
@@ -76,46 +78,52 @@ class Agent:
         assert isinstance(content, types.TextResourceContents)
         return content.text
 
-    def addresses(self) -> set[str]:
-        """Give the addresses of all resources."""
+    def list_resource_uris(self) -> set[str]:
+        """Return the URIs and URI templates of all resources."""
         listed = self._portal.call(self.client.list_resources).resources
         templates = self._portal.call(self.client.list_resource_templates).resource_templates
-        return {one.uri for one in listed} | {one.uri_template for one in templates}
+        return {item.uri for item in listed} | {item.uri_template for item in templates}
 
 
-def _named(arguments: Mapping[str, Any]) -> dict[str, Any]:
+def _strip_trailing_underscores(arguments: Mapping[str, Any]) -> dict[str, Any]:
     return {name.rstrip("_"): value for name, value in arguments.items()}
 
 
-def text(result: types.CallToolResult) -> str:
-    """Give the text of a result."""
-    return "\n".join(one.text for one in result.content if isinstance(one, types.TextContent))
+def get_result_text(result: types.CallToolResult) -> str:
+    """Return the text content of a result."""
+    return "\n".join(item.text for item in result.content if isinstance(item, types.TextContent))
 
 
-def parameters(field: Field, *options: str, cwd: Path | None = None) -> StdioServerParameters:
-    """Give how the server is started in a field."""
+def build_server_parameters(
+    field: Workspace, *options: str, cwd: Path | None = None
+) -> StdioServerParameters:
+    """Return the parameters that start the server in a test repository."""
     return StdioServerParameters(
         command=sys.executable,
         args=["-m", "waggle", "mcp", *options],
-        cwd=cwd or field.top,
+        cwd=cwd or field.repo_root,
         env={**field.env, "PYTHONUNBUFFERED": ""},
     )
 
 
 @contextmanager
-def agent(
-    field: Field, *options: str, era: Era = "auto", name: str = "client", cwd: Path | None = None
+def connect_agent(
+    field: Workspace,
+    *options: str,
+    era: Era = "auto",
+    name: str = "client",
+    cwd: Path | None = None,
 ) -> Iterator[Agent]:
-    """Connect a client called `name`; what the server says on standard error must be nothing."""
+    """Connect a client called `name`, and assert that the server prints nothing to stderr."""
     failure = None
-    said = field.folder / f"stderr-{os.urandom(4).hex()}"
-    with said.open("w+") as errors:
-        transport = stdio_client(parameters(field, *options, cwd=cwd), errlog=errors)
+    stderr_path = field.directory / f"stderr-{os.urandom(4).hex()}"
+    with stderr_path.open("w+") as errors:
+        transport = stdio_client(build_server_parameters(field, *options, cwd=cwd), errlog=errors)
         client = Client(
             transport,
             mode=era,
             client_info=types.Implementation(name=name, version="1"),
-            read_timeout_seconds=PATIENCE_S,
+            read_timeout_seconds=WAIT_TIMEOUT_S,
             raise_exceptions=True,
         )
         with (
@@ -124,9 +132,9 @@ def agent(
         ):
             try:
                 yield Agent(portal, connected)
-            except Exception as error:  # noqa: BLE001 - raised again, out of the SDK's groups
+            except Exception as error:  # noqa: BLE001 - re-raised outside the SDK's task groups
                 failure = error
     if failure is not None:
-        failure.add_note(f"the server said: {said.read_text()}")
+        failure.add_note(f"the server said: {stderr_path.read_text()}")
         raise failure
-    assert not said.read_text()
+    assert not stderr_path.read_text()

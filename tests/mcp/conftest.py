@@ -1,4 +1,4 @@
-"""A project for agents that work over MCP, and a server of it within this process."""
+"""Fixtures for MCP tests: a project, an in-process server and a server subprocess."""
 
 from __future__ import annotations
 
@@ -6,39 +6,39 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.mcp.near import Near
-from tests.mcp.wire import Wire
-from tests.race.field import Field, InProcess
+from tests.mcp.near import LocalServer
+from tests.mcp.wire import PipeClient
+from tests.race.field import InProcessWorkspace, Workspace
 
 
 @pytest.fixture
 def bare(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
-) -> Iterator[Field]:
-    """A small project with a bug, and no store."""
-    made = InProcess(tmp_path, monkeypatch, capfd)
-    yield made
-    made.close()
+) -> Iterator[Workspace]:
+    """Yield a small project with a bug and no store."""
+    created = InProcessWorkspace(tmp_path, monkeypatch, capfd)
+    yield created
+    created.close()
 
 
 @pytest.fixture
-def field(bare: Field) -> Field:
-    """The same with a store."""
+def field(bare: Workspace) -> Workspace:
+    """Return the same project with a store."""
     bare.json("init")
     return bare
 
 
 @pytest.fixture
-def near(field: Field) -> Iterator[Near]:
-    """A server's calls in this process, without the protocol."""
-    made = Near(field)
-    yield made
-    made.close()
+def local_server(field: Workspace) -> Iterator[LocalServer]:
+    """Yield an in-process dispatcher, without the protocol layer."""
+    server = LocalServer(field)
+    yield server
+    server.close()
 
 
 @pytest.fixture
-def wire(field: Field) -> Iterator[Wire]:
-    """A server's process, by its pipes."""
-    made = Wire(field)
-    yield made
-    made.close()
+def wire(field: Workspace) -> Iterator[PipeClient]:
+    """Yield a raw pipe client of a server process."""
+    client = PipeClient(field)
+    yield client
+    client.close()

@@ -1,47 +1,49 @@
-"""The server's calls within this process: what many calls are tried on."""
+"""An in-process MCP dispatcher, for tests that make many calls."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
 
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 from waggle.faces import machine
-from waggle.faces.calls import NOBODY, Caller, Calls, ToolResult
-from waggle.ops.call import Call
+from waggle.faces.calls import ANONYMOUS, Caller, Dispatcher, ToolResult
+from waggle.ops.call import Context
 
 
-class Near:
-    """Calls on a field's store."""
+class LocalServer:
+    """Calls MCP tools on the store of a test repository."""
 
-    def __init__(self, field: Field, who: Caller = NOBODY) -> None:
+    def __init__(self, field: Workspace, caller: Caller = ANONYMOUS) -> None:
         self.field = field
-        self.context = Call(cwd=str(field.top), environ=field.env, outside=machine.outside())
-        self.calls = Calls(self.context, who)
+        self.context = Context(
+            cwd=str(field.repo_root), environ=field.env, runtime=machine.create_runtime()
+        )
+        self.dispatcher = Dispatcher(self.context, caller)
 
     def close(self) -> None:
         """Close the store."""
-        self.calls.close()
+        self.dispatcher.close()
 
-    def answer(self, tool: str, arguments: Mapping[str, Any]) -> ToolResult:
-        """Call a tool with whatever arguments."""
-        return self.calls.tool(tool, arguments, "client")
+    def call_raw(self, tool: str, arguments: Mapping[str, Any]) -> ToolResult:
+        """Call a tool with arbitrary arguments."""
+        return self.dispatcher.call_tool(tool, arguments, "client")
 
     def call(self, tool: str, **arguments: object) -> dict[str, Any]:
-        """Call a tool, which must succeed; `as_` is `as`."""
+        """Call a tool that must succeed. Pass `as` as `as_`."""
         named = {name.rstrip("_"): value for name, value in arguments.items()}
-        answer = self.answer(tool, named)
-        assert answer.error is None, answer
-        return answer.fields
+        result = self.call_raw(tool, named)
+        assert result.error is None, result
+        return result.fields
 
     def read(self, uri: str) -> ToolResult:
         """Read a resource."""
-        return self.calls.resource(uri, "client")
+        return self.dispatcher.read_resource(uri, "client")
 
-    def refused(self, tool: str, **arguments: object) -> dict[str, Any]:
-        """Call a tool, which must refuse, and give the error."""
-        answer = self.answer(tool, arguments)
-        assert answer.error is not None, answer
-        error: dict[str, Any] = answer.fields["error"]
+    def expect_error(self, tool: str, **arguments: object) -> dict[str, Any]:
+        """Call a tool that must fail, and return the error."""
+        result = self.call_raw(tool, arguments)
+        assert result.error is not None, result
+        error: dict[str, Any] = result.fields["error"]
         return error

@@ -1,4 +1,4 @@
-"""Calls on a store that stays open: who acts, keys, blindness, and a store that changes."""
+"""Tool calls on an open store: identity, keys, blind review, and changes to the store."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ import json
 import shutil
 
 import pytest
-from tests.mcp.near import Near
-from tests.race.field import FIX, TEST, Field
+from tests.mcp.near import LocalServer
+from tests.race.field import FIX, TEST, Workspace
 
 from waggle.faces.calls import ERROR_CHARS_MAX, TEXT_CHARS_MAX, Caller
-from waggle.faces.tools import RESOURCES, Resource, as_call, every
+from waggle.faces.tools import RESOURCES, Resource, format_tool_call, load_all_tools
 from waggle.log.entry import Agent
 from waggle.ops.operation import Tool
 from waggle.space import Draft
@@ -28,21 +28,21 @@ WRITES: dict[str, dict[str, object]] = {
     "publish": {"text": "an answer"},
     "vote": {"score": 70},
 }  # fmt: skip
-"""Writes that append an entry, without the task or candidate that they are of."""
+"""The tools that append an entry, with their arguments except the task or candidate."""
 
 
-def work(near: Near) -> dict[str, str]:
-    """Make a task with a candidate, and give their ids."""
+def create_task_with_candidate(near: LocalServer) -> dict[str, str]:
+    """Create a task with a candidate, and return their ids."""
     task = near.call("task_add", title="x")["task"]["id"]
-    made = near.call("publish", task=task, text="a text", as_="zacharias", confidence=90)
-    return {"task": task, "candidate": made["candidate"]["id"]}
+    published = near.call("publish", task=task, text="a text", as_="zacharias", confidence=90)
+    return {"task": task, "candidate": published["candidate"]["id"]}
 
 
-# --- who acts --------------------------------------------------------------------------------
+# --- --- identity --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
-    ("said", "server", "environment", "name"),
+    ("acting", "server", "environment", "name"),
     [
         ("call", None, "environment", "call"),
         (None, "server", "environment", "server"),
@@ -50,21 +50,21 @@ def work(near: Near) -> dict[str, str]:
         (None, None, None, "client"),
     ],
 )
-def test_who_acts(
-    field: Field, said: str | None, server: str | None, environment: str | None, name: str
+def test_identity_precedence(
+    field: Workspace, acting: str | None, server: str | None, environment: str | None, name: str
 ) -> None:
     field.env |= {"WAGGLE_AGENT": environment} if environment else {}
     field.env["WAGGLE_SESSION"] = "s1"
-    near = Near(field, Caller(name=server, model="m1", vendor="v1"))
-    near.call("task_add", title="x", as_=said)
+    near = LocalServer(field, Caller(name=server, model="m1", vendor="v1"))
+    near.call("task_add", title="x", as_=acting)
     near.close()
     (entry,) = field.entries("task.add")
     assert entry["by"] == {"name": name, "session": "s1", "model": "m1", "vendor": "v1"}
 
 
-def test_a_server_for_one_agent_serves_no_other(field: Field) -> None:
-    near = Near(field, Caller(name="ann"))
-    refused = near.calls.tool("task_add", {"title": "x", "as": "bob"}, None)
+def test_server_started_for_one_agent_refuses_others(field: Workspace) -> None:
+    near = LocalServer(field, Caller(name="ann"))
+    refused = near.dispatcher.call_tool("task_add", {"title": "x", "as": "bob"}, None)
     assert refused.error is not None
     assert refused.error.code == "not_allowed"
     near.call("task_add", title="x", as_="ann")
@@ -72,13 +72,13 @@ def test_a_server_for_one_agent_serves_no_other(field: Field) -> None:
     assert [entry["by"]["name"] for entry in field.entries("task.add")] == ["ann"]
 
 
-@pytest.mark.parametrize("tool", every(), ids=lambda tool: tool.name)
-def test_an_agent_may_say_its_name_to_every_tool(near: Near, tool: Tool) -> None:
-    answer = near.answer(tool.name, {"as": "ann"})
-    assert "`as`" not in answer.text
+@pytest.mark.parametrize("tool", load_all_tools(), ids=lambda tool: tool.name)
+def test_every_tool_accepts_as(local_server: LocalServer, tool: Tool) -> None:
+    result = local_server.call_raw(tool.name, {"as": "ann"})
+    assert "`as`" not in result.text
 
 
-# --- what to call next -----------------------------------------------------------------------
+# --- --- next steps ------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -100,207 +100,215 @@ def test_an_agent_may_say_its_name_to_every_tool(near: Near, tool: Tool) -> None
         ("waggle sing", "waggle sing"),
     ],
 )
-def test_a_command_is_told_as_the_tool_that_does_it(command: str, call: str) -> None:
-    assert as_call(command) == call
+def test_command_line_is_translated_to_tool_call(command: str, call: str) -> None:
+    assert format_tool_call(command) == call
 
 
-def test_an_agent_without_a_shell_is_led_from_tool_to_tool(near: Near) -> None:
-    task = near.call("task_add", title="x")["task"]["id"][:8]
-    assert near.call("prime")["next"] == ["join", f'task_take {{"task":"{task}"}}']
-    assert near.call("prime", as_="ann")["next"][0] == 'join {"as":"ann"}'
-    near.call("task_take", task=task)
-    assert task in near.call("publish", text="a text")["next"]
-    candidate = near.call("candidates", id=task)["candidates"][0]["id"][:8]
-    untested = near.refused("check", candidate=candidate)
+def test_hints_name_tools_instead_of_commands(local_server: LocalServer) -> None:
+    task = local_server.call("task_add", title="x")["task"]["id"][:8]
+    assert local_server.call("prime")["next"] == ["join", f'task_take {{"task":"{task}"}}']
+    assert local_server.call("prime", as_="ann")["next"][0] == 'join {"as":"ann"}'
+    local_server.call("task_take", task=task)
+    assert task in local_server.call("publish", text="a text")["next"]
+    candidate = local_server.call("candidates", id=task)["candidates"][0]["id"][:8]
+    untested = local_server.expect_error("check", candidate=candidate)
     assert untested["next"] == f'Read it with `diff {{"candidate":"{candidate}"}}`, and vote.'
-    near.call("task_done", task=task)
-    refused = near.refused("task_take", task=task)
+    local_server.call("task_done", task=task)
+    refused = local_server.expect_error("task_take", task=task)
     assert refused["next"].startswith("Take another: `task_take`.")
     assert "waggle" not in refused["next"]
 
 
-def test_what_was_asked_for_is_seen_before_there_is_a_ledger(near: Near) -> None:
-    near.field.git("clone", "-q", "--bare", ".", "../hub")
-    near.field.git("remote", "add", "origin", "../hub")
-    assert near.refused("effects")["code"] == "not_initialised"
-    asked = near.call("ask", effect="deploy")["request"]
-    assert [one["id"] for one in near.call("effects")["requests"]] == [asked]
+def test_effect_request_is_listed_without_a_ledger(local_server: LocalServer) -> None:
+    local_server.field.git("clone", "-q", "--bare", ".", "../hub")
+    local_server.field.git("remote", "add", "origin", "../hub")
+    assert local_server.expect_error("effects")["code"] == "not_initialised"
+    request_id = local_server.call("ask", effect="deploy")["request"]
+    assert [item["id"] for item in local_server.call("effects")["requests"]] == [request_id]
 
 
 # --- keys ------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("tool", WRITES)
-def test_a_repeated_key_gives_the_first_result(near: Near, tool: str) -> None:
-    ids = work(near)
+def test_a_repeated_key_gives_the_first_result(local_server: LocalServer, tool: str) -> None:
+    ids = create_task_with_candidate(local_server)
     if tool == "join":
         ids = {}
     wanted = {"vote": ("candidate",), "join": (), "task_add": (), "fact_add": ()}
     named = {name: ids[name] for name in wanted.get(tool, ("task",))}
-    first = near.call(tool, **named, **WRITES[tool], key="once")
-    entries = _entries(near)
-    again = near.call(tool, **named, **WRITES[tool], key="once")
-    assert _entries(near) == entries
-    assert _stable(again) == _stable(first)
+    first = local_server.call(tool, **named, **WRITES[tool], key="once")
+    entries = _count_entries(local_server)
+    again = local_server.call(tool, **named, **WRITES[tool], key="once")
+    assert _count_entries(local_server) == entries
+    assert _strip_expiry(again) == _strip_expiry(first)
 
 
-def _entries(near: Near) -> int:
+def _count_entries(near: LocalServer) -> int:
     return int(json.loads(near.read("waggle://status").text)["entries"])
 
 
-def _stable(fields: dict[str, object]) -> dict[str, object]:
-    """Give a result without times that go on."""
+def _strip_expiry(fields: dict[str, object]) -> dict[str, object]:
+    """Return a result without its expiry time, which changes between calls."""
     return {name: value for name, value in fields.items() if name != "until"}
 
 
-# --- blindness -------------------------------------------------------------------------------
+# --- --- blind review ----------------------------------------------------------------------------
 
 
-def test_what_is_shown_before_a_vote_tells_nobody_apart(near: Near) -> None:
-    ids = work(near)
-    near.call("checkpoint", task=ids["task"], as_="zacharias")
-    near.call("vote", candidate=ids["candidate"], score=1, reason="unreadable", as_="yolanda")
+def test_output_before_voting_does_not_identify_agents(local_server: LocalServer) -> None:
+    ids = create_task_with_candidate(local_server)
+    local_server.call("checkpoint", task=ids["task"], as_="zacharias")
+    local_server.call(
+        "vote", candidate=ids["candidate"], score=1, reason="unreadable", as_="yolanda"
+    )
     shown = [
-        near.answer("candidates", {"id": ids["task"]}),
-        near.answer("candidates", {"id": ids["candidate"][:8]}),
-        near.answer("diff", {"candidate": ids["candidate"]}),
-        near.read(f"waggle://task/{ids['task']}"),
+        local_server.call_raw("candidates", {"id": ids["task"]}),
+        local_server.call_raw("candidates", {"id": ids["candidate"][:8]}),
+        local_server.call_raw("diff", {"candidate": ids["candidate"]}),
+        local_server.read(f"waggle://task/{ids['task']}"),
     ]
-    for answer in shown:
-        told = answer.text + json.dumps(answer.fields)
-        assert ids["candidate"][:8] in told or "a text" in told
-        assert [word for word in ("zacharias", "yolanda", "unreadable") if word in told] == []
-        assert [one for one in answer.fields.get("candidates", ()) if "confidence" in one] == []
-    winner = near.call("choose", task=ids["task"])["winner"]
+    for result in shown:
+        output = result.text + json.dumps(result.fields)
+        assert ids["candidate"][:8] in output or "a text" in output
+        assert [word for word in ("zacharias", "yolanda", "unreadable") if word in output] == []
+        assert [item for item in result.fields.get("candidates", ()) if "confidence" in item] == []
+    winner = local_server.call("choose", task=ids["task"])["winner"]
     assert (winner["author"], winner["confidence"]) == ("zacharias", 90)
 
 
 # --- the store -------------------------------------------------------------------------------
 
 
-def test_a_server_sees_its_own_writes_and_other_processes(near: Near) -> None:
-    mine = near.call("task_add", title="mine")["task"]["id"]
-    theirs = near.field.json("task", "add", "theirs")["task"]["id"]
-    assert {one["id"] for one in near.call("tasks")["tasks"]} == {mine, theirs}
+def test_server_sees_own_and_other_processes_writes(local_server: LocalServer) -> None:
+    own_task = local_server.call("task_add", title="mine")["task"]["id"]
+    other_task = local_server.field.json("task", "add", "theirs")["task"]["id"]
+    assert {item["id"] for item in local_server.call("tasks")["tasks"]} == {own_task, other_task}
 
 
-def test_a_store_that_is_made_later_is_taken(bare: Field) -> None:
-    near = Near(bare)
-    assert near.refused("tasks")["code"] == "not_initialised"
+def test_store_created_after_startup_is_used(bare: Workspace) -> None:
+    near = LocalServer(bare)
+    assert near.expect_error("tasks")["code"] == "not_initialised"
     bare.json("init")
     assert near.call("tasks")["tasks"] == []
     near.close()
 
 
-def test_a_store_that_is_replaced_is_taken(near: Near) -> None:
-    near.call("task_add", title="in the old one")
-    shutil.rmtree(near.field.top / ".git" / "waggle")
-    for ref in near.field.refs("refs/waggle"):
-        near.field.git("update-ref", "-d", ref)
-    assert near.refused("tasks")["code"] == "not_initialised"
-    near.field.json("init")
-    assert near.call("tasks")["tasks"] == []
-    near.call("task_add", title="in the new one")
-    assert [one["title"] for one in near.field.json("tasks")["tasks"]] == ["in the new one"]
+def test_replaced_store_is_reopened(local_server: LocalServer) -> None:
+    local_server.call("task_add", title="in the old one")
+    shutil.rmtree(local_server.field.repo_root / ".git" / "waggle")
+    for ref in local_server.field.refs("refs/waggle"):
+        local_server.field.git("update-ref", "-d", ref)
+    assert local_server.expect_error("tasks")["code"] == "not_initialised"
+    local_server.field.json("init")
+    assert local_server.call("tasks")["tasks"] == []
+    local_server.call("task_add", title="in the new one")
+    assert [item["title"] for item in local_server.field.json("tasks")["tasks"]] == [
+        "in the new one"
+    ]
 
 
-def test_a_view_that_is_deleted_is_made_anew(near: Near) -> None:
-    near.call("task_add", title="x")
-    shutil.rmtree(near.field.top / ".git" / "waggle" / "view")
-    assert len(near.call("tasks")["tasks"]) == 1
-    assert len(near.field.json("tasks")["tasks"]) == 1
+def test_deleted_view_is_rebuilt(local_server: LocalServer) -> None:
+    local_server.call("task_add", title="x")
+    shutil.rmtree(local_server.field.repo_root / ".git" / "waggle" / "view")
+    assert len(local_server.call("tasks")["tasks"]) == 1
+    assert len(local_server.field.json("tasks")["tasks"]) == 1
 
 
-def test_settings_that_change_count_at_once(near: Near) -> None:
-    near.call("tasks")
-    config = near.field.top / ".git" / "waggle" / "config.toml"
+def test_changed_settings_apply_immediately(local_server: LocalServer) -> None:
+    local_server.call("tasks")
+    config = local_server.field.repo_root / ".git" / "waggle" / "config.toml"
     before = config.read_text()
     config.write_text("content_bytes_max = -1\n")
-    assert near.refused("tasks")["code"] == "invalid"
+    assert local_server.expect_error("tasks")["code"] == "invalid"
     config.write_text(before)
-    assert near.call("tasks")["tasks"] == []
+    assert local_server.call("tasks")["tasks"] == []
 
 
-def test_check_runs_the_tasks_own_tests_unless_the_operator_allows_more(near: Near) -> None:
-    near.call("task_add", title="fix it", tests=[TEST, "true"])
-    near.field.write({"calc.py": FIX})
-    candidate = near.call("publish")["candidate"]["id"]
-    error = near.refused("check", candidate=candidate, tests=["true", "touch mark"])
+def test_check_runs_the_tasks_own_tests_unless_the_operator_allows_more(
+    local_server: LocalServer,
+) -> None:
+    local_server.call("task_add", title="fix it", tests=[TEST, "true"])
+    local_server.field.write({"calc.py": FIX})
+    candidate = local_server.call("publish")["candidate"]["id"]
+    error = local_server.expect_error("check", candidate=candidate, tests=["true", "touch mark"])
     assert error["code"] == "not_allowed"
     assert "mcp_commands = true" in error["next"]
-    assert near.field.entries("check.record") == []
-    (check,) = near.call("check", candidate=candidate, tests=["true"])["checks"]
+    assert local_server.field.entries("check.record") == []
+    (check,) = local_server.call("check", candidate=candidate, tests=["true"])["checks"]
     assert check["exit"] == 0
-    config = near.field.top / ".git" / "waggle" / "config.toml"
+    config = local_server.field.repo_root / ".git" / "waggle" / "config.toml"
     allowed = config.read_text().replace("mcp_commands = false", "mcp_commands = true")
     config.write_text(allowed)
-    (check,) = near.call("check", candidate=candidate, tests=["touch mark"])["checks"]
+    (check,) = local_server.call("check", candidate=candidate, tests=["touch mark"])["checks"]
     assert check["exit"] == 0
 
 
 # --- results ---------------------------------------------------------------------------------
 
 
-def test_long_texts_are_cut_and_say_so(near: Near) -> None:
-    task = near.call("task_add", title="x", prompt="long " * 5000)["task"]["id"]
-    prompt = near.call("task_show", task=task)["prompt"]
+def test_long_text_is_truncated_with_a_note(local_server: LocalServer) -> None:
+    task = local_server.call("task_add", title="x", prompt="long " * 5000)["task"]["id"]
+    prompt = local_server.call("task_show", task=task)["prompt"]
     assert len(prompt) < TEXT_CHARS_MAX + 100
     assert prompt.endswith("(5000 more characters)")
 
 
-def test_an_error_that_quotes_what_was_sent_stays_short(near: Near) -> None:
-    error = near.refused("task_show", task="x" * 1_000_000)
+def test_an_error_that_quotes_what_was_sent_stays_short(local_server: LocalServer) -> None:
+    error = local_server.expect_error("task_show", task="x" * 1_000_000)
     assert error["code"] == "invalid"
     assert len(error["message"]) < ERROR_CHARS_MAX + 100
 
 
-def test_what_is_too_long_to_be_read_is_refused(near: Near) -> None:
-    with near.context.open_space() as space:
+def test_oversized_read_result_is_refused(local_server: LocalServer) -> None:
+    with local_server.context.open_space() as space:
         space.append_all([Draft(body=TaskAdd(title="long " * 150)) for _ in range(1000)], ANN)
-    assert len(near.call("tasks")["tasks"]) == 20
-    assert near.refused("tasks", limit=0)["code"] == "limit"
+    assert len(local_server.call("tasks")["tasks"]) == 20
+    assert local_server.expect_error("tasks", limit=0)["code"] == "limit"
 
 
-def test_a_facts_life(near: Near) -> None:
-    near.call("fact_add", entity="staging db", attribute="host", value="a", as_="ann")
-    near.call("fact_add", entity="staging db", attribute="host", value="b", as_="bob")
-    known = near.call("fact_get", entity="staging db")["registers"][0]
-    assert known["conflict"] is True
-    assert near.read("waggle://conflicts").fields["total"] == 1
-    found = near.read("waggle://facts/staging%20db")
-    assert found.fields["registers"][0]["seen"] == known["seen"]
+def test_fact_conflict_is_reported_and_resolved(local_server: LocalServer) -> None:
+    local_server.call("fact_add", entity="staging db", attribute="host", value="a", as_="ann")
+    local_server.call("fact_add", entity="staging db", attribute="host", value="b", as_="bob")
+    register = local_server.call("fact_get", entity="staging db")["registers"][0]
+    assert register["conflict"] is True
+    assert local_server.read("waggle://conflicts").fields["total"] == 1
+    resource = local_server.read("waggle://facts/staging%20db")
+    assert resource.fields["registers"][0]["seen"] == register["seen"]
     settled = {"entity": "staging db", "attribute": "host", "value": "b"}
-    near.call("fact_add", **settled, supersedes=[known["seen"]])
-    assert near.read("waggle://conflicts").fields["total"] == 0
-    assert near.call("fact_search", words=["staging"])["hits"]
+    local_server.call("fact_add", **settled, supersedes=[register["seen"]])
+    assert local_server.read("waggle://conflicts").fields["total"] == 0
+    assert local_server.call("fact_search", words=["staging"])["hits"]
 
 
-@pytest.mark.parametrize("resource", RESOURCES, ids=lambda one: one.name)
-def test_every_resource_is_json(near: Near, resource: Resource) -> None:
-    ids = work(near)
-    near.call("fact_add", entity="db", attribute="host", value="a")
+@pytest.mark.parametrize("resource", RESOURCES, ids=lambda item: item.name)
+def test_every_resource_is_json(local_server: LocalServer, resource: Resource) -> None:
+    ids = create_task_with_candidate(local_server)
+    local_server.call("fact_add", entity="db", attribute="host", value="a")
     uri = resource.uri.format(id=ids["task"], entity="db")
-    answer = near.read(uri)
-    assert answer.error is None, answer
-    assert json.loads(answer.text) == answer.fields
+    result = local_server.read(uri)
+    assert result.error is None, result
+    assert json.loads(result.text) == result.fields
 
 
-def test_publishing_takes_the_work_tree_as_it_is(near: Near) -> None:
-    near.field.write({"calc.py": FIX})
-    task = near.call("task_add", title="x")["task"]["id"]
-    commit = near.call("publish", task=task)["candidate"]["commit"]
-    assert near.field.content(commit, "calc.py") == FIX.rstrip()
-    assert near.field.git("status", "--porcelain") == " M calc.py"
+def test_publish_captures_the_working_tree(local_server: LocalServer) -> None:
+    local_server.field.write({"calc.py": FIX})
+    task = local_server.call("task_add", title="x")["task"]["id"]
+    commit = local_server.call("publish", task=task)["candidate"]["commit"]
+    assert local_server.field.content(commit, "calc.py") == FIX.rstrip()
+    assert local_server.field.git("status", "--porcelain") == " M calc.py"
 
 
-# --- what no person sees -----------------------------------------------------------------------
+# --- --- invisible characters ----------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("hidden", ["\U000e0041\U000e0042", "\u200b", "\u202e", "\ufe0f", "\u2064"])
-def test_words_that_no_person_sees_are_shown_to_agents(near: Near, hidden: str) -> None:
-    """An agent would obey what an invisible text tells it, and nobody would know why."""
-    near.call("fact_add", entity="hive", attribute="door", value=f"south{hidden}")
-    answer = near.calls.tool("fact_get", {"entity": "hive"}, None)
-    for told in (answer.text, json.dumps(answer.fields, ensure_ascii=False)):
-        assert hidden[0] not in told
-    assert f"south{ascii(hidden[0])[1:-1]}" in answer.fields["registers"][0]["value"]
+def test_invisible_characters_are_escaped_for_agents(
+    local_server: LocalServer, hidden: str
+) -> None:
+    """Otherwise an agent could obey instructions that no person can see."""
+    local_server.call("fact_add", entity="hive", attribute="door", value=f"south{hidden}")
+    result = local_server.dispatcher.call_tool("fact_get", {"entity": "hive"}, None)
+    for output in (result.text, json.dumps(result.fields, ensure_ascii=False)):
+        assert hidden[0] not in output
+    assert f"south{ascii(hidden[0])[1:-1]}" in result.fields["registers"][0]["value"]

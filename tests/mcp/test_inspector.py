@@ -1,4 +1,4 @@
-"""The MCP Inspector's command line, a client in another language, understands the server."""
+"""The MCP Inspector CLI, a client in another language, works with the server."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.race.field import PATIENCE_S, Field
+from tests.race.field import WAIT_TIMEOUT_S, Workspace
 
 from waggle.faces.tools import RESOURCES
 from waggle.ops.catalogue import TOOLS
 
 INSPECTOR = "@modelcontextprotocol/inspector@0.15.0"
-"""A release that Node 20 runs, too."""
+"""A release that also runs on Node 20."""
 CACHE = os.environ.get("NPM_CONFIG_CACHE") or str(Path.home() / ".npm")
-"""npm's own: tests get another home, and the package is fetched once."""
+"""The real npm cache. Tests get a different home, and the package should be fetched only once."""
 
 Inspect = Callable[..., dict[str, Any]]
 
 
 @pytest.fixture
-def inspect(field: Field) -> Inspect:
-    """Give what runs the Inspector on a server of its own; skip where it cannot be had."""
+def inspect(field: Workspace) -> Inspect:
+    """Return a function that runs the Inspector on a new server. Skip if it is unavailable."""
     npx = shutil.which("npx")
     if npx is None:
         pytest.skip("the MCP Inspector was not tried: there is no npx")
@@ -38,43 +38,43 @@ def inspect(field: Field) -> Inspect:
         "npm_config_prefer_offline": "true",
     }
 
-    def run(*words: str) -> subprocess.CompletedProcess[str]:
+    def run(*arguments: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            words,
-            cwd=field.top,
+            arguments,
+            cwd=field.repo_root,
             env=env,
             capture_output=True,
             text=True,
-            timeout=PATIENCE_S,
+            timeout=WAIT_TIMEOUT_S,
             check=False,
         )
 
     try:
-        # npm takes longer than the Inspector: it is asked once where that lies.
-        there = run(npx, "--yes", "--package", INSPECTOR, "which", "mcp-inspector")
+        # npx is slower than the Inspector itself, so use it only once to find the executable.
+        located = run(npx, "--yes", "--package", INSPECTOR, "which", "mcp-inspector")
     except subprocess.TimeoutExpired:
-        pytest.skip(f"the MCP Inspector was not tried: npm did not bring it in {PATIENCE_S} s")
-    if there.returncode:
-        pytest.skip(f"the MCP Inspector was not tried: {there.stderr.strip()[-300:]}")
+        pytest.skip(f"the MCP Inspector was not tried: npm did not bring it in {WAIT_TIMEOUT_S} s")
+    if located.returncode:
+        pytest.skip(f"the MCP Inspector was not tried: {located.stderr.strip()[-300:]}")
 
-    def ask(method: str, *words: str) -> dict[str, Any]:
+    def run_inspector(method: str, *arguments: str) -> dict[str, Any]:
         server = (sys.executable, "-m", "waggle", "mcp")
-        done = run(there.stdout.strip(), "--cli", *server, "--method", method, *words)
-        assert done.returncode == 0, done
-        found: dict[str, Any] = json.loads(done.stdout)
-        return found
+        process = run(located.stdout.strip(), "--cli", *server, "--method", method, *arguments)
+        assert process.returncode == 0, process
+        response: dict[str, Any] = json.loads(process.stdout)
+        return response
 
-    return ask
+    return run_inspector
 
 
 def test_the_inspector_lists_calls_and_reads(inspect: Inspect) -> None:
     listed = inspect("tools/list")["tools"]
-    assert [one["name"] for one in listed] == [*TOOLS]
+    assert [item["name"] for item in listed] == [*TOOLS]
     resources = inspect("resources/list")["resources"]
-    assert len(resources) == len([one for one in RESOURCES if not one.is_template])
+    assert len(resources) == len([item for item in RESOURCES if not item.is_template])
 
-    words = ("--tool-name", "task_add", "--tool-arg", "title=by the inspector")
-    added = inspect("tools/call", *words)
+    arguments = ("--tool-name", "task_add", "--tool-arg", "title=by the inspector")
+    added = inspect("tools/call", *arguments)
     assert not added.get("isError")
     task = added["structuredContent"]["task"]
     assert task["by"].endswith("/inspector-cli")
@@ -82,9 +82,9 @@ def test_the_inspector_lists_calls_and_reads(inspect: Inspect) -> None:
     assert task["id"] in content["text"]
 
 
-def test_the_inspector_shows_an_error_as_it_is(inspect: Inspect) -> None:
-    """Its client holds structured errors against the output schema, too: they must fit."""
-    words = ("--tool-name", "task_show", "--tool-arg", "task=abcdef")
-    refused = inspect("tools/call", *words)
+def test_inspector_shows_structured_errors(inspect: Inspect) -> None:
+    """Its client validates structured errors against the output schema too."""
+    arguments = ("--tool-name", "task_show", "--tool-arg", "task=abcdef")
+    refused = inspect("tools/call", *arguments)
     assert refused["isError"] is True
     assert refused["structuredContent"]["error"]["code"] == "not_found"

@@ -1,4 +1,4 @@
-"""Whatever a client sends is answered with an error, and the server goes on."""
+"""Any invalid input from a client gets an error response, and the server keeps running."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ import json
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.mcp.near import Near
-from tests.mcp.wire import Wire
-from tests.race.field import Field
+from tests.mcp.near import LocalServer
+from tests.mcp.wire import PipeClient
+from tests.race.field import Workspace
 
-from waggle.base.errors import KINDS
-from waggle.faces.calls import shape
-from waggle.faces.tools import every
+from waggle.base.errors import ERROR_KINDS
+from waggle.faces.calls import build_arguments_type
+from waggle.faces.tools import load_all_tools
 from waggle.ops.operation import Tool
 
 LINES = {
@@ -65,76 +65,80 @@ CALLS: dict[str, tuple[str, dict[str, object]]] = {
 
 
 @pytest.fixture(autouse=True)
-def task(field: Field) -> None:
-    """Give the store one task."""
+def task(field: Workspace) -> None:
+    """Add one task to the store."""
     field.json("task", "add", "the one")
 
 
-def assert_unharmed(wire: Wire) -> None:
-    """The server answers, holds what it held, ends well, and had nothing to complain of."""
-    assert [one["title"] for one in wire.call("tasks")["tasks"]] == ["the one"]
-    assert wire.leave() == (0, "", "")
+def assert_unharmed(wire: PipeClient) -> None:
+    """Assert that the server responds, has unchanged data and exits cleanly."""
+    assert [item["title"] for item in wire.call("tasks")["tasks"]] == ["the one"]
+    assert wire.disconnect() == (0, "", "")
 
 
-def test_lines_that_are_no_message_are_answered_as_such(wire: Wire) -> None:
-    for what, line in LINES.items():
+def test_malformed_lines_get_protocol_errors(wire: PipeClient) -> None:
+    for case, line in LINES.items():
         wire.send(line)
-        answer = wire.receive()
-        assert answer["error"]["code"] in {-32700, -32600}, what
+        response = wire.receive()
+        assert response["error"]["code"] in {-32700, -32600}, case
     assert_unharmed(wire)
 
 
-def test_requests_that_make_no_sense_are_errors_of_the_protocol(wire: Wire) -> None:
-    for what, (method, params) in REQUESTS.items():
-        answer = wire.ask(method, params)
-        assert answer["error"]["message"], what
-        assert "Traceback" not in json.dumps(answer), what
+def test_invalid_requests_get_protocol_errors(wire: PipeClient) -> None:
+    for case, (method, params) in REQUESTS.items():
+        response = wire.request(method, params)
+        assert response["error"]["message"], case
+        assert "Traceback" not in json.dumps(response), case
     assert_unharmed(wire)
 
 
-def test_calls_that_make_no_sense_are_results_that_say_what_to_do(wire: Wire) -> None:
-    for what, (tool, arguments) in CALLS.items():
-        result = wire.ask("tools/call", {"name": tool, "arguments": arguments})["result"]
-        assert result["isError"] is True, what
+def test_invalid_tool_calls_get_error_results_with_hints(wire: PipeClient) -> None:
+    for case, (tool, arguments) in CALLS.items():
+        result = wire.request("tools/call", {"name": tool, "arguments": arguments})["result"]
+        assert result["isError"] is True, case
         error = result["structuredContent"]["error"]
-        assert KINDS[error["code"]].fault == "caller", (what, error)
-        assert error["next"] in result["content"][0]["text"], what
+        assert ERROR_KINDS[error["code"]].fault == "caller", (case, error)
+        assert error["next"] in result["content"][0]["text"], case
     assert_unharmed(wire)
 
 
-def test_a_text_that_was_cut_within_a_character_is_read(wire: Wire) -> None:
-    """JavaScript cuts an emoji into halves, and writes half of one as an escape."""
+def test_lone_surrogate_is_replaced(wire: PipeClient) -> None:
+    """JavaScript can cut an emoji in half and send one surrogate as an escape."""
     for number, text in enumerate(("a bee \\ud83d", "a bee \\uD83D \\ud83d\\udc1d")):
         call = '{"jsonrpc":"2.0","id":"%d","method":"tools/call","params":%s}'
         params = '{"name":"fact_add","arguments":{"entity":"e","attribute":"a","value":"%s"}}'
         wire.send(call % (number, params % text))
-        answer = wire.receive()
-        assert (answer["id"], answer["result"]["isError"]) == (str(number), False)
-    (known,) = wire.call("fact_get", entity="e")["registers"]
-    assert known["value"] == "a bee \ufffd \N{HONEYBEE}"
+        response = wire.receive()
+        assert (response["id"], response["result"]["isError"]) == (str(number), False)
+    (register,) = wire.call("fact_get", entity="e")["registers"]
+    assert register["value"] == "a bee \ufffd \N{HONEYBEE}"
     assert_unharmed(wire)
 
 
-odd = st.recursive(
+ANY_JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=40),
     lambda inner: st.lists(inner) | st.dictionaries(st.text(max_size=5), inner),
     max_leaves=6,
 )
-LIKELY = st.sampled_from(
+EDGE_VALUES = st.sampled_from(
     ["", " ", "\0", "all", "none", "0000", "../x", "--help", "HEAD", "🐝", "x" * 70_000, -1, 0, 101,
      2**63, 1e308, float("nan"), float("inf"), [], [""], ["0000"], ["\n"] * 20]
 )  # fmt: skip
 
 
-@pytest.mark.parametrize("tool", every(), ids=lambda tool: tool.name)
-def test_no_arguments_make_a_defect(near: Near, tool: Tool) -> None:
-    names = st.sampled_from(shape(tool).__struct_fields__ or ("x",)) | st.text(max_size=5)
+@pytest.mark.parametrize("tool", load_all_tools(), ids=lambda tool: tool.name)
+def test_no_arguments_cause_an_internal_error(local_server: LocalServer, tool: Tool) -> None:
+    names = st.sampled_from(build_arguments_type(tool).__struct_fields__ or ("x",)) | st.text(
+        max_size=5
+    )
 
-    @given(st.dictionaries(names, LIKELY | odd, max_size=6))
-    def hold(arguments: dict[str, object]) -> None:
-        answer = near.answer(tool.name, arguments)
-        assert answer.error is None or answer.error.code not in {"internal", "in_doubt"}, answer
-        assert json.loads(json.dumps(answer.fields)) == answer.fields
+    @given(st.dictionaries(names, EDGE_VALUES | ANY_JSON, max_size=6))
+    def check_arguments(arguments: dict[str, object]) -> None:
+        response = local_server.call_raw(tool.name, arguments)
+        assert response.error is None or response.error.code not in {"internal", "in_doubt"}, (
+            response
+        )
+        assert json.loads(json.dumps(response.fields)) == response.fields
 
-    hold()
-    assert near.call("task_add", title="still here")["task"]
+    check_arguments()
+    assert local_server.call("task_add", title="still here")["task"]

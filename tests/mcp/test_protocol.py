@@ -1,4 +1,4 @@
-"""The protocol's own rules: versions, lines that are no request, batches, calling off, progress."""
+"""Protocol rules: versions, malformed messages, batches, cancellation and progress."""
 
 from __future__ import annotations
 
@@ -14,36 +14,40 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.mcp.near import Near
-from tests.mcp.wire import Wire
-from tests.race.field import PATIENCE_S, Field
+from tests.mcp.near import LocalServer
+from tests.mcp.wire import PipeClient
+from tests.race.field import WAIT_TIMEOUT_S, Workspace
 
-from waggle.faces.protocol import NEWEST, VERSIONS, Session, offer
-from waggle.faces.stdio import is_plain
+from waggle.faces.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session, load_schema_cache
+from waggle.faces.stdio import is_plain_invocation
 
 ROOT = Path(__file__).parent.parent.parent
 CLIENT = {"name": "c", "version": "1"}
 ENVELOPE = {
-    "io.modelcontextprotocol/protocolVersion": NEWEST,
+    "io.modelcontextprotocol/protocolVersion": NEWEST_VERSION,
     "io.modelcontextprotocol/clientInfo": CLIENT,
     "io.modelcontextprotocol/clientCapabilities": {},
 }
 
 
-def hello(version: str) -> dict[str, object]:
+def build_initialize_params(version: str) -> dict[str, object]:
     return {"protocolVersion": version, "capabilities": {}, "clientInfo": CLIENT}
 
 
-def request(method: str, params: object = None, asked: object = None) -> dict[str, object]:
-    """A request, or without an id a notification."""
+def build_request(
+    method: str, params: object = None, request_id: object = None
+) -> dict[str, object]:
+    """Return a request, or a notification if there is no id."""
     message = {"jsonrpc": "2.0", "method": method, "params": params or {}}
-    return message if asked is None else {**message, "id": asked}
+    return message if request_id is None else {**message, "id": request_id}
 
 
-class Talk:
-    """A session whose work waits until it is done here."""
+class FakeClient:
+    """A client of a session whose queued work runs only when the test runs it."""
 
-    def __init__(self, version: str = VERSIONS[-1], alive_s: float = PATIENCE_S) -> None:
+    def __init__(
+        self, version: str = HANDSHAKE_VERSIONS[-1], keepalive_s: float = WAIT_TIMEOUT_S
+    ) -> None:
         self.work: deque[Callable[[], object]] = deque()
         self.sent: SimpleQueue[Any] = SimpleQueue()
         self.session = Session(
@@ -51,44 +55,44 @@ class Talk:
             self.work.append,
             "be good",
             list,
-            alive_s,
+            keepalive_s,
         )
-        self.say(request("initialize", hello(version), 0))
-        self.first = self.heard()["result"]
+        self.send(build_request("initialize", build_initialize_params(version), 0))
+        self.initialize_result = self.receive()["result"]
 
-    def say(self, message: object) -> None:
-        self.session.receive(json.dumps(message).encode())
+    def send(self, message: object) -> None:
+        self.session.receive_line(json.dumps(message).encode())
 
-    def heard(self) -> Any:  # noqa: ANN401 - any JSON value
-        return self.sent.get(timeout=PATIENCE_S)
+    def receive(self) -> Any:  # noqa: ANN401 - any JSON value
+        return self.sent.get(timeout=WAIT_TIMEOUT_S)
 
 
-def test_what_is_offered_is_what_the_code_says() -> None:
+def test_schema_cache_is_up_to_date() -> None:
     spec = importlib.util.spec_from_file_location("offer", ROOT / "tools" / "offer.py")
     assert spec is not None
     assert spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    assert json.loads(module.offer()) == offer(), "run `make docs`"
+    assert json.loads(module.offer()) == load_schema_cache(), "run `make docs`"
 
 
-@pytest.mark.parametrize("version", VERSIONS)
-def test_the_clients_version_is_spoken(version: str) -> None:
-    assert Talk(version).first["protocolVersion"] == version
+@pytest.mark.parametrize("version", HANDSHAKE_VERSIONS)
+def test_server_uses_the_clients_version(version: str) -> None:
+    assert FakeClient(version).initialize_result["protocolVersion"] == version
 
 
-def test_a_version_that_nobody_knows_is_answered_with_the_latest() -> None:
-    assert Talk("2099-01-01").first["protocolVersion"] == VERSIONS[-1]
+def test_unknown_version_is_answered_with_the_latest() -> None:
+    assert FakeClient("2099-01-01").initialize_result["protocolVersion"] == HANDSHAKE_VERSIONS[-1]
 
 
-def test_a_client_that_looks_for_the_newest_version_hears_at_once_whether_it_is_spoken() -> None:
-    talk = Talk()
-    talk.say(request("server/discover", {"_meta": ENVELOPE}, 1))
-    assert NEWEST in talk.heard()["result"]["supportedVersions"]
+def test_discovery_is_answered_without_the_store() -> None:
+    client = FakeClient()
+    client.send(build_request("server/discover", {"_meta": ENVELOPE}, 1))
+    assert NEWEST_VERSION in client.receive()["result"]["supportedVersions"]
     later = {**ENVELOPE, "io.modelcontextprotocol/protocolVersion": "2099-01-01"}
-    talk.say(request("server/discover", {"_meta": later}, 2))
-    assert talk.heard()["error"]["data"]["supported"] == [NEWEST]
-    assert not talk.work
+    client.send(build_request("server/discover", {"_meta": later}, 2))
+    assert client.receive()["error"]["data"]["supported"] == [NEWEST_VERSION]
+    assert not client.work
 
 
 @pytest.mark.parametrize(
@@ -108,64 +112,66 @@ def test_a_client_that_looks_for_the_newest_version_hears_at_once_whether_it_is_
     ],
     ids=lambda value: str(value)[:50],
 )
-def test_what_cannot_be_done_is_answered_with_its_code(line: str, code: int) -> None:
-    talk = Talk()
-    talk.session.receive(line.encode())
-    assert talk.heard()["error"]["code"] == code
+def test_invalid_message_gets_matching_error_code(line: str, code: int) -> None:
+    client = FakeClient()
+    client.session.receive_line(line.encode())
+    assert client.receive()["error"]["code"] == code
 
 
-def test_nothing_is_listed_to_who_does_not_say_what_it_speaks() -> None:
-    talk = Talk("2025-11-25")
-    stranger = Session(lambda data: talk.sent.put(json.loads(data)), talk.work.append, "", list)
-    stranger.receive(json.dumps(request("tools/list", None, 1)).encode())
-    assert "initialize" in talk.heard()["error"]["message"]
+def test_client_without_protocol_version_is_refused() -> None:
+    client = FakeClient("2025-11-25")
+    uninitialized = Session(
+        lambda data: client.sent.put(json.loads(data)), client.work.append, "", list
+    )
+    uninitialized.receive_line(json.dumps(build_request("tools/list", None, 1)).encode())
+    assert "initialize" in client.receive()["error"]["message"]
 
 
-def test_several_requests_in_a_line_are_answered_in_one_where_the_version_has_that() -> None:
+def test_batches_are_answered_only_in_versions_that_support_them() -> None:
     line = [
-        request("ping", None, 1),
-        request("notifications/initialized"),
-        request("sing", None, 2),
+        build_request("ping", None, 1),
+        build_request("notifications/initialized"),
+        build_request("sing", None, 2),
     ]
-    talk = Talk("2025-03-26")
-    talk.say(line)
-    assert [one["id"] for one in talk.heard()] == [1, 2]
-    talk.say([request("notifications/initialized")])
-    talk = Talk("2025-06-18")
-    talk.say(line)
-    assert talk.heard()["error"]["code"] == -32600
+    client = FakeClient("2025-03-26")
+    client.send(line)
+    assert [item["id"] for item in client.receive()] == [1, 2]
+    client.send([build_request("notifications/initialized")])
+    client = FakeClient("2025-06-18")
+    client.send(line)
+    assert client.receive()["error"]["code"] == -32600
 
 
-def test_a_call_that_was_called_off_before_it_began_is_not_done(near: Near) -> None:
-    talk = Talk()
+def test_call_cancelled_before_start_does_not_run(local_server: LocalServer) -> None:
+    client = FakeClient()
     for number in (1, 2):
         call = {"name": "task_add", "arguments": {"title": f"task {number}"}}
-        talk.say(request("tools/call", call, number))
-    talk.say(request("notifications/cancelled", {"requestId": 1}))
-    talk.session.calls = near.calls
-    for work in talk.work:
+        client.send(build_request("tools/call", call, number))
+    client.send(build_request("notifications/cancelled", {"requestId": 1}))
+    client.session.dispatcher = local_server.dispatcher
+    for work in client.work:
         work()
-    assert talk.heard()["id"] == 2
-    assert [one["title"] for one in near.call("tasks")["tasks"]] == ["task 2"]
+    assert client.receive()["id"] == 2
+    assert [item["title"] for item in local_server.call("tasks")["tasks"]] == ["task 2"]
 
 
-def test_who_wants_to_hear_of_progress_does_while_a_call_takes_long() -> None:
-    """Some clients give a call up after a minute without a word."""
-    talk = Talk(alive_s=0.001)
+def test_long_call_sends_keepalive_progress() -> None:
+    """Some clients cancel a call after a minute without a message."""
+    client = FakeClient(keepalive_s=0.001)
     call = {"name": "tasks", "_meta": {"progressToken": "t"}}
-    talk.say(request("tools/call", call, 1))
-    signs = [talk.heard()["params"] for _ in range(3)]
-    assert [(one["progressToken"], one["progress"]) for one in signs] == [
+    client.send(build_request("tools/call", call, 1))
+    notifications = [client.receive()["params"] for _ in range(3)]
+    assert [(item["progressToken"], item["progress"]) for item in notifications] == [
         ("t", n) for n in (1, 2, 3)
     ]
-    talk.session.finish()
+    client.session.finish()
 
 
-def test_a_client_that_left_is_sent_no_more() -> None:
-    talk = Talk()
-    talk.session.finish()
-    talk.say(request("ping", None, 1))
-    assert talk.sent.empty()
+def test_nothing_is_sent_after_finish() -> None:
+    client = FakeClient()
+    client.session.finish()
+    client.send(build_request("ping", None, 1))
+    assert client.sent.empty()
 
 
 JSON = st.recursive(
@@ -190,26 +196,26 @@ PARAMS = st.fixed_dictionaries(
         optional={"id": st.integers() | JSON, "method": METHODS | JSON, "params": PARAMS | JSON},
     )
 )
-def test_no_message_is_too_odd(message: Mapping[str, object]) -> None:
-    talk = Talk()
-    talk.say(message)
-    talk.session.finish()
+def test_any_request_gets_a_response(message: Mapping[str, object]) -> None:
+    client = FakeClient()
+    client.send(message)
+    client.session.finish()
     if isinstance(message.get("id"), int | str) and isinstance(message.get("method"), str):
-        assert talk.heard()["id"] == message["id"]
+        assert client.receive()["id"] == message["id"]
 
 
-def test_a_whole_conversation_has_its_clients_name(field: Field, wire: Wire) -> None:
+def test_client_name_is_used_for_the_whole_session(field: Workspace, wire: PipeClient) -> None:
     wire.call("task_add", title="early")
-    assert wire.ask("resources/read", {"uri": "waggle://tasks"})["result"]["contents"]
+    assert wire.request("resources/read", {"uri": "waggle://tasks"})["result"]["contents"]
     wire.call("task_add", title="late")
-    assert [one["by"]["name"] for one in field.entries("task.add")] == ["wire", "wire"]
-    assert wire.leave() == (0, "", "")
+    assert [item["by"]["name"] for item in field.entries("task.add")] == ["wire", "wire"]
+    assert wire.disconnect() == (0, "", "")
 
 
-def test_only_a_plain_command_line_is_answered_before_it_is_read() -> None:
+def test_only_plain_invocation_starts_the_server_early() -> None:
     assert sys.stdin is not None
-    assert is_plain([])
-    assert is_plain(["--as", "ann"])
-    assert not is_plain(["--help"])
-    assert not is_plain(["--as"])
-    assert not is_plain(["--as", "ann", "--nonsense", "x"])
+    assert is_plain_invocation([])
+    assert is_plain_invocation(["--as", "ann"])
+    assert not is_plain_invocation(["--help"])
+    assert not is_plain_invocation(["--as"])
+    assert not is_plain_invocation(["--as", "ann", "--nonsense", "x"])

@@ -1,4 +1,4 @@
-"""A client that is none: it writes lines to a server and reads lines."""
+"""A minimal MCP client that writes raw lines to a server and reads its responses."""
 
 from __future__ import annotations
 
@@ -9,44 +9,44 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from tests.race.field import PATIENCE_S, Field
+from tests.race.field import WAIT_TIMEOUT_S, Workspace
 
-_HELLO = {
+_INITIALIZE_PARAMS = {
     "protocolVersion": "2025-11-25",
     "capabilities": {},
     "clientInfo": {"name": "wire", "version": "1"},
 }
 
 
-class Wire:
-    """A server's process, by its pipes."""
+class PipeClient:
+    """A server process, driven through its pipes."""
 
-    def __init__(self, field: Field, cwd: Path | None = None, **env: str) -> None:
+    def __init__(self, field: Workspace, cwd: Path | None = None, **env: str) -> None:
         self.process = subprocess.Popen(
             [sys.executable, "-m", "waggle", "mcp"],
-            cwd=cwd or field.top,
+            cwd=cwd or field.repo_root,
             env={**field.env, **env},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
         )
-        self._said = ""
-        self._last = 0
-        self._listener = threading.Thread(target=self._listen)
-        self._listener.start()
-        assert "serverInfo" in self.ask("initialize", _HELLO)["result"]
-        self.tell("initialized", {})
+        self._stderr = ""
+        self._last_id = 0
+        self._stderr_reader = threading.Thread(target=self._collect_stderr)
+        self._stderr_reader.start()
+        assert "serverInfo" in self.request("initialize", _INITIALIZE_PARAMS)["result"]
+        self.send_notification("initialized", {})
 
-    def _listen(self) -> None:
+    def _collect_stderr(self) -> None:
         assert self.process.stderr is not None
-        self._said = self.process.stderr.read()
+        self._stderr = self.process.stderr.read()
 
     def close(self) -> None:
-        """End what a failed test left, and close the pipes."""
+        """Kill the server if a failed test left it running, and close the pipes."""
         self.process.kill()
         self.process.wait()
-        self._listener.join()
+        self._stderr_reader.join()
         for pipe in (self.process.stdin, self.process.stdout, self.process.stderr):
             assert pipe is not None
             pipe.close()
@@ -58,53 +58,53 @@ class Wire:
         self.process.stdin.flush()
 
     def receive(self) -> dict[str, Any]:
-        """Read a message; whatever is none fails the test."""
+        """Read a message, and fail the test on any other output."""
         assert self.process.stdout is not None
         line = self.process.stdout.readline()
         assert line, "the server has ended"
-        found: dict[str, Any] = json.loads(line)
-        assert found["jsonrpc"] == "2.0"
-        return found
+        message: dict[str, Any] = json.loads(line)
+        assert message["jsonrpc"] == "2.0"
+        return message
 
-    def begin(self, method: str, params: object) -> int:
-        """Send a request and give its id."""
-        self._last += 1
-        request = {"jsonrpc": "2.0", "id": self._last, "method": method, "params": params}
+    def send_request(self, method: str, params: object) -> int:
+        """Send a request and return its id."""
+        self._last_id += 1
+        request = {"jsonrpc": "2.0", "id": self._last_id, "method": method, "params": params}
         self.send(json.dumps(request))
-        return self._last
+        return self._last_id
 
-    def tell(self, what: str, params: object) -> None:
+    def send_notification(self, name: str, params: object) -> None:
         """Send a notification."""
-        method = f"notifications/{what}"
+        method = f"notifications/{name}"
         self.send(json.dumps({"jsonrpc": "2.0", "method": method, "params": params}))
 
-    def ask(self, method: str, params: object) -> dict[str, Any]:
-        """Send a request and give its answer, skipping those to others."""
-        asked = self.begin(method, params)
-        while (answer := self.receive()).get("id") != asked:
+    def request(self, method: str, params: object) -> dict[str, Any]:
+        """Send a request and return its response, skipping responses to other requests."""
+        request_id = self.send_request(method, params)
+        while (response := self.receive()).get("id") != request_id:
             continue
-        return answer
+        return response
 
     def call(self, tool: str, **arguments: object) -> dict[str, Any]:
-        """Call a tool, which must succeed."""
-        result = self.ask("tools/call", {"name": tool, "arguments": arguments})["result"]
+        """Call a tool that must succeed."""
+        result = self.request("tools/call", {"name": tool, "arguments": arguments})["result"]
         assert not result.get("isError"), result
-        found: dict[str, Any] = result["structuredContent"]
-        return found
+        fields: dict[str, Any] = result["structuredContent"]
+        return fields
 
-    def ended(self) -> tuple[int, str, str]:
-        """Wait for the end and give exit status, the rest of standard output, standard error."""
+    def wait_for_exit(self) -> tuple[int, str, str]:
+        """Wait for the server to exit, and return its status, remaining stdout and stderr."""
         assert self.process.stdout is not None
-        rest = self.process.stdout.read()
-        return self.process.wait(PATIENCE_S), rest, self.complaints()
+        stdout = self.process.stdout.read()
+        return self.process.wait(WAIT_TIMEOUT_S), stdout, self.read_stderr()
 
-    def complaints(self) -> str:
-        """Give what a server that has ended said on standard error."""
-        self._listener.join(PATIENCE_S)
-        return self._said
+    def read_stderr(self) -> str:
+        """Return the stderr output of a server that has exited."""
+        self._stderr_reader.join(WAIT_TIMEOUT_S)
+        return self._stderr
 
-    def leave(self) -> tuple[int, str, str]:
-        """Close standard input, as clients leave, and wait for the end."""
+    def disconnect(self) -> tuple[int, str, str]:
+        """Close stdin as a client does, and wait for the server to exit."""
         assert self.process.stdin is not None
         self.process.stdin.close()
-        return self.ended()
+        return self.wait_for_exit()

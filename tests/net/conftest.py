@@ -1,4 +1,4 @@
-"""Networks for tests; tests/conftest.py sums up at the end of the run what happened in them."""
+"""Simulated networks for tests. tests/conftest.py summarizes their counters after the run."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from tests.net.hosts import Network, NetworkOf, network
+from tests.net.hosts import Network, NetworkFactory, network
 
 
 @pytest.fixture
-def networks(request: pytest.FixtureRequest) -> Iterator[NetworkOf]:
-    """Make networks as tests.net.hosts.network does.
+def networks(request: pytest.FixtureRequest) -> Iterator[NetworkFactory]:
+    """Yield a factory for networks, like `tests.net.hosts.network`.
 
-    Without a seed of its own a network has one that is new in every run and shown with a failure;
-    NET_SEED sets it.
+    Unless a network is given a seed, it gets a new one in every run, which is shown on failure.
+    NET_SEED overrides it.
     """
-    drawn = int(os.environ.get("NET_SEED", time.time_ns() % 1_000_000_000))
-    request.node.add_report_section("call", "seed", f"repeat with NET_SEED={drawn}")
+    default_seed = int(os.environ.get("NET_SEED", time.time_ns() % 1_000_000_000))
+    request.node.add_report_section("call", "seed", f"repeat with NET_SEED={default_seed}")
     tally: Counter[str] = Counter()
 
     @contextmanager
     def make(
-        count: int, *, delay_ms: float = 0, loss: float = 0, seed: int = drawn
+        count: int, *, delay_ms: float = 0, loss: float = 0, seed: int = default_seed
     ) -> Iterator[Network]:
         with network(count, delay_ms=delay_ms, loss=loss, seed=seed) as net:
             tally["networks"] += 1

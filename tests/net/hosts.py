@@ -1,4 +1,4 @@
-"""Hosts in network namespaces, joined by links with delay, random loss and partitions.
+"""Hosts in network namespaces, connected by links with delay, random loss and partitions.
 
     with network(3, delay_ms=5, loss=0.02, seed=7) as net:
         a, b, c = net.hosts
@@ -7,9 +7,9 @@
         b.run(["git", "push", ...])
         net.heal()
 
-The hosts share this machine's files and nothing else: they reach one another, not the world.
-Sockets that are files (`AF_UNIX` with a path) go past the network, so give every host its own
-folder for them. IPv4 only.
+The hosts share this machine's files and nothing else. They can reach each other but not the
+internet. Unix sockets with a path bypass the network, so give every host its own directory for
+them. Only IPv4 is supported.
 """
 
 from __future__ import annotations
@@ -27,31 +27,31 @@ from itertools import combinations, product
 from typing import Any
 
 import pytest
-from tests.net.namespaces import PATIENCE_S, kill_within
+from tests.net.namespaces import TIMEOUT_S, kill_namespace_processes
 from tests.net.switch import HOSTS_MAX
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 LINKS = "links cut"
-NetworkOf = Callable[..., AbstractContextManager["Network"]]
-"""Takes what `network` takes."""
+NetworkFactory = Callable[..., AbstractContextManager["Network"]]
+"""Takes the same arguments as `network`."""
 
 
-def eventually(what: str, holds: Callable[[], bool]) -> None:
-    """Look until a condition holds."""
-    end = time.monotonic() + PATIENCE_S
-    while not holds():
-        assert time.monotonic() < end, f"waited in vain: {what}"
+def wait_until(description: str, condition: Callable[[], bool]) -> None:
+    """Poll until a condition holds."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline, f"waited in vain: {description}"
         time.sleep(0.005)
 
 
 class Host:
-    """One machine, as far as the network goes."""
+    """One machine on the simulated network."""
 
     def __init__(self, address: str, handle: int, user: Sequence[str]) -> None:
         self.address = address
         """Its IPv4 address, which the other hosts can reach."""
         self.handle = handle
-        """An open file that holds its network namespace: only that long is its number its own."""
+        """A descriptor that keeps its network namespace alive, so that its number is not reused."""
         self._enter = ["nsenter", *user, f"--net=/proc/{os.getpid()}/fd/{handle}", "--"]
         self._started: list[subprocess.Popen[Any]] = []
 
@@ -64,9 +64,10 @@ class Host:
         return os.fstat(self.handle).st_ino
 
     def start(self, argv: Sequence[str], **popen: Any) -> subprocess.Popen[Any]:  # noqa: ANN401
-        """Start a program here; `popen` is for subprocess.Popen, whose `pid` is the program's.
+        """Start a program on this host, passing `popen` to `subprocess.Popen`.
 
-        It has a session of its own, so that Ctrl-C is for the tests to handle.
+        The returned `pid` is the program's own. It runs in its own session, so that the tests
+        handle Ctrl-C.
         """
         popen.setdefault("start_new_session", True)
         process = subprocess.Popen([*self._enter, *argv], **popen)
@@ -77,12 +78,12 @@ class Host:
         self,
         argv: Sequence[str],
         *,
-        timeout_s: float = PATIENCE_S,
+        timeout_s: float = TIMEOUT_S,
         **popen: Any,  # noqa: ANN401 (anything that Popen takes)
     ) -> subprocess.CompletedProcess[str]:
-        """Run a program here to its end and give its status and what it printed.
+        """Run a program on this host and return its status and output.
 
-        Raises subprocess.TimeoutExpired; the program is killed first.
+        On a timeout, the program is killed and `subprocess.TimeoutExpired` is raised.
         """
         popen.setdefault("stdin", subprocess.DEVNULL)
         streams = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
@@ -90,84 +91,84 @@ class Host:
         try:
             out, err = process.communicate(timeout=timeout_s)
         finally:
-            self._forget(process)
+            self._kill_and_reap(process)
         return subprocess.CompletedProcess(argv, process.returncode, out, err)
 
     def kill(self) -> None:
-        """SIGKILL all that runs here, and wait until it is gone.
+        """Send SIGKILL to all processes on this host and wait until they have exited.
 
-        The host's kernel lives on: it still sends what it was given, as after any SIGKILL.
+        The host's kernel keeps running and still sends buffered data, as after any SIGKILL.
         """
         for process in list(self._started):
-            self._forget(process)
-        kill_within({self.namespace})
+            self._kill_and_reap(process)
+        kill_namespace_processes({self.namespace})
 
     def close(self) -> None:
-        """Kill all that runs here and let go of the namespace."""
+        """Kill all processes on this host and release its namespace."""
         self.kill()
         os.close(self.handle)
 
-    def _forget(self, process: subprocess.Popen[Any]) -> None:
+    def _kill_and_reap(self, process: subprocess.Popen[Any]) -> None:
         process.kill()
         process.wait()
         for pipe in (process.stdin, process.stdout, process.stderr):
             if pipe is not None:
-                with suppress(BrokenPipeError):  # it died before it was told everything
+                with suppress(BrokenPipeError):  # it died before reading all its input
                     pipe.close()
         self._started.remove(process)
 
 
 class Network:
-    """Hosts and the links between each two of them."""
+    """Hosts and the link between each pair of them."""
 
     def __init__(self, switch: subprocess.Popen[str], hosts: tuple[Host, ...]) -> None:
         self.hosts = hosts
         self.switch = switch
-        """The process that carries the packets."""
+        """The process that forwards the packets."""
         self._cut: set[frozenset[Host]] = set()
         self._cuts = 0
 
-    def cut(self, one: Host, other: Host) -> None:
-        """Cut the link between two hosts, both ways: from now on nothing of it arrives."""
-        self.partition({one}, {other})
+    def cut(self, first: Host, second: Host) -> None:
+        """Cut the link between two hosts in both directions, including packets in flight."""
+        self.partition({first}, {second})
 
-    def join(self, one: Host, other: Host) -> None:
-        """Mend the link between two hosts."""
-        self._set(self._cut - {frozenset((one, other))})
+    def reconnect(self, first: Host, second: Host) -> None:
+        """Restore the link between two hosts."""
+        self._set_cut_links(self._cut - {frozenset((first, second))})
 
     def partition(self, *groups: Collection[Host], after: int = 0) -> None:
-        """Cut all links between groups; those within groups and of other hosts stay as they are.
+        """Cut all links between the groups, and leave the other links as they are.
 
-        `after` so many more packets were carried between any hosts, it happens by itself; whatever
-        is cut or mended before takes its place.
+        With `after`, the cut happens once that many more packets were forwarded between any hosts.
+        Any cut or repair before then replaces it.
         """
-        pairs = [pair for two in combinations(groups, 2) for pair in product(*two)]
-        assert all(one is not other for one, other in pairs), "a host is in two groups"
-        self._set(self._cut | {frozenset(pair) for pair in pairs}, after)
+        pairs = [pair for group_pair in combinations(groups, 2) for pair in product(*group_pair)]
+        assert all(first is not second for first, second in pairs), "a host is in two groups"
+        self._set_cut_links(self._cut | {frozenset(pair) for pair in pairs}, after)
 
     def heal(self) -> None:
-        """Mend all links."""
-        self._set(set())
+        """Restore all links."""
+        self._set_cut_links(set())
 
     def counts(self) -> Counter[str]:
-        """Count the links cut so far, and the packets by what became of them: see the switch."""
-        return Counter({LINKS: self._cuts, **_ask(self.switch, "null")})
+        """Count the links cut so far, and the packets by outcome (see switch.py)."""
+        return Counter({LINKS: self._cuts, **_query_switch(self.switch, "null")})
 
-    def _set(self, cut: set[frozenset[Host]], after: int = 0) -> None:
-        """Tell the switch which links are cut, and wait until it has heard."""
-        pairs = [[number for number, host in enumerate(self.hosts) if host in two] for two in cut]
-        _ask(self.switch, json.dumps({"cut": pairs, "after": after}))
+    def _set_cut_links(self, cut: set[frozenset[Host]], after: int = 0) -> None:
+        """Send the switch the set of cut links, and wait for its acknowledgement."""
+        pairs = [[number for number, host in enumerate(self.hosts) if host in link] for link in cut]
+        _query_switch(self.switch, json.dumps({"cut": pairs, "after": after}))
         self._cuts += len(cut - self._cut)
         self._cut = cut
 
 
-def _ask(switch: subprocess.Popen[str], order: str | None) -> dict[str, Any]:
-    """Give the switch an order, if any, and take its answer. Raises RuntimeError."""
+def _query_switch(switch: subprocess.Popen[str], command: str | None) -> dict[str, Any]:
+    """Send the switch a command, if any, and return its response. Raises `RuntimeError`."""
     assert switch.stdin is not None
     assert switch.stdout is not None
     try:
-        if order is not None:
-            switch.stdin.write(order + "\n")
+        if command is not None:
+            switch.stdin.write(command + "\n")
             switch.stdin.flush()
         answer: dict[str, Any] = json.loads(switch.stdout.readline())
     except (BrokenPipeError, json.JSONDecodeError) as error:
@@ -177,11 +178,11 @@ def _ask(switch: subprocess.Popen[str], order: str | None) -> dict[str, Any]:
 
 @contextmanager
 def network(count: int, *, delay_ms: float = 0, loss: float = 0, seed: int) -> Iterator[Network]:
-    """Make so many hosts whose packets take `delay_ms` one way and are lost at a rate of `loss`.
+    """Yield a network of `count` hosts, with a one-way delay and a packet loss rate.
 
-    The same seed loses the same packets of each link, counted from its first. At the end everything
-    that runs in the hosts is killed. Skips the test, with the reason, where the machine forbids it.
-    Raises RuntimeError where the switch has died meanwhile.
+    The same seed loses the same packets of each link, counted from its first. On exit, all
+    processes on the hosts are killed. The test is skipped, with the reason, if the machine forbids
+    namespaces. Raises `RuntimeError` if the switch died.
     """
     assert 0 < count <= HOSTS_MAX
     if sys.platform != "linux" or shutil.which("nsenter") is None:
@@ -194,31 +195,35 @@ def network(count: int, *, delay_ms: float = 0, loss: float = 0, seed: int) -> I
     )  # fmt: skip
     hosts: tuple[Host, ...] = ()
     try:
-        hosts = _meet(switch.pid, _ask(switch, None))
+        hosts = _open_hosts(switch.pid, _query_switch(switch, None))
         net = Network(switch, hosts)
         yield net
         net.counts()
     finally:
-        _end(switch, hosts)
+        _shut_down(switch, hosts)
 
 
-def _meet(switch: int, said: Mapping[str, Any]) -> tuple[Host, ...]:
-    if "refused" in said:
+def _open_hosts(switch: int, announcement: Mapping[str, Any]) -> tuple[Host, ...]:
+    if "refused" in announcement:
         hint = "; run the tests as root" if os.geteuid() else ""
-        pytest.skip(f"no hosts in network namespaces here: {said['refused']}{hint}")
-    user = ["--preserve-credentials", f"--user=/proc/{switch}/ns/user"] if said["user"] else []
+        pytest.skip(f"no hosts in network namespaces here: {announcement['refused']}{hint}")
+    user = (
+        ["--preserve-credentials", f"--user=/proc/{switch}/ns/user"] if announcement["user"] else []
+    )
     return tuple(
-        Host(address, os.open(f"/proc/{switch}/fd/{held}", os.O_RDONLY | os.O_CLOEXEC), user)
-        for address, held in said["hosts"]
+        Host(
+            address, os.open(f"/proc/{switch}/fd/{namespace_fd}", os.O_RDONLY | os.O_CLOEXEC), user
+        )
+        for address, namespace_fd in announcement["hosts"]
     )
 
 
-def _end(switch: subprocess.Popen[str], hosts: Sequence[Host]) -> None:
-    """Kill what runs in the hosts, also where the switch, which would do it too, is dead."""
+def _shut_down(switch: subprocess.Popen[str], hosts: Sequence[Host]) -> None:
+    """Kill the hosts' processes, even if the switch, which would also do so, is dead."""
     try:
         for host in hosts:
             host.close()
-        switch.communicate(timeout=PATIENCE_S)
+        switch.communicate(timeout=TIMEOUT_S)
     finally:
         switch.kill()
         switch.wait()

@@ -1,7 +1,7 @@
-"""Network namespaces without names: they last as long as a process or an open file holds them.
+"""Anonymous network namespaces, which exist as long as a process or an open file refers to them.
 
-Nothing is mounted and no interface has a name outside its namespace, so whatever kills the tests,
-the kernel clears away, and networks of the same addresses exist side by side.
+Nothing is mounted and no interface is visible outside its namespace. The kernel therefore cleans up
+however the tests are killed, and networks with the same addresses can coexist.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ import time
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 
-PATIENCE_S = 20
-"""How long anything may take that is sure to happen."""
+TIMEOUT_S = 20
+"""The timeout for anything that is certain to happen."""
 NETMASK = "255.255.255.0"
 QUEUE_PACKETS_MAX = 10_000
-"""How many packets the kernel keeps of a host while the switch is not at it."""
+"""How many of a host's packets the kernel queues while the switch is busy."""
 _CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 _SIOCGIFFLAGS, _SIOCSIFFLAGS, _IFF_UP = 0x8913, 0x8914, 0x1
@@ -29,136 +29,140 @@ _SIOCSIFADDR, _SIOCSIFNETMASK, _SIOCSIFTXQLEN = 0x8916, 0x891C, 0x8943
 
 
 class RefusedError(Exception):
-    """This machine does not let this user make networks; the text says what it refused."""
+    """This user may not create networks on this machine. The message says what was refused."""
 
 
 @contextmanager
-def _attempt(what: str) -> Iterator[None]:
+def _convert_os_error(description: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise RefusedError(f"{what}: {error.strerror}") from error
+        raise RefusedError(f"{description}: {error.strerror}") from error
 
 
 def unshare_network() -> None:
-    """Move this process into a new network namespace that has only a loopback, still down.
+    """Move this process into a new network namespace, whose only interface is a down loopback.
 
-    Who may not do that is first made the master of a new user namespace, as itself.
-    Raises RefusedError.
+    An unprivileged user first enters a new user namespace, mapped to itself. Raises `RefusedError`.
     """
-    with _attempt("no network namespace can be made"):
+    with _convert_os_error("no network namespace can be made"):
         try:
             _unshare(_CLONE_NEWNET)
         except PermissionError:
             user, group = os.geteuid(), os.getegid()
             _unshare(_CLONE_NEWUSER)
-            _write("/proc/self/setgroups", "deny")
-            _write("/proc/self/uid_map", f"{user} {user} 1")
-            _write("/proc/self/gid_map", f"{group} {group} 1")
+            _write_file("/proc/self/setgroups", "deny")
+            _write_file("/proc/self/uid_map", f"{user} {user} 1")
+            _write_file("/proc/self/gid_map", f"{group} {group} 1")
             _unshare(_CLONE_NEWNET)
 
 
 def _unshare(flags: int) -> None:
-    """Call unshare(2): Python has it from 3.12 on."""
+    """Call unshare(2), which Python provides only from 3.12 on."""
     if ctypes.CDLL(None, use_errno=True).unshare(flags) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
 
 
-def _write(path: str, text: str) -> None:
+def _write_file(path: str, text: str) -> None:
     with open(path, "w", encoding="ascii") as file:
         file.write(text)
 
 
-def hold() -> int:
-    """Open the network namespace of this process: a file that keeps it."""
+def open_own_namespace() -> int:
+    """Return a descriptor that keeps this process's network namespace alive."""
     return os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
 
-def plug(address: str) -> int:
-    """Make a TUN interface with an IPv4 address in this process's namespace, and its loopback up.
+def create_tun_interface(address: str) -> int:
+    """Create a TUN interface with an IPv4 address in this namespace, and bring loopback up.
 
-    Gives the file, not blocking, from which IP packets of this host are read and to which those
-    for it are written. The interface goes with the file. Raises RefusedError.
+    Returns the non-blocking descriptor for reading this host's IP packets and writing those
+    addressed to it. Closing it removes the interface. Raises `RefusedError`.
     """
-    with _attempt("/dev/net/tun cannot be opened"):
+    with _convert_os_error("/dev/net/tun cannot be opened"):
         handle = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
-    with _attempt("no TUN interface can be made"):
-        # Without TUNSETOFFLOAD the kernel cuts packets to the MTU and fills in their checksums.
-        fcntl.ioctl(handle, _TUNSETIFF, _request("net0", struct.pack("H", _IFF_TUN | _IFF_NO_PI)))
-    _without_ipv6()
+    with _convert_os_error("no TUN interface can be made"):
+        # Without TUNSETOFFLOAD, the kernel segments packets to the MTU and fills in checksums.
+        fcntl.ioctl(
+            handle, _TUNSETIFF, _pack_ifreq("net0", struct.pack("H", _IFF_TUN | _IFF_NO_PI))
+        )
+    _disable_ipv6()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         for request, value in (
-            (_SIOCSIFADDR, _sockaddr(address)),
-            (_SIOCSIFNETMASK, _sockaddr(NETMASK)),
+            (_SIOCSIFADDR, _pack_sockaddr(address)),
+            (_SIOCSIFNETMASK, _pack_sockaddr(NETMASK)),
         ):
-            fcntl.ioctl(control, request, _request("net0", value))
-        with suppress(PermissionError):  # in a user namespace the kernel's own limit, 500, stays
+            fcntl.ioctl(control, request, _pack_ifreq("net0", value))
+        with suppress(PermissionError):  # in a user namespace, the kernel's default of 500 remains
             length = struct.pack("i", QUEUE_PACKETS_MAX)
-            fcntl.ioctl(control, _SIOCSIFTXQLEN, _request("net0", length))
+            fcntl.ioctl(control, _SIOCSIFTXQLEN, _pack_ifreq("net0", length))
         for name in ("lo", "net0"):
-            before = fcntl.ioctl(control, _SIOCGIFFLAGS, _request(name, b""))
+            before = fcntl.ioctl(control, _SIOCGIFFLAGS, _pack_ifreq(name, b""))
             (flags,) = struct.unpack_from("H", before, 16)
-            fcntl.ioctl(control, _SIOCSIFFLAGS, _request(name, struct.pack("H", flags | _IFF_UP)))
+            fcntl.ioctl(
+                control, _SIOCSIFFLAGS, _pack_ifreq(name, struct.pack("H", flags | _IFF_UP))
+            )
     return handle
 
 
-def _without_ipv6() -> None:
-    """Give the interface no link-local address: the switch would not carry its packets.
+def _disable_ipv6() -> None:
+    """Give the interface no link-local address, because the switch would not forward its packets.
 
-    Where the kernel has no IPv6 or /proc/sys is read-only, the interface is as good as it is.
+    Nothing needs to be done if the kernel has no IPv6 or /proc/sys is read-only.
     """
     with suppress(OSError):
-        _write("/proc/sys/net/ipv6/conf/net0/disable_ipv6", "1")
+        _write_file("/proc/sys/net/ipv6/conf/net0/disable_ipv6", "1")
 
 
-def _request(name: str, value: bytes) -> bytes:
-    """Lay out a `struct ifreq`."""
+def _pack_ifreq(name: str, value: bytes) -> bytes:
+    """Pack a `struct ifreq`."""
     return struct.pack("16s24s", name.encode(), value)
 
 
-def _sockaddr(address: str) -> bytes:
+def _pack_sockaddr(address: str) -> bytes:
     return struct.pack("HH4s", socket.AF_INET, 0, socket.inet_aton(address))
 
 
-def namespace_of(pid: int) -> int | None:
-    """Give the number of a process's network namespace; None if that is not to be seen."""
+def get_process_namespace(pid: int) -> int | None:
+    """Return the number of a process's network namespace, or None if it is not visible."""
     try:
         return os.stat(f"/proc/{pid}/ns/net").st_ino
-    except OSError:  # it ended, or is another user's; then it is none of ours
+    except OSError:  # it has exited or belongs to another user, so it is not ours
         return None
 
 
 def processes_within(namespaces: Collection[int]) -> list[int]:
-    """Give the ids of all processes that live in some network namespaces, zombies left out."""
+    """Return the ids of all processes in the given network namespaces, except zombies."""
     pids = [int(name) for name in os.listdir("/proc") if name.isdigit()]
-    return [pid for pid in pids if namespace_of(pid) in namespaces]
+    return [pid for pid in pids if get_process_namespace(pid) in namespaces]
 
 
-def kill_within(namespaces: Collection[int]) -> None:
-    """SIGKILL all processes in some network namespaces, however they came there, until none is.
+def kill_namespace_processes(namespaces: Collection[int]) -> None:
+    """Send SIGKILL to all processes in the given network namespaces until none remain.
 
-    Hold them: the kernel gives the number of one that is gone to the next. Raises TimeoutError.
+    The caller must keep the namespaces open, because the kernel reuses their numbers. Raises
+    `TimeoutError`.
     """
-    end = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while pids := processes_within(namespaces):
         for pid in pids:
-            if time.monotonic() > end:
+            if time.monotonic() > deadline:
                 raise TimeoutError(f"processes {pids} do not end")
-            _kill(pid, namespaces)
+            _kill_process(pid, namespaces)
 
 
-def _kill(pid: int, namespaces: Collection[int]) -> None:
+def _kill_process(pid: int, namespaces: Collection[int]) -> None:
     try:
         handle = os.pidfd_open(pid)
     except ProcessLookupError:
-        return  # it ended by itself
+        return  # it has already exited
     try:
-        # Only now: the number may have become another process's, the handle stays with this one.
-        if namespace_of(pid) in namespaces:
+        # Check only now: the pid may have been reused, but the pidfd stays with this process.
+        if get_process_namespace(pid) in namespaces:
             signal.pidfd_send_signal(handle, signal.SIGKILL)
-            select.select([handle], [], [], PATIENCE_S)
+            select.select([handle], [], [], TIMEOUT_S)
     except ProcessLookupError:
-        pass  # it ended by itself
+        pass  # it has already exited
     finally:
         os.close(handle)

@@ -1,4 +1,4 @@
-"""What git itself meets on a slow and lossy network that breaks in the middle of a push."""
+"""How git itself behaves on a slow, lossy network that fails in the middle of a push."""
 
 from __future__ import annotations
 
@@ -11,36 +11,36 @@ from typing import Any
 
 import pytest
 from tests.conftest import git
-from tests.net.hosts import Host, Network, NetworkOf, eventually
-from tests.net.namespaces import PATIENCE_S, processes_within
+from tests.net.hosts import Host, Network, NetworkFactory, wait_until
+from tests.net.namespaces import TIMEOUT_S, processes_within
 from tests.net.switch import CUT, LOST
 
 PACK_BYTES = 400_000
-"""As large as to be on its way for long enough to be interrupted."""
+"""Large enough for the transfer to be interrupted."""
 
 
 class Clone:
-    """A clone on a host, which pushes a ref of its own and fetches everybody's."""
+    """A clone on a host, which pushes its own ref and fetches all refs."""
 
-    def __init__(self, host: Host, folder: Path, server: Host, chance: random.Random) -> None:
+    def __init__(self, host: Host, directory: Path, server: Host, rng: random.Random) -> None:
         self.host = host
-        self.folder = folder
+        self.directory = directory
         self._remote = f"git://{server.address}/remote"
-        self._push = self._git(
-            "push", "--quiet", self._remote, f"HEAD:refs/waggle/main/{folder.name}"
+        self._push = self._build_git_argv(
+            "push", "--quiet", self._remote, f"HEAD:refs/waggle/main/{directory.name}"
         )
-        self._chance = chance
-        folder.mkdir()
-        git(folder, "init", "--quiet", "--initial-branch=main")
+        self._chance = rng
+        directory.mkdir()
+        git(directory, "init", "--quiet", "--initial-branch=main")
 
     def commit(self) -> None:
         """Commit a file that cannot be compressed."""
-        (self.folder / "data").write_bytes(self._chance.randbytes(PACK_BYTES))
-        git(self.folder, "add", "data")
-        git(self.folder, "commit", "--quiet", "--message=data")
+        (self.directory / "data").write_bytes(self._chance.randbytes(PACK_BYTES))
+        git(self.directory, "add", "data")
+        git(self.directory, "commit", "--quiet", "--message=data")
 
-    def _git(self, *args: str) -> list[str]:
-        return ["git", "-C", str(self.folder), *args]
+    def _build_git_argv(self, *args: str) -> list[str]:
+        return ["git", "-C", str(self.directory), *args]
 
     def start_push(self) -> subprocess.Popen[Any]:
         return self.host.start(
@@ -50,115 +50,123 @@ class Clone:
         )
 
     def push(self) -> None:
-        done = self.host.run(self._push)
-        assert done.returncode == 0, done.stderr
+        result = self.host.run(self._push)
+        assert result.returncode == 0, result.stderr
 
-    def push_beside_a_ghost(self) -> bool:
-        """Push and tell whether it was taken; an earlier push of the same ref may come between."""
-        done = self.host.run(self._push)
-        assert done.returncode == 0 or "cannot lock ref" in done.stderr, done.stderr
-        return done.returncode == 0
+    def try_push(self) -> bool:
+        """Push and return whether it succeeded. An abandoned earlier push may interfere."""
+        result = self.host.run(self._push)
+        assert result.returncode == 0 or "cannot lock ref" in result.stderr, result.stderr
+        return result.returncode == 0
 
     def fetch(self) -> dict[str, str]:
-        """Fetch all refs and give them."""
+        """Fetch all refs and return them."""
         spec = "+refs/waggle/*:refs/waggle-remote/*"
-        done = self.host.run(self._git("fetch", "--quiet", "--prune", self._remote, spec))
-        assert done.returncode == 0, done.stderr
-        return refs(self.folder, "refs/waggle-remote")
+        result = self.host.run(
+            self._build_git_argv("fetch", "--quiet", "--prune", self._remote, spec)
+        )
+        assert result.returncode == 0, result.stderr
+        return read_refs(self.directory, "refs/waggle-remote")
 
 
-def refs(folder: Path, prefix: str) -> dict[str, str]:
-    """Give the refs below a prefix, which is left away."""
-    rows = git(folder, "for-each-ref", "--format=%(refname) %(objectname)", prefix).split("\n")
+def read_refs(directory: Path, prefix: str) -> dict[str, str]:
+    """Return the refs under `prefix`, without the prefix."""
+    rows = git(directory, "for-each-ref", "--format=%(refname) %(objectname)", prefix).split("\n")
     return dict(row.removeprefix(prefix).split(" ") for row in rows if row)
 
 
 class Site:
     """A server with a bare repository on one host, and two clones on others."""
 
-    def __init__(self, net: Network, folder: Path) -> None:
+    def __init__(self, net: Network, directory: Path) -> None:
         self.net = net
         self.server, *others = net.hosts
-        self.remote = folder / "remote"
-        git(folder, "init", "--quiet", "--bare", str(self.remote))
-        self._serve(folder)
-        chance = random.Random(1)
-        self.one, self.two = (
-            Clone(host, folder / name, self.server, chance)
+        self.remote = directory / "remote"
+        git(directory, "init", "--quiet", "--bare", str(self.remote))
+        self._start_git_server(directory)
+        rng = random.Random(1)
+        self.first_clone, self.second_clone = (
+            Clone(host, directory / name, self.server, rng)
             for host, name in zip(others, ("one", "two"), strict=True)
         )
 
-    def _serve(self, folder: Path) -> None:
-        log = folder / "daemon.log"
+    def _start_git_server(self, directory: Path) -> None:
+        log = directory / "daemon.log"
         with log.open("wb") as file:
             self.server.start(
                 [
                     *("git", "daemon", "--verbose", "--export-all", "--enable=receive-pack"),
-                    *(f"--listen={self.server.address}", f"--base-path={folder}", str(folder)),
+                    *(
+                        f"--listen={self.server.address}",
+                        f"--base-path={directory}",
+                        str(directory),
+                    ),
                 ],
                 stdin=subprocess.DEVNULL,
                 stderr=file,
             )
-        eventually("the daemon", lambda: "Ready to rumble" in log.read_text(encoding="utf-8"))
+        wait_until("the daemon", lambda: "Ready to rumble" in log.read_text(encoding="utf-8"))
         self._idle = set(processes_within({self.server.namespace}))
 
-    def serving(self) -> set[int]:
-        """Give the processes that serve a clone."""
+    def list_serving_processes(self) -> set[int]:
+        """Return the processes that are serving a clone."""
         return set(processes_within({self.server.namespace})) - self._idle
 
-    def refs(self) -> dict[str, str]:
-        return refs(self.remote, "refs/waggle")
+    def read_refs(self) -> dict[str, str]:
+        return read_refs(self.remote, "refs/waggle")
 
-    def part(self, after: int = 0) -> None:
-        """Cut the first clone off."""
-        self.net.partition({self.one.host}, {self.server, self.two.host}, after=after)
+    def isolate_first_clone(self, after: int = 0) -> None:
+        """Cut the first clone off from the network."""
+        self.net.partition(
+            {self.first_clone.host}, {self.server, self.second_clone.host}, after=after
+        )
 
-    def agrees(self) -> None:
-        """Both clones see what the server has."""
-        assert self.one.fetch() == self.two.fetch() == self.refs()
+    def assert_converged(self) -> None:
+        """Assert that both clones see what the server has."""
+        assert self.first_clone.fetch() == self.second_clone.fetch() == self.read_refs()
 
 
 @pytest.fixture
-def site(networks: NetworkOf, tmp_path: Path) -> Iterator[Site]:
+def site(networks: NetworkFactory, tmp_path: Path) -> Iterator[Site]:
     with networks(3, delay_ms=5, loss=0.02) as net:
         yield Site(net, tmp_path)
 
 
-def test_a_push_outlasts_a_partition_and_others_do_not_wait_for_it(site: Site) -> None:
-    site.one.commit()
-    site.two.commit()
-    site.part(after=150)
-    push = site.one.start_push()
-    eventually("the push to be cut off", lambda: site.net.counts()[CUT] > 0)
-    site.two.push()
-    assert site.two.fetch() == site.refs()
-    assert list(site.refs()) == ["/main/two"]
+def test_push_survives_a_partition_and_blocks_no_other_push(site: Site) -> None:
+    site.first_clone.commit()
+    site.second_clone.commit()
+    site.isolate_first_clone(after=150)
+    push = site.first_clone.start_push()
+    wait_until("the push to be cut off", lambda: site.net.counts()[CUT] > 0)
+    site.second_clone.push()
+    assert site.second_clone.fetch() == site.read_refs()
+    assert list(site.read_refs()) == ["/main/two"]
     assert push.poll() is None
     site.net.heal()
-    _, said = push.communicate(timeout=PATIENCE_S)
-    assert push.returncode == 0, said
-    assert list(site.refs()) == ["/main/one", "/main/two"]
-    site.agrees()
+    _, stderr = push.communicate(timeout=TIMEOUT_S)
+    assert push.returncode == 0, stderr
+    assert list(site.read_refs()) == ["/main/one", "/main/two"]
+    site.assert_converged()
     assert site.net.counts()[LOST] > 0
 
 
-def test_a_push_that_is_given_up_ends_anyhow_and_undoes_nothing(site: Site) -> None:
-    """Who is killed leaves data with the kernel, which delivers it later: a ghost of a push.
+def test_abandoned_push_ends_eventually_and_undoes_nothing(site: Site) -> None:
+    """The kernel later delivers the data that a killed push left in its buffers.
 
-    It may take the ref under the next push, which then is told so and has to be done again.
+    That push may lock the ref during the next one, which then fails and must be repeated.
     """
-    site.one.commit()
-    site.part(after=150)
-    site.one.start_push()
-    eventually("the push to be cut off", lambda: site.net.counts()[CUT] > 0)
-    site.one.host.kill()
-    site.one.commit()
-    assert site.refs() == {}
+    site.first_clone.commit()
+    site.isolate_first_clone(after=150)
+    site.first_clone.start_push()
+    wait_until("the push to be cut off", lambda: site.net.counts()[CUT] > 0)
+    site.first_clone.host.kill()
+    site.first_clone.commit()
+    assert site.read_refs() == {}
     site.net.heal()
-    eventually("the next push to be taken", site.one.push_beside_a_ghost)
-    eventually("the ghost to end", lambda: site.serving() == set())
-    assert site.refs() == {"/main/one": git(site.one.folder, "rev-parse", "HEAD")}
-    site.agrees()
+    wait_until("the next push to be taken", site.first_clone.try_push)
+    wait_until("the ghost to end", lambda: site.list_serving_processes() == set())
+    assert site.read_refs() == {"/main/one": git(site.first_clone.directory, "rev-parse", "HEAD")}
+    site.assert_converged()
 
 
 HOOK = """#!/bin/sh
@@ -167,24 +175,24 @@ read -r _ <"$GIT_DIR/go-on"
 """
 
 
-def test_a_push_arrived_though_its_sender_never_hears_of_it(site: Site) -> None:
+def test_push_can_succeed_without_its_sender_learning_of_it(site: Site) -> None:
     hook, gate = site.remote / "hooks" / "pre-receive", site.remote / "go-on"
     os.mkfifo(gate)
     hook.write_text(HOOK, encoding="utf-8")
     hook.chmod(0o755)
-    site.one.commit()
-    push = site.one.start_push()
-    eventually("the push to arrive", (site.remote / "arrived").exists)
-    site.part()
+    site.first_clone.commit()
+    push = site.first_clone.start_push()
+    wait_until("the push to arrive", (site.remote / "arrived").exists)
+    site.isolate_first_clone()
     hook.unlink()
-    with open(gate, "r+b", buffering=0) as held:
-        held.write(b"go on\n")
-        eventually("the push to be taken in", lambda: list(site.refs()) == ["/main/one"])
-    eventually("the answer at the cut", lambda: site.net.counts()[CUT] > 0)
+    with open(gate, "r+b", buffering=0) as gate_file:
+        gate_file.write(b"go on\n")
+        wait_until("the push to be taken in", lambda: list(site.read_refs()) == ["/main/one"])
+    wait_until("the answer at the cut", lambda: site.net.counts()[CUT] > 0)
     assert push.poll() is None
-    site.one.host.kill()
+    site.first_clone.host.kill()
     site.net.heal()
-    site.one.push()
-    site.one.commit()
-    site.one.push()
-    site.agrees()
+    site.first_clone.push()
+    site.first_clone.commit()
+    site.first_clone.push()
+    site.assert_converged()

@@ -1,4 +1,4 @@
-"""waggle on hosts in network namespaces: slow, lossy and parted links; devices that are killed."""
+"""Waggle on hosts in network namespaces, with slow, lossy and cut links and killed devices."""
 
 from __future__ import annotations
 
@@ -7,22 +7,24 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 import pytest
-from tests.net.hosts import Host, NetworkOf
-from tests.net.swarm import Live, Swarm, eventually, mesh, star
+from tests.net.hosts import Host, NetworkFactory
+from tests.net.swarm import LiveConfig, Swarm, build_mesh_configs, build_star_configs, wait_until
 from tests.net.switch import CUT
 
-SwarmOf = Callable[..., AbstractContextManager[Swarm]]
-ALONE: list[Live] = [{}, {}, {}]
-"""No live path between devices."""
-UNDER_WAY = 2
-"""Commands that are under way when a device is killed."""
+SwarmFactory = Callable[..., AbstractContextManager[Swarm]]
+NO_LIVE_SYNC: list[LiveConfig] = [{}, {}, {}]
+"""No live sync between the devices."""
+IN_FLIGHT_COMMANDS = 2
+"""The number of commands that are running when a device is killed."""
 UNREACHABLE = 7
-"""The status of a sync in which no remote took part."""
+"""The exit status of a sync that reached no remote."""
 
 
 @pytest.fixture
-def swarms(networks: NetworkOf, tmp_path: Path, request: pytest.FixtureRequest) -> SwarmOf:
-    """Make a remote and three hosts for devices, on a network as `networks` makes it."""
+def swarms(
+    networks: NetworkFactory, tmp_path: Path, request: pytest.FixtureRequest
+) -> SwarmFactory:
+    """Return a factory for a remote and three device hosts, on a network from `networks`."""
 
     @contextmanager
     def make(*, delay_ms: float = 20, loss: float = 0.03) -> Iterator[Swarm]:
@@ -31,7 +33,7 @@ def swarms(networks: NetworkOf, tmp_path: Path, request: pytest.FixtureRequest) 
             try:
                 yield swarm
             finally:
-                print(swarm.told())  # noqa: T201 (shown with a failure)
+                print(swarm.read_daemon_outputs())  # noqa: T201 (shown with a failure)
                 tally = ("tally: waggle on such hosts", dict(swarm.counts()))
                 request.node.user_properties.append(tally)
 
@@ -40,12 +42,12 @@ def swarms(networks: NetworkOf, tmp_path: Path, request: pytest.FixtureRequest) 
 
 @pytest.mark.parametrize(("delay_ms", "loss"), [(20, 0.03), (5, 0.2)])
 def test_tasks_and_votes_arrive_over_slow_and_lossy_links(
-    swarms: SwarmOf, delay_ms: float, loss: float
+    swarms: SwarmFactory, delay_ms: float, loss: float
 ) -> None:
     with swarms(delay_ms=delay_ms, loss=loss) as swarm:
-        ann, bob, cid = swarm.settle(star(swarm.hosts))
-        swarm.up()
-        task = ann.task("name the bees")
+        ann, bob, cid = swarm.create_devices(build_star_configs(swarm.hosts))
+        swarm.start_daemons()
+        task = ann.add_task("name the bees")
         for author, text in ((bob, "Apis"), (cid, "Bombus")):
             author.read("show", task, after=[ann])
             author.write("candidate", "publish", task, "--text", text)
@@ -53,97 +55,103 @@ def test_tasks_and_votes_arrive_over_slow_and_lossy_links(
         for voter in (ann, cid):
             voter.read("show", best, after=[bob])
             voter.write("vote", "vote", best, "--up")
-        swarm.agree()
-        for one in swarm.devices:
-            assert one.run("choose", task)["winner"]["id"] == best
+        swarm.assert_converged()
+        for device in swarm.devices:
+            assert device.run("choose", task)["winner"]["id"] == best
 
 
-@pytest.mark.parametrize(("shape", "missed"), [(mesh, False), (star, True)])
-def test_both_sides_of_a_partition_work_on_and_agree_afterwards(
-    swarms: SwarmOf, shape: Callable[[Collection[Host]], list[Live]], *, missed: bool
+@pytest.mark.parametrize(
+    ("topology", "missed"), [(build_mesh_configs, False), (build_star_configs, True)]
+)
+def test_both_sides_of_a_partition_keep_working_and_converge(
+    swarms: SwarmFactory, topology: Callable[[Collection[Host]], list[LiveConfig]], *, missed: bool
 ) -> None:
-    """`missed`: it lasts until the nodes hold one another for gone, and have to meet again."""
+    """With `missed`, the partition lasts until the daemons disconnect and must reconnect."""
     with swarms() as swarm:
-        ann, bob, cid = swarm.settle(shape(swarm.hosts))
-        swarm.up()
-        ann.task("before")
-        for one in (bob, cid):
-            assert one.titles(after=[ann]) == ["before"]
+        ann, bob, cid = swarm.create_devices(topology(swarm.hosts))
+        swarm.start_daemons()
+        ann.add_task("before")
+        for device in (bob, cid):
+            assert device.list_titles(after=[ann]) == ["before"]
         swarm.net.partition({ann.host, bob.host}, {cid.host, swarm.server})
-        for one in swarm.devices:
-            one.task(f"{one.name} alone")
-        for here, there in ((ann, bob), (bob, ann)):
-            assert here.titles(after=[there]) == ["ann alone", "before", "bob alone"]
-        assert cid.titles() == ["before", "cid alone"]
-        eventually("cid's log on the remote", lambda: cid.replica in swarm.logs())
+        for device in swarm.devices:
+            device.add_task(f"{device.name} alone")
+        for reader, writer in ((ann, bob), (bob, ann)):
+            assert reader.list_titles(after=[writer]) == ["ann alone", "before", "bob alone"]
+        assert cid.list_titles() == ["before", "cid alone"]
+        wait_until("cid's log on the remote", lambda: cid.replica in swarm.read_remote_logs())
         if missed:
-            eventually("ann's node to miss cid's", lambda: bool(ann.events("gone")))
+            wait_until("ann's node to miss cid's", lambda: bool(ann.list_events("gone")))
         assert swarm.net.counts()[CUT] > 0
         swarm.net.heal()
-        for one in swarm.devices:
-            one.task(f"{one.name} again")
-        swarm.agree()
+        for device in swarm.devices:
+            device.add_task(f"{device.name} again")
+        swarm.assert_converged()
 
 
-def test_a_killed_device_has_all_that_it_acknowledged_and_goes_on(swarms: SwarmOf) -> None:
+def test_killed_device_keeps_its_acknowledged_writes_and_resumes(swarms: SwarmFactory) -> None:
     with swarms() as swarm:
-        ann, bob, _ = swarm.settle(star(swarm.hosts))
-        swarm.up()
-        for victim, other in ((ann, bob), (bob, ann)):  # the router, and a client
-            for number in range(UNDER_WAY):
+        ann, bob, _ = swarm.create_devices(build_star_configs(swarm.hosts))
+        swarm.start_daemons()
+        for victim, other in ((ann, bob), (bob, ann)):  # the router, then a client
+            for number in range(IN_FLIGHT_COMMANDS):
                 victim.start("task", "add", f"{victim.name} {number}", f"--key={number}")
-            victim.task(f"{victim.name} before")
+            victim.add_task(f"{victim.name} before")
             victim.kill()
-            other.task(f"{other.name} without {victim.name}")
-            for number in range(UNDER_WAY):
-                victim.task(f"{victim.name} {number}", f"--key={number}")
-            victim.up()
-        swarm.agree()
-        assert ann.titles() == [
+            other.add_task(f"{other.name} without {victim.name}")
+            for number in range(IN_FLIGHT_COMMANDS):
+                victim.add_task(f"{victim.name} {number}", f"--key={number}")
+            victim.start_daemon()
+        swarm.assert_converged()
+        assert ann.list_titles() == [
             "ann 0", "ann 1", "ann before", "ann without bob",
             "bob 0", "bob 1", "bob before", "bob without ann",
         ]  # fmt: skip
 
 
-def test_while_the_remote_is_cut_off_the_live_path_goes_on(swarms: SwarmOf) -> None:
+def test_live_sync_continues_while_the_remote_is_unreachable(swarms: SwarmFactory) -> None:
     with swarms() as swarm:
-        swarm.settle(star(swarm.hosts))
+        swarm.create_devices(build_star_configs(swarm.hosts))
         swarm.net.partition({swarm.server}, set(swarm.hosts))
-        swarm.up()
-        for one in swarm.devices:
-            one.task(one.name)
-        swarm.agree()
-        assert swarm.logs() == {}
+        swarm.start_daemons()
+        for device in swarm.devices:
+            device.add_task(device.name)
+        swarm.assert_converged()
+        assert swarm.read_remote_logs() == {}
         swarm.net.heal()
-        for one in swarm.devices:
-            # It fails where the device's node pushes the same just now: then that will do.
-            one.run("sync")
-        eventually("all logs on the remote", swarm.complete)
+        for device in swarm.devices:
+            # This fails if the device's daemon is pushing the same commit, which is just as good.
+            device.run("sync")
+        wait_until("all logs on the remote", swarm.is_remote_complete)
 
 
-def test_without_a_live_path_git_carries_everything(swarms: SwarmOf) -> None:
+def test_git_replicates_everything_without_live_sync(swarms: SwarmFactory) -> None:
     with swarms() as swarm:
-        for one in swarm.settle(ALONE):
-            one.task(one.name)
-            one.up()
-        swarm.agree()
-        assert not [one.name for one in swarm.devices if one.events("here")]
+        for device in swarm.create_devices(NO_LIVE_SYNC):
+            device.add_task(device.name)
+            device.start_daemon()
+        swarm.assert_converged()
+        assert not [device.name for device in swarm.devices if device.list_events("here")]
 
 
-def test_a_sync_that_breaks_in_the_middle_is_mended_by_the_next(swarms: SwarmOf) -> None:
+def test_next_sync_repairs_an_interrupted_sync(swarms: SwarmFactory) -> None:
     with swarms(delay_ms=5, loss=0) as swarm:
-        ann, bob, cid = swarm.settle(ALONE)
+        ann, bob, cid = swarm.create_devices(NO_LIVE_SYNC)
         broken = []
-        for packets in (6, 25, 35):  # in the fetch; in the push; in its answer, or after it
-            ann.task(f"cut after {packets} packets")
+        for packets in (
+            6,
+            25,
+            35,
+        ):  # during the fetch, during the push, and during or after its response
+            ann.add_task(f"cut after {packets} packets")
             swarm.net.partition({ann.host}, {swarm.server}, after=packets)
-            done = ann.attempt("sync", "--timeout", "1", "--json")
-            if done.returncode:
-                assert "it did not end within the time limit" in done.stdout
-                broken.append(done.returncode)
+            result = ann.run_unchecked("sync", "--timeout", "1", "--json")
+            if result.returncode:
+                assert "it did not end within the time limit" in result.stdout
+                broken.append(result.returncode)
             swarm.net.heal()
         assert broken[0] == UNREACHABLE
-        for one in (ann, bob, cid):
-            one.run("sync")
-        assert swarm.logs()[ann.replica] == ann.ref()
-        swarm.agree()
+        for device in (ann, bob, cid):
+            device.run("sync")
+        assert swarm.read_remote_logs()[ann.replica] == ann.get_log_tip()
+        swarm.assert_converged()

@@ -1,4 +1,4 @@
-"""Beats between nodes: heard at once, without git; silence is suspected, and a beat ends it."""
+"""Daemons receive heartbeats immediately without git, and suspect an agent until its next one."""
 
 from __future__ import annotations
 
@@ -8,81 +8,85 @@ from pathlib import Path
 from typing import Any
 
 from tests.conftest import git
-from tests.node.test_up import PATIENCE_S, clones, node, said
+from tests.node.test_up import TIMEOUT_S, clones, run_daemon, run_json
 
-from waggle.state.presence import START
+from waggle.state.presence import INTERVALS_MIN
 
 __all__ = ["clones"]  # a fixture
 
 Agent = dict[str, Any]
 
 
-def agent(folder: Path, name: str) -> Agent | None:
-    """Give what a clone shows of an agent, if it knows of it."""
-    agents = said(folder, "members")["agents"]
+def find_agent(directory: Path, name: str) -> Agent | None:
+    """Return what a clone shows for an agent, if it knows the agent."""
+    agents = run_json(directory, "members")["agents"]
     assert isinstance(agents, list)
-    return next((one for one in agents if one["name"] == name), None)
+    return next((member for member in agents if member["name"] == name), None)
 
 
-def note_is(number: int) -> Callable[[Agent], bool]:
-    return lambda found: bool(found["note"] == str(number))
+def make_note_condition(number: int) -> Callable[[Agent], bool]:
+    return lambda member: bool(member["note"] == str(number))
 
 
-def eventually(folder: Path, name: str, holds: Callable[[Agent], bool], what: str) -> Agent:
-    """Wait until what a clone shows of an agent is as it should be."""
-    end = time.monotonic() + PATIENCE_S
+def wait_for_agent(
+    directory: Path, name: str, condition: Callable[[Agent], bool], description: str
+) -> Agent:
+    """Wait until what a clone shows for an agent satisfies `condition`."""
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
-        found = agent(folder, name)
-        if found is not None and holds(found):
-            return found
-        assert time.monotonic() < end, f"{name} never {what}: {found}"
+        member = find_agent(directory, name)
+        if member is not None and condition(member):
+            return member
+        assert time.monotonic() < deadline, f"{name} never {description}: {member}"
 
 
-def test_a_beat_is_heard_at_once_and_leaves_no_object(clones: list[Path]) -> None:
-    one, two = clones
-    end = time.monotonic() + PATIENCE_S
-    with node(one), node(two):
-        said(one, "join", "--as", "ann", "--role", "build")
-        eventually(two, "ann", lambda ann: ann["phi"] is not None, "was heard live")
+def test_heartbeat_arrives_live_and_creates_no_git_object(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    deadline = time.monotonic() + TIMEOUT_S
+    with run_daemon(clone_a), run_daemon(clone_b):
+        run_json(clone_a, "join", "--as", "ann", "--role", "build")
+        wait_for_agent(clone_b, "ann", lambda ann: ann["phi"] is not None, "was heard live")
         listing = ("for-each-ref", "--format=%(refname)", "refs/waggle/main")
-        while not (own := git(one, *listing)) or own not in git(two, *listing):
-            assert time.monotonic() < end, "the frame with the join never came"
-        objects = git(two, "count-objects", "-v")
+        while not (own := git(clone_a, *listing)) or own not in git(clone_b, *listing):
+            assert time.monotonic() < deadline, "the frame with the join never came"
+        objects = git(clone_b, "count-objects", "-v")
         for number in range(5):
-            said(one, "beat", "--as", "ann", "--note", f"at {number}")
-        ann = eventually(two, "ann", lambda ann: ann["note"] == "at 4", "said its last note")
+            run_json(clone_a, "beat", "--as", "ann", "--note", f"at {number}")
+        ann = wait_for_agent(
+            clone_b, "ann", lambda ann: ann["note"] == "at 4", "said its last note"
+        )
         assert (ann["state"], ann["roles"]) == ("alive", ["build"])
-        assert git(two, "count-objects", "-v") == objects
-        said(one, "leave", "--as", "ann", "--reason", "done")
-        eventually(two, "ann", lambda ann: ann["state"] == "left", "left")
+        assert git(clone_b, "count-objects", "-v") == objects
+        run_json(clone_a, "leave", "--as", "ann", "--reason", "done")
+        wait_for_agent(clone_b, "ann", lambda ann: ann["state"] == "left", "left")
 
 
-def test_a_node_that_comes_late_is_told(clones: list[Path]) -> None:
-    one, two = clones
-    with node(one):
-        said(one, "beat", "--as", "ann", "--note", "early")
-        with node(two):
-            ann = eventually(two, "ann", lambda ann: ann["note"] == "early", "was told of")
+def test_late_daemon_receives_the_last_heartbeat(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_a):
+        run_json(clone_a, "beat", "--as", "ann", "--note", "early")
+        with run_daemon(clone_b):
+            ann = wait_for_agent(clone_b, "ann", lambda ann: ann["note"] == "early", "was told of")
     assert ann["state"] == "alive"
 
 
-def test_an_agent_that_dies_is_suspected_until_it_beats_again(clones: list[Path]) -> None:
-    one, two = clones
-    with node(one), node(two) as listener:
-        for number in range(START + 2):
-            said(one, "beat", "--as", "ann", "--note", str(number))
-            eventually(two, "ann", note_is(number), "was heard")
-        for folder in (one, two):
-            found = eventually(
-                folder, "ann", lambda ann: bool(ann["state"] == "suspect"), "was suspected"
+def test_silent_agent_is_suspected_until_its_next_heartbeat(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_a), run_daemon(clone_b) as listener:
+        for number in range(INTERVALS_MIN + 2):
+            run_json(clone_a, "beat", "--as", "ann", "--note", str(number))
+            wait_for_agent(clone_b, "ann", make_note_condition(number), "was heard")
+        for directory in (clone_a, clone_b):
+            member = wait_for_agent(
+                directory, "ann", lambda ann: bool(ann["state"] == "suspect"), "was suspected"
             )
-            assert found["level"] in {1, 2, 3}
-            assert found["phi"] >= 3
-        said(one, "beat", "--as", "ann", "--note", "back")
-        eventually(two, "ann", lambda ann: ann["note"] == "back", "came back")
-        eventually(two, "ann", lambda ann: ann["state"] == "alive", "was trusted again")
+            assert member["level"] in {1, 2, 3}
+            assert member["phi"] >= 3
+        run_json(clone_a, "beat", "--as", "ann", "--note", "back")
+        wait_for_agent(clone_b, "ann", lambda ann: ann["note"] == "back", "came back")
+        wait_for_agent(clone_b, "ann", lambda ann: ann["state"] == "alive", "was trusted again")
         listener.kill()
         listener.wait()
-        ann = agent(two, "ann")
+        ann = find_agent(clone_b, "ann")
         assert ann is not None
         assert (ann["state"], ann["phi"]) == ("alive", None), "without a node nobody is suspected"

@@ -1,4 +1,4 @@
-"""`waggle up` as users run it: processes beside one another, killed, stopped, ended, gone on."""
+"""`waggle up` as users run it: concurrent daemons that are killed, suspended, stopped and resumed."""
 
 from __future__ import annotations
 
@@ -23,56 +23,56 @@ from waggle.base.errors import WaggleError
 from waggle.log.entry import Entry
 from waggle.shapes import TaskAdd
 
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 @pytest.fixture
 def clones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Path]]:
-    """Two clones of one project without any remote to sync with, whose nodes can meet."""
-    # Unix sockets have short names only.
+    """Yield two clones of one project that have no remote and whose daemons can connect."""
+    # Unix socket paths must be short.
     with tempfile.TemporaryDirectory(prefix="wg") as runtime:
         monkeypatch.setenv("XDG_RUNTIME_DIR", runtime)
         monkeypatch.setenv("WAGGLE_AGENT", "tester")
         git(tmp_path, "init", "-q", "seed")
         git(tmp_path / "seed", "commit", "-q", "--allow-empty", "-m", "begin")
-        folders = [tmp_path / name for name in ("one", "two")]
-        for folder in folders:
-            git(tmp_path, "clone", "-q", "seed", folder.name)
-            git(folder, "remote", "remove", "origin")
-            said(folder, "init")
-        yield folders
+        directories = [tmp_path / name for name in ("one", "two")]
+        for directory in directories:
+            git(tmp_path, "clone", "-q", "seed", directory.name)
+            git(directory, "remote", "remove", "origin")
+            run_json(directory, "init")
+        yield directories
 
 
-def command(*words: str) -> list[str]:
-    return [sys.executable, "-m", "waggle", *words]
+def build_argv(*args: str) -> list[str]:
+    return [sys.executable, "-m", "waggle", *args]
 
 
-def said(folder: Path, *words: str) -> dict[str, object]:
-    """Run a command that has to succeed; give what it says."""
-    done = subprocess.run(
-        command(*words, "--json"), cwd=folder, capture_output=True, text=True, check=False
+def run_json(directory: Path, *args: str) -> dict[str, object]:
+    """Run a command that must succeed, and return its JSON output."""
+    result = subprocess.run(
+        build_argv(*args, "--json"), cwd=directory, capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    found = json.loads(done.stdout)
-    assert isinstance(found, dict)
-    return found
+    assert result.returncode == 0, result.stdout + result.stderr
+    output = json.loads(result.stdout)
+    assert isinstance(output, dict)
+    return output
 
 
-def titles(folder: Path, *tokens: object) -> list[str]:
-    """Give the titles of the tasks that a clone shows once it holds what tokens name."""
+def list_titles(directory: Path, *tokens: object) -> list[str]:
+    """Return the sorted task titles of a clone, once it has the writes that `tokens` name."""
     after = [word for token in tokens for word in ("--after", str(token))]
-    tasks = said(folder, "tasks", "--wait", str(PATIENCE_S), *after)["tasks"]
+    tasks = run_json(directory, "tasks", "--wait", str(TIMEOUT_S), *after)["tasks"]
     assert isinstance(tasks, list)
     return sorted(task["title"] for task in tasks)
 
 
 @contextmanager
-def node(
-    folder: Path, *remotes: str, env: Mapping[str, str] | None = None
+def run_daemon(
+    directory: Path, *remotes: str, env: Mapping[str, str] | None = None
 ) -> Iterator[subprocess.Popen[str]]:
-    """Run a node; it is open when the context begins, and gone when that ends."""
+    """Run a sync daemon, which is open when the context starts and killed when it ends."""
     with subprocess.Popen(
-        command("up", *remotes), cwd=folder, env={**os.environ, **(env or {})}, text=True,
+        build_argv("up", *remotes), cwd=directory, env={**os.environ, **(env or {})}, text=True,
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
     ) as process:  # fmt: skip
         try:
@@ -83,149 +83,154 @@ def node(
             process.kill()
 
 
-def test_what_any_command_writes_is_read_at_the_other_end(clones: list[Path]) -> None:
-    one, two = clones
-    with node(one), node(two):
-        there = said(one, "task", "add", "from one")["token"]
-        assert titles(two, there) == ["from one"]
-        back = said(two, "task", "add", "from two")["token"]
-        assert titles(one, back) == ["from one", "from two"]
+def test_writes_reach_the_other_daemon(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_a), run_daemon(clone_b):
+        first_token = run_json(clone_a, "task", "add", "from one")["token"]
+        assert list_titles(clone_b, first_token) == ["from one"]
+        second_token = run_json(clone_b, "task", "add", "from two")["token"]
+        assert list_titles(clone_a, second_token) == ["from one", "from two"]
 
 
-def test_status_tells_on_how_many_replicas_the_entries_are(clones: list[Path]) -> None:
-    one, two = clones
-    with node(one), node(two):
-        titles(two, said(one, "task", "add", "spread")["token"])
-        end = time.monotonic() + PATIENCE_S
-        while not (replicas := said(one, "status")["replicas"]):
-            assert time.monotonic() < end, "no node said that it holds the entry"
-    assert replicas == {said(two, "status")["replica"]: 1}
-    assert said(one, "status")["spread"] == [{"first": 1, "last": 1, "remotes": 0, "replicas": 1}]
+def test_status_shows_how_many_replicas_have_the_entries(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_a), run_daemon(clone_b):
+        list_titles(clone_b, run_json(clone_a, "task", "add", "spread")["token"])
+        deadline = time.monotonic() + TIMEOUT_S
+        while not (replicas := run_json(clone_a, "status")["replicas"]):
+            assert time.monotonic() < deadline, "no node said that it holds the entry"
+    assert replicas == {run_json(clone_b, "status")["replica"]: 1}
+    assert run_json(clone_a, "status")["spread"] == [
+        {"first": 1, "last": 1, "remotes": 0, "replicas": 1}
+    ]
 
 
-def test_a_late_one_is_told_everything(clones: list[Path]) -> None:
-    one, two = clones
-    with node(one):
-        token = said(one, "task", "add", "early")["token"]
-        with node(two):
-            assert titles(two, token) == ["early"]
+def test_late_daemon_receives_everything(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_a):
+        token = run_json(clone_a, "task", "add", "early")["token"]
+        with run_daemon(clone_b):
+            assert list_titles(clone_b, token) == ["early"]
 
 
-def test_a_node_that_is_killed_loses_nothing_and_the_next_goes_on(clones: list[Path]) -> None:
-    one, two = clones
-    with node(two):
-        with node(one) as first:
-            before = said(one, "task", "add", "before")["token"]
-            titles(two, before)
+def test_killed_daemon_loses_nothing_and_the_next_one_resumes(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_b):
+        with run_daemon(clone_a) as first:
+            before = run_json(clone_a, "task", "add", "before")["token"]
+            list_titles(clone_b, before)
             first.send_signal(signal.SIGKILL)
             first.wait()
-        during = said(one, "task", "add", "while no node ran")["token"]
-        with node(one):
-            assert titles(two, during) == ["before", "while no node ran"]
+        during = run_json(clone_a, "task", "add", "while no node ran")["token"]
+        with run_daemon(clone_a):
+            assert list_titles(clone_b, during) == ["before", "while no node ran"]
 
 
-def test_a_stopped_listener_holds_up_nobody_and_has_everything_later(clones: list[Path]) -> None:
-    one, two = clones
-    with node(one), node(two) as other:
-        titles(two, said(one, "task", "add", "0")["token"])
+def test_suspended_daemon_blocks_nobody_and_catches_up(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    with run_daemon(clone_a), run_daemon(clone_b) as other:
+        list_titles(clone_b, run_json(clone_a, "task", "add", "0")["token"])
         other.send_signal(signal.SIGSTOP)
-        tokens = [said(one, "task", "add", str(number))["token"] for number in range(1, 8)]
+        tokens = [run_json(clone_a, "task", "add", str(number))["token"] for number in range(1, 8)]
         other.send_signal(signal.SIGCONT)
-        assert titles(two, tokens[-1]) == [str(number) for number in range(8)]
+        assert list_titles(clone_b, tokens[-1]) == [str(number) for number in range(8)]
 
 
-def test_one_replica_has_one_node(clones: list[Path]) -> None:
-    with node(clones[0]) as first:
+def test_replica_has_only_one_daemon(clones: list[Path]) -> None:
+    with run_daemon(clones[0]) as first:
         second = subprocess.run(
-            command("up"), cwd=clones[0], capture_output=True, text=True, check=False
+            build_argv("up"), cwd=clones[0], capture_output=True, text=True, check=False
         )
         assert second.returncode == 9
         assert str(first.pid) in second.stderr
-        assert said(clones[0], "status")["node"] is True
+        assert run_json(clones[0], "status")["node"] is True
 
 
-@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_it_stops_cleanly(clones: list[Path], how: signal.Signals) -> None:
-    with node(clones[0]) as process:
-        process.send_signal(how)
-        out, _ = process.communicate(timeout=PATIENCE_S)
+@pytest.mark.parametrize("stop_signal", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+def test_daemon_stops_cleanly_on_a_signal(clones: list[Path], stop_signal: signal.Signals) -> None:
+    with run_daemon(clones[0]) as process:
+        process.send_signal(stop_signal)
+        out, _ = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0, out
     assert out.splitlines()[-1].startswith("stopped; 0 entries here")
     assert not (clones[0] / ".git/waggle/bell").exists()
     assert not [name for _, _, names in os.walk(os.environ["XDG_RUNTIME_DIR"]) for name in names
                 if name.endswith(".sock")]  # fmt: skip
-    assert said(clones[0], "status")["node"] is False
+    assert run_json(clones[0], "status")["node"] is False
 
 
-async def take(entries: AsyncIterator[Entry], count: int) -> list[str]:
-    found: list[str] = []
+async def collect_titles(entries: AsyncIterator[Entry], count: int) -> list[str]:
+    titles: list[str] = []
     async for entry in entries:
         assert isinstance(entry.body, TaskAdd)
-        found.append(entry.body.title)
-        if len(found) == count:
-            return found
+        titles.append(entry.body.title)
+        if len(titles) == count:
+            return titles
     raise AssertionError("the stream ended")
 
 
-def test_a_library_follows_what_comes_each_entry_once_and_in_order(clones: list[Path]) -> None:
+def test_api_follow_yields_each_entry_once_and_in_order(clones: list[Path]) -> None:
     async def work() -> None:
         async with AsyncExitStack() as stack:
-            one, two = [
-                await stack.enter_async_context(waggle.open(str(folder))) for folder in clones
+            clone_a, clone_b = [
+                await stack.enter_async_context(waggle.open(str(directory))) for directory in clones
             ]
-            here, there = (asyncio.create_task(take(space.follow(), 20)) for space in (one, two))
+            local_task, remote_task = (
+                asyncio.create_task(collect_titles(space.follow(), 20))
+                for space in (clone_a, clone_b)
+            )
             await asyncio.sleep(0)
             for number in range(20):
-                one.task.add(str(number))
+                clone_a.task.add(str(number))
                 await asyncio.sleep(0)
-            wanted = [str(number) for number in range(20)]
-            assert await asyncio.wait_for(here, PATIENCE_S) == wanted
-            assert await asyncio.wait_for(there, PATIENCE_S) == wanted
+            expected = [str(number) for number in range(20)]
+            assert await asyncio.wait_for(local_task, TIMEOUT_S) == expected
+            assert await asyncio.wait_for(remote_task, TIMEOUT_S) == expected
 
     asyncio.run(work())
 
 
-def test_a_node_in_a_library_carries_all_spaces(clones: list[Path]) -> None:
+def test_api_daemon_serves_all_spaces(clones: list[Path]) -> None:
     async def work() -> list[str]:
         async with AsyncExitStack() as stack:
             reviews = []
-            for folder in clones:
-                await stack.enter_async_context(waggle.open(folder))
-                reviews.append(stack.enter_context(waggle.open(folder, "reviews")))
-            following = asyncio.create_task(take(reviews[1].follow(), 2))
+            for directory in clones:
+                await stack.enter_async_context(waggle.open(directory))
+                reviews.append(stack.enter_context(waggle.open(directory, "reviews")))
+            following = asyncio.create_task(collect_titles(reviews[1].follow(), 2))
             await asyncio.sleep(0)
             reviews[0].task.add("read the greeting")
-            return await asyncio.wait_for(following, PATIENCE_S)
+            return await asyncio.wait_for(following, TIMEOUT_S)
 
-    for folder in clones:
-        said(folder, "task", "add", "begin", "--space", "reviews")
+    for directory in clones:
+        run_json(directory, "task", "add", "begin", "--space", "reviews")
     assert asyncio.run(work()) == ["begin", "read the greeting"]
 
 
-def test_who_follows_is_let_go_when_the_node_ends(clones: list[Path]) -> None:
+def test_follow_ends_when_the_daemon_stops(clones: list[Path]) -> None:
     async def work() -> list[str]:
         async with waggle.open(clones[0]) as space:
-            following = asyncio.create_task(every(space.follow()))
+            following = asyncio.create_task(collect_ids(space.follow()))
             await asyncio.sleep(0)
-        return await asyncio.wait_for(following, PATIENCE_S)
+        return await asyncio.wait_for(following, TIMEOUT_S)
 
-    async def every(entries: AsyncIterator[Entry]) -> list[str]:
+    async def collect_ids(entries: AsyncIterator[Entry]) -> list[str]:
         return [entry.id async for entry in entries]
 
     assert asyncio.run(work()) == []
 
 
-def test_an_error_in_the_body_ends_the_node_and_comes_out(clones: list[Path]) -> None:
+def test_error_in_the_body_stops_the_daemon_and_propagates(clones: list[Path]) -> None:
     async def work() -> None:
         async with waggle.open(str(clones[0])):
             raise KeyError("mine")
 
     with pytest.raises(KeyError, match="mine"):
         asyncio.run(work())
-    assert said(clones[0], "status")["node"] is False
+    assert run_json(clones[0], "status")["node"] is False
 
 
-def test_a_second_node_in_a_library_is_busy(clones: list[Path]) -> None:
+def test_second_api_daemon_raises_busy(clones: list[Path]) -> None:
     async def work() -> None:
         async with waggle.open(str(clones[0])), waggle.open(str(clones[0])):
             raise AssertionError("two nodes of one replica")
@@ -236,37 +241,39 @@ def test_a_second_node_in_a_library_is_busy(clones: list[Path]) -> None:
 
 
 @pytest.fixture
-def abyss() -> Iterator[str]:
-    """The address of a host that takes connections and never says a word."""
+def unresponsive_remote() -> Iterator[str]:
+    """Yield the address of a host that accepts connections and never responds."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         yield f"git://127.0.0.1:{listener.getsockname()[1]}/x.git"
 
 
-def test_a_remote_that_hangs_holds_up_neither_the_others_nor_the_end(
-    clones: list[Path], abyss: str
+def test_hanging_remote_blocks_neither_other_remotes_nor_shutdown(
+    clones: list[Path], unresponsive_remote: str
 ) -> None:
-    one, two = clones
-    git(one.parent, "init", "-q", "--bare", "hub.git")
-    hub = str(one.parent / "hub.git")
-    with node(one, abyss, hub, env={"XDG_RUNTIME_DIR": str(one)}) as process:
-        said(one, "task", "add", "through the hub")
-        end = time.monotonic() + PATIENCE_S
-        while titles(two) != ["through the hub"]:
-            assert time.monotonic() < end, "the hub did not get it"
-            said(two, "sync", hub)
+    clone_a, clone_b = clones
+    git(clone_a.parent, "init", "-q", "--bare", "hub.git")
+    hub = str(clone_a.parent / "hub.git")
+    with run_daemon(
+        clone_a, unresponsive_remote, hub, env={"XDG_RUNTIME_DIR": str(clone_a)}
+    ) as process:
+        run_json(clone_a, "task", "add", "through the hub")
+        deadline = time.monotonic() + TIMEOUT_S
+        while list_titles(clone_b) != ["through the hub"]:
+            assert time.monotonic() < deadline, "the hub did not get it"
+            run_json(clone_b, "sync", hub)
         process.send_signal(signal.SIGINT)
-        process.communicate(timeout=PATIENCE_S)
+        process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0
 
 
-def test_one_node_serves_all_spaces_of_its_replica(clones: list[Path]) -> None:
-    one, two = clones
-    for folder in clones:
-        said(folder, "task", "add", "first", "--space", "reviews")
-    with node(one), node(two):
+def test_one_daemon_serves_all_spaces_of_its_replica(clones: list[Path]) -> None:
+    clone_a, clone_b = clones
+    for directory in clones:
+        run_json(directory, "task", "add", "first", "--space", "reviews")
+    with run_daemon(clone_a), run_daemon(clone_b):
         for space, title in (("main", "in main"), ("reviews", "in reviews")):
-            token = said(one, "task", "add", title, "--space", space)["token"]
-            words = ("--space", space, "--after", str(token), "--wait", str(PATIENCE_S))
-            tasks = said(two, "tasks", *words)["tasks"]
+            token = run_json(clone_a, "task", "add", title, "--space", space)["token"]
+            args = ("--space", space, "--after", str(token), "--wait", str(TIMEOUT_S))
+            tasks = run_json(clone_b, "tasks", *args)["tasks"]
             assert isinstance(tasks, list)
             assert title in [task["title"] for task in tasks]

@@ -1,4 +1,4 @@
-"""An agent without secrets asks, the operator allows, and whoever has them carries it out once."""
+"""An agent requests an effect, the operator approves it, and a coordinator runs it once."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ import psutil
 import pytest
 from tests.conftest import git
 
-PATIENCE_S = 90
+TIMEOUT_S = 90
 DEPLOY = """
 import os, sys, time
 where, version = sys.argv[1:]
@@ -26,95 +26,98 @@ if not os.path.exists(where + ".first"):
     time.sleep(600)
 open(where, "a").write(version + "\\n")
 """
-"""Hangs before it has done anything, the first time."""
+"""On its first run, it hangs before doing anything."""
 
 
 class Devices:
-    """Clones of one repository, each with a store, and what runs on them."""
+    """Clones of one repository, each with a store, and the processes that run on them."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.deployed = folder / "deployed"
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.deployed = directory / "deployed"
         self._running: list[subprocess.Popen[str]] = []
-        git(folder, "init", "-q", "--bare", "hub")
-        git(folder, "clone", "-q", "hub", "agent")
-        git(folder / "agent", "commit", "-q", "--allow-empty", "-m", "begin")
-        git(folder / "agent", "push", "-q", "origin", "HEAD:main")
-        (folder / "deploy.py").write_text(DEPLOY)
+        git(directory, "init", "-q", "--bare", "hub")
+        git(directory, "clone", "-q", "hub", "agent")
+        git(directory / "agent", "commit", "-q", "--allow-empty", "-m", "begin")
+        git(directory / "agent", "push", "-q", "origin", "HEAD:main")
+        (directory / "deploy.py").write_text(DEPLOY)
         for name in ("agent", "main", "backup"):
             if name != "agent":
-                git(folder, "clone", "-q", "-b", "main", "hub", name)
+                git(directory, "clone", "-q", "-b", "main", "hub", name)
             self.waggle(name, "init")
 
-    def offer(self, device: str, after: int) -> None:
-        """Let a device carry out deployments."""
-        run = [sys.executable, str(self.folder / "deploy.py"), str(self.deployed), "{version}"]
-        (self.folder / device / ".git" / "waggle" / "effects.toml").write_text(
+    def offer_deploy(self, device: str, after: int) -> None:
+        """Configure a device to run deployments."""
+        run = [sys.executable, str(self.directory / "deploy.py"), str(self.deployed), "{version}"]
+        (self.directory / device / ".git" / "waggle" / "effects.toml").write_text(
             f"[deploy]\nrun = {json.dumps(run)}\nafter = {after}\nversion = '[0-9.]+'\n"
         )
 
     def start(self, device: str, *args: str) -> subprocess.Popen[str]:
-        """Start a command of waggle's."""
+        """Start a waggle command."""
         process = subprocess.Popen(
             [sys.executable, "-m", "waggle", *args],
-            cwd=self.folder / device, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-        )  # fmt: skip
+            cwd=self.directory / device,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        )
         self._running.append(process)
         return process
 
     def waggle(self, device: str, *args: str, status: int = 0) -> Any:  # noqa: ANN401 - JSON
-        """Run a command of waggle's and give its result."""
-        said, _ = self.start(device, *args, "--json").communicate(timeout=PATIENCE_S)
-        assert self._running.pop().returncode == status, said
-        return json.loads(said.splitlines()[-1])
+        """Run a waggle command and return its JSON result."""
+        output, _ = self.start(device, *args, "--json").communicate(timeout=TIMEOUT_S)
+        assert self._running.pop().returncode == status, output
+        return json.loads(output.splitlines()[-1])
 
     def close(self) -> None:
-        """Kill what runs, with all that it started."""
+        """Kill the running processes and their descendants."""
         for process in self._running:
-            kill(process)
+            kill_process_tree(process)
 
 
-def kill(process: subprocess.Popen[str]) -> None:
-    """Kill a process with all that it started."""
+def kill_process_tree(process: subprocess.Popen[str]) -> None:
+    """Kill a process and its descendants."""
     if process.poll() is None:
-        for one in psutil.Process(process.pid).children(recursive=True):
-            with suppress(psutil.NoSuchProcess):  # it has just ended
-                one.kill()
+        for child in psutil.Process(process.pid).children(recursive=True):
+            with suppress(psutil.NoSuchProcess):  # it has just exited
+                child.kill()
         process.kill()
     process.wait()
     assert process.stdout is not None
     process.stdout.close()
 
 
-def read_until(process: subprocess.Popen[str], words: str) -> str:
-    """Give what a process prints, up to a line with these words."""
+def read_until(process: subprocess.Popen[str], text: str) -> str:
+    """Return a process's output up to the first line that contains `text`."""
     assert process.stdout is not None
-    said, late = "", threading.Timer(PATIENCE_S, process.kill)
-    late.start()
+    output, timer = "", threading.Timer(TIMEOUT_S, process.kill)
+    timer.start()
     try:
         for row in process.stdout:
-            said += row
-            if words in row:
-                return said
+            output += row
+            if text in row:
+                return output
     finally:
-        late.cancel()
-    pytest.fail(f"it ended without {words!r}:\n{said}")
+        timer.cancel()
+    pytest.fail(f"it ended without {text!r}:\n{output}")
 
 
 @pytest.fixture
 def devices(tmp_path: Path) -> Iterator[Devices]:
-    made = Devices(tmp_path)
-    yield made
-    made.close()
+    project_devices = Devices(tmp_path)
+    yield project_devices
+    project_devices.close()
 
 
-def states(found: dict[str, Any]) -> Sequence[tuple[str, str]]:
-    return [(one["key"], one["state"]) for one in found["effects"]]
+def list_effect_states(output: dict[str, Any]) -> Sequence[tuple[str, str]]:
+    return [(effect["key"], effect["state"]) for effect in output["effects"]]
 
 
-def test_a_deployment_that_is_asked_for_happens_once_whoever_is_killed(devices: Devices) -> None:
+def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> None:
     devices.waggle("main", "ledger", "init")
-    devices.offer("main", after=0)
+    devices.offer_deploy("main", after=0)
     devices.waggle("agent", "ask", "deploy", "version=1.4", "--key", "deploy-1.4")
     refused = devices.waggle("main", "ask", "deploy", "version=1.4; reboot", status=2)
     assert "not as effects.toml allows it" in refused["error"]["message"]
@@ -122,34 +125,36 @@ def test_a_deployment_that_is_asked_for_happens_once_whoever_is_killed(devices: 
     devices.waggle("agent", "sync")
     devices.waggle("main", "sync")
     devices.waggle("main", "effects", "approve", "evil", status=2)
-    asked, _ = devices.waggle("main", "effects")["requests"]
-    assert (asked["key"], asked["allowed"]) == ("deploy-1.4", None)
+    request, _ = devices.waggle("main", "effects")["requests"]
+    assert (request["key"], request["allowed"]) == ("deploy-1.4", None)
     devices.waggle("main", "effects", "approve", "deploy-1.4")
 
     first = devices.start("main", "up")
     read_until(first, "evil: not run: version: not as effects.toml allows it")
-    until = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not os.path.exists(f"{devices.deployed}.first"):
         assert first.poll() is None, first.communicate()
-        assert time.monotonic() < until
+        assert time.monotonic() < deadline
         time.sleep(0.05)
-    kill(first)
-    assert states(devices.waggle("agent", "effects")) == [("deploy-1.4", "running")]
-    again = devices.start("main", "up")
-    read_until(again, "deploy-1.4 may have happened")
-    kill(again)
-    assert states(devices.waggle("agent", "effects")) == [("deploy-1.4", "in doubt")]
+    kill_process_tree(first)
+    assert list_effect_states(devices.waggle("agent", "effects")) == [("deploy-1.4", "running")]
+    restarted = devices.start("main", "up")
+    read_until(restarted, "deploy-1.4 may have happened")
+    kill_process_tree(restarted)
+    assert list_effect_states(devices.waggle("agent", "effects")) == [("deploy-1.4", "in doubt")]
 
     backup = devices.start("backup", "up")
     read_until(backup, "synced")
-    devices.offer("backup", after=1)
+    devices.offer_deploy("backup", after=1)
     read_until(backup, "deploy-1.4 may have happened")
     devices.waggle("agent", "effects", "resolve", "deploy-1.4", "--not-done")
     read_until(backup, "deploy-1.4: done")
     backup.terminate()
-    assert "stopped" in backup.communicate(timeout=PATIENCE_S)[0]
+    assert "stopped" in backup.communicate(timeout=TIMEOUT_S)[0]
     assert devices.deployed.read_text() == "1.4\n"
-    assert states(devices.waggle("agent", "effects", "--all")) == [("deploy-1.4", "done")]
+    assert list_effect_states(devices.waggle("agent", "effects", "--all")) == [
+        ("deploy-1.4", "done")
+    ]
     assert devices.waggle("agent", "effects")["done"] == 1, "or who asked would ask again"
     devices.waggle("backup", "sync")
     devices.waggle("agent", "sync")

@@ -1,4 +1,4 @@
-"""What agents ask for: carried out by who has the secrets, as its settings allow, and once."""
+"""A coordinator runs the effects that agents request, as its settings allow, and only once."""
 
 from __future__ import annotations
 
@@ -12,14 +12,10 @@ from tests.conftest import ANN, World
 
 from waggle.base.errors import WaggleError
 from waggle.ledger import requests
-from waggle.ledger.requests import REST_MS, Coordinator, Offer, command_of
-from waggle.log.sshsig import sign
-from waggle.space import Draft, token
-from waggle.state.effects import (
-    EffectApproval,
-    EffectRequest,
-    refusal,
-)
+from waggle.ledger.requests import BACKOFF_MS, Coordinator, Offer, build_command
+from waggle.log.sshsig import sign_message
+from waggle.space import Draft, get_view_token
+from waggle.state.effects import EffectApproval, EffectRequest, find_rejection_reason
 from waggle.store import config, operator
 
 OFFERS = """
@@ -37,135 +33,145 @@ file = '.*/counted'
 
 @pytest.fixture
 def world(tmp_path: Path) -> Iterator[World]:
-    made = World(tmp_path)
-    yield made
-    made.close()
+    new_world = World(tmp_path)
+    yield new_world
+    new_world.close()
 
 
-class Place:
-    """A device that carries out what is asked for; its clock stands still."""
+class CoordinatorDevice:
+    """A device that runs requested effects. Its clock advances only on demand."""
 
     def __init__(self, world: World) -> None:
         self.clock = world.clock
-        store = world.store()
-        config.change(store.store_dir, operators=(operator.known_as(os.environ, bytes(32)),))
-        self.space = world.space(store)
-        self.file = world.folder / "counted"
-        self.told: list[str] = []
-        Path(self.space.store_dir, requests.FILE).write_text(OFFERS)
-        self.coordinator = Coordinator(self.space, os.environ, self.told.append)
+        store = world.create_store()
+        config.update_config(
+            store.store_dir, operators=(operator.ensure_public_key(os.environ, bytes(32)),)
+        )
+        self.space = world.open_space(store)
+        self.file = world.directory / "counted"
+        self.reports: list[str] = []
+        Path(self.space.store_dir, requests.OFFERS_FILE).write_text(OFFERS)
+        self.coordinator = Coordinator(self.space, os.environ, self.reports.append)
 
-    def ask(self, offer: str, *values: str, key: str = "one", within_s: int = 60) -> str:
-        """Ask as an agent does whose command checked nothing; give the request's id."""
+    def request_effect(self, offer: str, *values: str, key: str = "one", within_s: int = 60) -> str:
+        """Append a request without any validation, and return its id."""
         body = EffectRequest(offer=offer, values=values, effect=key, within_s=within_s)
         return self.space.append(Draft(body=body), ANN).id
 
-    def answer(self, request: str, *, refused: bool, made: int, forged: bool = False) -> None:
-        """Write an operator's word, or what looks like one."""
-        key = operator.load(os.environ)
+    def record_decision(
+        self, request_id: str, *, refused: bool, timestamp: int, forged: bool = False
+    ) -> None:
+        """Append an operator's decision, or a forged one."""
+        key = operator.load_private_key(os.environ)
         body = EffectApproval(
-            request=request, refused=refused, made=made, operator=operator.public(key), signature=""
+            request=request_id,
+            refused=refused,
+            made=timestamp,
+            operator=operator.derive_public_key(key),
+            signature="",
         )
-        signed = msgspec.structs.replace(body, made=made + forged)
-        signature = sign(key, signed.said(self.space.name), signed.SEAL)
+        signed = msgspec.structs.replace(body, made=timestamp + forged)
+        signature = sign_message(key, signed.said(self.space.name), signed.SEAL)
         self.space.append(Draft(body=msgspec.structs.replace(body, signature=signature)), ANN)
 
-    def look(self) -> None:
-        """Look until nothing is at work any more."""
-        self.coordinator.look()
-        for _, process, _ in self.coordinator._at_work.values():  # noqa: SLF001 - its children
+    def poll_until_idle(self) -> None:
+        """Poll the coordinator until no effect is running."""
+        self.coordinator.poll()
+        for _, process, _ in self.coordinator._running.values():  # noqa: SLF001 - its child processes
             process.wait()
-        self.coordinator.look()
+        self.coordinator.poll()
 
     @property
-    def counted(self) -> list[str]:
-        """What happened outside."""
+    def executions(self) -> list[str]:
+        """The effects that have happened."""
         return self.file.read_text().split() if self.file.exists() else []
 
 
 @pytest.fixture
-def place(world: World) -> Place:
-    return Place(world)
+def device(world: World) -> CoordinatorDevice:
+    return CoordinatorDevice(world)
 
 
-def test_what_failed_is_in_doubt_and_not_run_again(place: Place) -> None:
-    place.ask("count", f"file={place.file}", "status=1")
+def test_failed_effect_is_in_doubt_and_not_rerun(device: CoordinatorDevice) -> None:
+    device.request_effect("count", f"file={device.file}", "status=1")
     for _ in range(3):
-        place.look()
-        place.clock.pass_ms(2 * REST_MS)
-    assert place.counted == ["1"]
-    assert len(place.told) == 2, "how it ended, and that a person has to look"
-    assert "waggle effects resolve one" in place.told[1]
+        device.poll_until_idle()
+        device.clock.advance_ms(2 * BACKOFF_MS)
+    assert device.executions == ["1"]
+    assert len(device.reports) == 2, "how it ended, and that a person has to look"
+    assert "waggle effects resolve one" in device.reports[1]
 
 
-def test_where_nothing_happened_it_is_tried_again_after_a_rest_that_grows(place: Place) -> None:
-    place.ask("count", f"file={place.file}", "status=75")
+def test_effect_that_did_nothing_is_retried_with_backoff(device: CoordinatorDevice) -> None:
+    device.request_effect("count", f"file={device.file}", "status=75")
     for _ in range(3):
-        place.look()
-    assert place.counted == ["75"]
-    place.clock.pass_ms(REST_MS)
-    place.look()
-    place.clock.pass_ms(REST_MS)
-    place.look()
-    assert place.counted == ["75", "75"]
-    assert len(place.told) == 1
+        device.poll_until_idle()
+    assert device.executions == ["75"]
+    device.clock.advance_ms(BACKOFF_MS)
+    device.poll_until_idle()
+    device.clock.advance_ms(BACKOFF_MS)
+    device.poll_until_idle()
+    assert device.executions == ["75", "75"]
+    assert len(device.reports) == 1
 
 
-def test_a_value_that_is_not_allowed_runs_nothing_and_who_asked_is_told_once(place: Place) -> None:
-    place.ask("count", f"file={place.file}", "status=1; reboot")
-    place.look()
-    seq = token(place.space)
-    place.look()
-    place.coordinator = Coordinator(place.space, os.environ, place.told.append)
-    place.look()
-    why = "status: not as effects.toml allows it"
-    assert place.told == [f"one: not run: {why}"] * 2, "once by each process"
-    (request,) = requests.open_ones(place.space)
-    assert refusal(place.space.fresh(), request) == why
-    assert token(place.space) == seq, "the log has it once"
-    assert not place.counted
+def test_disallowed_value_runs_nothing_and_is_reported_once(device: CoordinatorDevice) -> None:
+    device.request_effect("count", f"file={device.file}", "status=1; reboot")
+    device.poll_until_idle()
+    seq = get_view_token(device.space)
+    device.poll_until_idle()
+    device.coordinator = Coordinator(device.space, os.environ, device.reports.append)
+    device.poll_until_idle()
+    reason = "status: not as effects.toml allows it"
+    assert device.reports == [f"one: not run: {reason}"] * 2, "once by each process"
+    (request,) = requests.iter_open_requests(device.space)
+    assert find_rejection_reason(device.space.refresh_view(), request) == reason
+    assert get_view_token(device.space) == seq, "the log has it once"
+    assert not device.executions
 
 
-def test_a_key_is_no_option(place: Place) -> None:
-    place.ask("count", f"file={place.file}", "status=0", key=f"--probe=touch {place.file}.evil")
-    place.look()
-    assert place.counted == ["0"]
-    assert not os.path.exists(f"{place.file}.evil")
+def test_key_is_not_parsed_as_an_option(device: CoordinatorDevice) -> None:
+    device.request_effect(
+        "count", f"file={device.file}", "status=0", key=f"--probe=touch {device.file}.evil"
+    )
+    device.poll_until_idle()
+    assert device.executions == ["0"]
+    assert not os.path.exists(f"{device.file}.evil")
 
 
-def test_a_request_whose_time_is_over_is_not_carried_out(place: Place) -> None:
-    place.ask("count", f"file={place.file}", "status=0", within_s=60)
-    place.clock.pass_ms(60_000)
-    place.look()
-    assert not place.counted
+def test_expired_request_is_not_run(device: CoordinatorDevice) -> None:
+    device.request_effect("count", f"file={device.file}", "status=0", within_s=60)
+    device.clock.advance_ms(60_000)
+    device.poll_until_idle()
+    assert not device.executions
 
 
-def forged(place: Place, request: str) -> None:
-    place.answer(request, refused=False, made=5, forged=True)
+def forge_approval(device: CoordinatorDevice, request: str) -> None:
+    device.record_decision(request, refused=False, timestamp=5, forged=True)
 
 
-def taken_back(place: Place, request: str) -> None:
-    place.answer(request, refused=False, made=5)
-    place.answer(request, refused=True, made=6)
+def approve_then_refuse(device: CoordinatorDevice, request: str) -> None:
+    device.record_decision(request, refused=False, timestamp=5)
+    device.record_decision(request, refused=True, timestamp=6)
 
 
-@pytest.mark.parametrize("answer", [lambda *_: None, forged, taken_back])
-def test_what_no_operator_allows_does_not_happen(
-    place: Place, answer: Callable[[Place, str], None]
+@pytest.mark.parametrize("decide", [lambda *_: None, forge_approval, approve_then_refuse])
+def test_unapproved_request_is_not_run(
+    device: CoordinatorDevice, decide: Callable[[CoordinatorDevice, str], None]
 ) -> None:
-    request = place.ask("release", f"file={place.file}")
-    answer(place, request)
-    place.look()
-    assert not place.counted
-    place.answer(request, refused=False, made=7)
-    place.look()
-    assert place.counted == ["released"]
+    request = device.request_effect("release", f"file={device.file}")
+    decide(device, request)
+    device.poll_until_idle()
+    assert not device.executions
+    device.record_decision(request, refused=False, timestamp=7)
+    device.poll_until_idle()
+    assert device.executions == ["released"]
 
 
-def test_values_fill_words_and_never_make_new_ones() -> None:
+def test_values_fill_placeholders_and_never_add_arguments() -> None:
     offer = Offer(run=("deploy", "--to={where}", "{what}"), values={"where": "[^ ]*", "what": ".*"})
-    assert command_of(offer, ["what=a b", "where="]) == ["deploy", "--to=", "a b"]
-    assert command_of(offer, []) == ["deploy", "--to=", ""]
+    assert build_command(offer, ["what=a b", "where="]) == ["deploy", "--to=", "a b"]
+    assert build_command(offer, []) == ["deploy", "--to=", ""]
     for wrong in (["what=1", "what=2"], ["other=1"], ["where=a b"]):
         with pytest.raises(WaggleError):
-            command_of(offer, wrong)
+            build_command(offer, wrong)

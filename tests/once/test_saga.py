@@ -1,4 +1,4 @@
-"""Functions that run once, and trips that are booked whole or undone, whatever stops the script."""
+"""Functions run at most once, and sagas complete or roll back, however the script stops."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ import waggle
 from waggle import NothingHappenedError, Space, WaggleError
 from waggle import space as store
 from waggle.faces import machine
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.ledger import effects, opening
 from waggle.state.folds import FOLDS
 
 TRIP = Path(__file__).parents[2] / "examples" / "once" / "trip.py"
-PATIENCE_S = 90
+TIMEOUT_S = 90
 
 
 @pytest.fixture
 def top(tmp_path: Path) -> Path:
-    """A repository with a store, and no remote: its ledger is within."""
+    """Return a repository with a store and no remote, so that its ledger is local."""
     git(tmp_path, "init", "-q")
     waggle.open(str(tmp_path), init=True).close()
     return tmp_path
@@ -37,34 +37,34 @@ def top(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def space(top: Path) -> Iterator[Space]:
-    with waggle.open(str(top)) as one:
-        yield one
+    with waggle.open(str(top)) as opened:
+        yield opened
 
 
-class Slow(Service):
-    """Does what it is asked to, and keeps the first answer to a cancellation to itself."""
+class StallingService(Service):
+    """Performs every request, but delays its response to the first cancellation."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.asked: Counter[str] = Counter()
+        self.request_counts: Counter[str] = Counter()
         self.has_cancelled = threading.Event()
-        self.goes_on = threading.Event()
+        self.released = threading.Event()
 
-    def act(self, what: str, key: str) -> dict[str, Any]:
-        self.asked[what] += 1
-        answer = super().act(what, key)
-        if what.endswith("/cancel") and not self.has_cancelled.is_set():
+    def perform_once(self, action: str, key: str) -> dict[str, Any]:
+        self.request_counts[action] += 1
+        answer = super().perform_once(action, key)
+        if action.endswith("/cancel") and not self.has_cancelled.is_set():
             self.has_cancelled.set()
-            self.goes_on.wait(PATIENCE_S)
+            self.released.wait(TIMEOUT_S)
         return answer
 
     def handle_error(self, *_: object) -> None:
-        """Whoever asked is gone."""
+        """Ignore the error, because the client has gone."""
 
 
-def test_a_trip_that_fails_is_undone_once_though_the_script_is_killed_at_it(top: Path) -> None:
+def test_failed_saga_is_undone_once_even_if_killed_during_rollback(top: Path) -> None:
     command = [sys.executable, str(TRIP), "trip-7"]
-    with Slow() as service:
+    with StallingService() as service:
         threading.Thread(target=service.serve_forever, daemon=True).start()
         command.append(f"http://127.0.0.1:{service.server_port}")
         first = subprocess.Popen(command, cwd=top, stderr=subprocess.PIPE)
@@ -72,109 +72,113 @@ def test_a_trip_that_fails_is_undone_once_though_the_script_is_killed_at_it(top:
             assert first.poll() is None, first.communicate()
         first.kill()
         first.communicate()
-        service.goes_on.set()
+        service.released.set()
         for _ in range(2):
-            again = subprocess.run(command, cwd=top, capture_output=True, text=True, check=False)
-            assert "trip-7 failed before, and what was done of it is undone" in again.stderr
+            rerun = subprocess.run(command, cwd=top, capture_output=True, text=True, check=False)
+            assert "trip-7 failed before, and what was done of it is undone" in rerun.stderr
         service.shutdown()
     assert service.counts == {"hotel": 1, "flight": 1, "flight/cancel": 1, "hotel/cancel": 1}
-    assert service.asked["flight/cancel"] == 2, "the script was killed before it had the answer"
+    assert service.request_counts["flight/cancel"] == 2, (
+        "the script was killed before it had the answer"
+    )
 
 
-def booked(log: list[str], what: str) -> str:
-    log.append(what)
-    return what
+def book(log: list[str], item: str) -> str:
+    log.append(item)
+    return item
 
 
-def trip(space: Space, log: list[str], last: Callable[[], object]) -> None:
-    """Two steps; an undo is logged with what it was given."""
-    with space.saga("trip") as one:
-        one.step("hotel", lambda: booked(log, "hotel"), undo=lambda it: booked(log, f"no {it}"))
-        one.step("car", last, undo=lambda it: booked(log, f"no car: {it}"))
+def run_trip(space: Space, log: list[str], last_step: Callable[[], object]) -> None:
+    """Run a saga of two steps, and log each undo with its argument."""
+    with space.saga("trip") as saga:
+        saga.step(
+            "hotel", lambda: book(log, "hotel"), undo=lambda booking: book(log, f"no {booking}")
+        )
+        saga.step("car", last_step, undo=lambda booking: book(log, f"no car: {booking}"))
 
 
-def run_beside(space: Space, log: list[str], meanwhile: Callable[[], object]) -> None:
-    """The same trip by a script that has another step first."""
-    with space.saga("trip") as one:
-        one.step("flight", meanwhile)
-        one.step("car", partial(booked, log, "car"), undo=lambda _: booked(log, "no car"))
+def run_trip_variant(space: Space, log: list[str], first_step: Callable[[], object]) -> None:
+    """Run the same saga from a script that has a different first step."""
+    with space.saga("trip") as saga:
+        saga.step("flight", first_step)
+        saga.step("car", partial(book, log, "car"), undo=lambda _: book(log, "no car"))
 
 
-def fails(error: BaseException) -> object:
+def raise_error(error: BaseException) -> object:
     raise error
 
 
-def test_what_is_complete_is_not_undone_by_a_later_error(space: Space) -> None:
+def test_completed_saga_is_not_undone_by_a_later_error(space: Space) -> None:
     log: list[str] = []
-    trip(space, log, partial(booked, log, "car"))
+    run_trip(space, log, partial(book, log, "car"))
     with pytest.raises(TimeoutError):
-        run_beside(space, log, partial(fails, TimeoutError()))
+        run_trip_variant(space, log, partial(raise_error, TimeoutError()))
     assert log == ["hotel", "car"]
 
 
-def test_a_step_killed_at_work_stops_the_trip_until_a_person_says_what_it_did(
+def test_killed_step_blocks_the_saga_until_it_is_resolved(
     space: Space,
 ) -> None:
     log: list[str] = []
     with pytest.raises(KeyboardInterrupt):
-        trip(space, log, partial(fails, KeyboardInterrupt()))
-    with pytest.raises(WaggleError, match="may have happened") as stopped:
-        trip(space, log, partial(booked, log, "car"))
-    assert stopped.value.code == "undecided"
+        run_trip(space, log, partial(raise_error, KeyboardInterrupt()))
+    with pytest.raises(WaggleError, match="may have happened") as raised:
+        run_trip(space, log, partial(book, log, "car"))
+    assert raised.value.code == "undecided"
     assert log == ["hotel"], "neither forwards nor back"
     space.effects.resolve("trip/car", not_done=True)
-    trip(space, log, partial(booked, log, "car"))
+    run_trip(space, log, partial(book, log, "car"))
     assert log == ["hotel", "car"]
 
 
-def test_a_step_that_raised_is_in_doubt_and_undone_once_somebody_says_it_happened(
+def test_step_that_raised_is_in_doubt_and_undone_once_resolved_as_done(
     space: Space,
 ) -> None:
     log: list[str] = []
     with pytest.raises(TimeoutError) as failed:
-        trip(space, log, partial(fails, TimeoutError()))
+        run_trip(space, log, partial(raise_error, TimeoutError()))
     assert "waggle effects resolve trip/car" in failed.value.__notes__[0]
     assert log == ["hotel", "no hotel"]
     space.effects.resolve("trip/car", done=True)
     with pytest.raises(WaggleError, match="is undone"):
-        trip(space, log, partial(booked, log, "car"))
+        run_trip(space, log, partial(book, log, "car"))
     assert log == ["hotel", "no hotel", "no car: None"]
 
 
-def test_a_trip_that_goes_back_is_completed_by_nobody_else(top: Path, space: Space) -> None:
+def test_saga_that_rolls_back_cannot_be_completed_by_another_run(top: Path, space: Space) -> None:
     log: list[str] = []
 
-    def meanwhile() -> str:
+    def fail_trip_concurrently() -> str:
         with pytest.raises(NothingHappenedError):
-            trip(space, log, partial(fails, NothingHappenedError()))
+            run_trip(space, log, partial(raise_error, NothingHappenedError()))
         return "flight"
 
     with waggle.open(str(top)) as other, pytest.raises(WaggleError, match="is undone"):
-        run_beside(other, log, meanwhile)
+        run_trip_variant(other, log, fail_trip_concurrently)
     assert log == ["hotel", "no hotel", "car", "no car"]
 
 
-def test_a_call_waits_for_another_one_here_and_gives_its_result(top: Path) -> None:
+def test_concurrent_local_call_waits_and_returns_the_same_result(top: Path) -> None:
     calls: list[int] = []
-    begun, other_came = threading.Event(), threading.Event()
+    started, second_arrived = threading.Event(), threading.Event()
 
-    def slow() -> tuple[int, int]:
+    def charge_slowly() -> tuple[int, int]:
         calls.append(1)
-        begun.set()
-        assert other_came.wait(PATIENCE_S)
+        started.set()
+        assert second_arrived.wait(TIMEOUT_S)
         return 1, 2
 
     results: list[object] = []
 
-    def call() -> None:
-        with waggle.open(str(top)) as one:
-            if begun.is_set():
-                other_came.set()
-            results.append(one.once("charge", slow))
+    def call_once() -> None:
+        with waggle.open(str(top)) as opened:
+            if started.is_set():
+                second_arrived.set()
+            results.append(opened.once("charge", charge_slowly))
 
-    first, second = threading.Thread(target=call), threading.Thread(target=call)
+    first, second = threading.Thread(target=call_once), threading.Thread(target=call_once)
     first.start()
-    assert begun.wait(PATIENCE_S)
+    assert started.wait(TIMEOUT_S)
     second.start()
     first.join()
     second.join()
@@ -182,7 +186,7 @@ def test_a_call_waits_for_another_one_here_and_gives_its_result(top: Path) -> No
     assert len(calls) == 1
 
 
-def test_what_looks_like_a_secret_is_known_here_and_not_told(space: Space) -> None:
+def test_result_that_looks_like_a_secret_stays_local(space: Space) -> None:
     token = "ghp_" + "a1B2c3D4e5F6" * 3
     assert space.once("token", lambda: token) == token
     assert space.once("token", lambda: "another") == token
@@ -190,14 +194,20 @@ def test_what_looks_like_a_secret_is_known_here_and_not_told(space: Space) -> No
     assert token not in str(row)
 
 
-def test_what_runs_on_a_device_that_is_gone_is_run_again_when_a_person_says_so(
-    top: Path, space: Space
-) -> None:
-    lost = effects.begun(
-        None, what="", run="00", runner="ff" * 32, by=f"{'ff' * 32}/bob", now_ms=1, limit_s=0
+def test_effect_on_a_lost_device_reruns_once_resolved(top: Path, space: Space) -> None:
+    lost = effects.begin_attempt(
+        None,
+        command_digest="",
+        run="00",
+        runner="ff" * 32,
+        by=f"{'ff' * 32}/bob",
+        now_ms=1,
+        limit_s=0,
     )
-    with store.LocalSpace(find(str(top), {}), "main", FOLDS, machine.outside()) as here:
-        opening.find(here).put("effect/charge", effects.written(lost), None)
+    with store.LocalSpace(
+        find_repository(str(top), {}), "main", FOLDS, machine.create_runtime()
+    ) as local_space:
+        opening.open_ledger(local_space).put("effect/charge", effects.encode_effect(lost), None)
     with pytest.raises(WaggleError, match="still runs") as refused:
         space.effects.resolve("charge", not_done=True)
     assert "gone=True" in refused.value.next_step

@@ -1,24 +1,26 @@
-"""A bug report can be shown to anybody."""
+"""A bug report is safe to share."""
 
 from __future__ import annotations
 
-from tests.race.conftest import field
-from tests.race.field import Field
+from tests.race.conftest import workspace
+from tests.race.field import Workspace
 
-__all__ = ["field"]
+__all__ = ["workspace"]
 
 
-def test_a_report_names_versions_and_no_place(field: Field) -> None:
-    field.json("init")
-    field.json("task", "add", "name the bees")
-    field.git("remote", "add", "origin", "https://ann:ghp_a8Zk2Lq9Xw7Rt5Yb3Nc1Vd6Mf4Gh0Js2Kp8Q@x/")
-    field.json("bug")
-    text = (field.top / "waggle-bug.md").read_text()
+def test_report_has_versions_but_no_paths_or_secrets(workspace: Workspace) -> None:
+    workspace.json("init")
+    workspace.json("task", "add", "name the bees")
+    workspace.git(
+        "remote", "add", "origin", "https://ann:ghp_a8Zk2Lq9Xw7Rt5Yb3Nc1Vd6Mf4Gh0Js2Kp8Q@x/"
+    )
+    workspace.json("bug")
+    text = (workspace.repo_root / "waggle-bug.md").read_text()
     assert "git version" in text
     assert "1 task.add" in text
     assert "- ok: there is a store" in text
-    for hidden in (str(field.top), "ghp_", "name the bees", "tester"):
+    for hidden in (str(workspace.repo_root), "ghp_", "name the bees", "tester"):
         assert hidden not in text
-    status, error = field.refused("bug")
+    status, error = workspace.expect_error("bug")
     assert (status, error["happened"]) == (6, "no")
-    assert (field.top / "waggle-bug.md").read_text() == text
+    assert (workspace.repo_root / "waggle-bug.md").read_text() == text

@@ -1,8 +1,8 @@
-"""A day of a queue that people edit as a page and agents by calls, on two devices at once.
+"""Simulates a day on two devices, with people editing QUEUE.md and agents running commands.
 
-People tick boxes, add lines, write notes, reword and sort; agents take, finish and add tasks; pages
-are rendered, imported and copied to the other device in between. In the end each task is there
-once, everything that somebody finished is done, and no word that somebody wrote is gone.
+People check off, add, annotate, reword and reorder lines. Agents claim, finish and add tasks. In
+between, the files are rendered, imported and copied to the other device. At the end every task must
+exist exactly once, every finished task must be done, and no text may be lost.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.ops.call import Call
-from waggle.ops.pages.queue_import import take_in
+from waggle.ops.call import Context
+from waggle.ops.pages.queue_import import import_queue_file
 from waggle.ops.pages.render import render
 from waggle.ops.task.claims import task_take
 from waggle.ops.task.tasks import TaskAddRequest, task_add, task_done
@@ -33,189 +33,208 @@ SEEDS = 40 if os.environ.get("WAGGLE_TESTS") == "soak" else 4
 TASK = re.compile(r"(?m)^(?:- )(?=\[seq:).*\b(t\d+)\b.*$")
 
 
-def named(line: str) -> str:
-    found = re.search(r"\bt\d+\b", line)
-    assert found, line
-    return found[0]
+def parse_task_name(line: str) -> str:
+    match = re.search(r"\bt\d+\b", line)
+    assert match, line
+    return match[0]
 
 
-class Day:
-    """Two devices with a page each, and what people and agents did."""
+class Simulation:
+    """Two devices with one task file each, and a record of what people and agents did."""
 
     def __init__(self, world: World, seed: int) -> None:
-        self.world, self.chance = world, random.Random(seed)
-        self.spaces = [world.space("one"), world.space("two")]
-        self.pages = [Path(one.repository.work_tree or "", "STATUS.md") for one in self.spaces]
-        self.shown = ["", ""]
-        """The pages as they were rendered last."""
-        self.made = 0
+        self.world, self.rng = world, random.Random(seed)
+        self.spaces = [world.open_space("one"), world.open_space("two")]
+        self.pages = [Path(item.repository.work_tree or "", "STATUS.md") for item in self.spaces]
+        self.last_rendered = ["", ""]
+        """Each file as it was last rendered."""
+        self.name_counter = 0
         self.tasks: set[str] = set()
         self.done: set[str] = set()
         self.deleted: set[str] = set()
         self.words: set[str] = set()
         self.notes: list[set[str]] = [set(), set()]
-        self.told: list[str] = []
+        self.history: list[str] = []
 
-    def name(self, kind: str) -> str:
-        self.made += 1
-        return f"{kind}{self.made}"
+    def make_name(self, kind: str) -> str:
+        self.name_counter += 1
+        return f"{kind}{self.name_counter}"
 
-    def call(self, at: int, agent: str = "ann") -> Call:
-        self.world.clock.pass_ms(1000)
-        folder = str(self.pages[at].parent)
-        space = self.spaces[at]
-        call = Call(cwd=folder, environ={}, outside=space.outside, acting=agent)
-        call.lend(space)
+    def make_context(self, device: int, agent: str = "ann") -> Context:
+        self.world.clock.advance_ms(1000)
+        directory = str(self.pages[device].parent)
+        space = self.spaces[device]
+        call = Context(cwd=directory, environ={}, runtime=space.runtime, acting=agent)
+        call.borrow_space(space)
         return call
 
     # --- people --------------------------------------------------------------------------------
 
-    def edit(self, at: int) -> None:
-        lines = self.pages[at].read_text().split("\n")
+    def edit_file(self, device: int) -> None:
+        lines = self.pages[device].read_text().split("\n")
         rows = [number for number, line in enumerate(lines) if TASK.match(line)]
-        what = self.chance.choice(
-            (self.tick, self.add, self.reword, self.swap, self.note, self.drop)
+        action = self.rng.choice(
+            (
+                self.check_off_task,
+                self.add_task_line,
+                self.reword_task,
+                self.swap_lines,
+                self.add_note,
+                self.delete_line,
+            )
         )
-        if rows or what in {self.add, self.note}:
-            self.told.append(f"{at}: {what.__name__}: {what(at, lines, rows)}")
-            self.pages[at].write_text("\n".join(lines))
+        if rows or action in {self.add_task_line, self.add_note}:
+            self.history.append(f"{device}: {action.__name__}: {action(device, lines, rows)}")
+            self.pages[device].write_text("\n".join(lines))
 
-    def tick(self, _at: int, lines: list[str], rows: list[int]) -> str:
-        row = self.chance.choice(rows)
+    def check_off_task(self, _device: int, lines: list[str], rows: list[int]) -> str:
+        row = self.rng.choice(rows)
         lines[row] = lines[row].replace("- ", "- [x] ", 1)
-        name = named(lines[row])
+        name = parse_task_name(lines[row])
         self.done.add(name)
         return name
 
-    def add(self, _at: int, lines: list[str], rows: list[int]) -> str:
-        name = self.name("t")
+    def add_task_line(self, _device: int, lines: list[str], rows: list[int]) -> str:
+        name = self.make_name("t")
         self.tasks.add(name)
-        lines.insert(self.chance.choice([*rows, len(lines)]), f"- {name} feed the bees")
+        lines.insert(self.rng.choice([*rows, len(lines)]), f"- {name} feed the bees")
         return name
 
-    def reword(self, _at: int, lines: list[str], rows: list[int]) -> str:
-        """Write on, on the line or, as Markdown has it, on the next one."""
-        row, word = self.chance.choice(rows), self.name("w")
+    def reword_task(self, _device: int, lines: list[str], rows: list[int]) -> str:
+        """Append a word to a task, on the same line or on a Markdown continuation line."""
+        row, word = self.rng.choice(rows), self.make_name("w")
         self.words.add(word)
-        lines[row] += self.chance.choice((" ", "\n  ")) + word
+        lines[row] += self.rng.choice((" ", "\n  ")) + word
         return lines[row]
 
-    def swap(self, _at: int, lines: list[str], rows: list[int]) -> str:
-        one, other = self.chance.choice(rows), self.chance.choice(rows)
-        lines[one], lines[other] = lines[other], lines[one]
+    def swap_lines(self, _device: int, lines: list[str], rows: list[int]) -> str:
+        first, second = self.rng.choice(rows), self.rng.choice(rows)
+        lines[first], lines[second] = lines[second], lines[first]
         return ""
 
-    def note(self, at: int, lines: list[str], rows: list[int]) -> str:
-        name = self.name("n")
-        if rows and self.chance.random() < 0.5:
-            lines.insert(self.chance.choice(rows) + 1, f"  - {name}: mind the queen")
+    def add_note(self, device: int, lines: list[str], rows: list[int]) -> str:
+        name = self.make_name("n")
+        if rows and self.rng.random() < 0.5:
+            lines.insert(self.rng.choice(rows) + 1, f"  - {name}: mind the queen")
         else:
             lines += ["", f"Remember {name}.", ""]
-        self.notes[at].add(name)
+        self.notes[device].add(name)
         return name
 
-    def drop(self, _at: int, lines: list[str], rows: list[int]) -> str:
-        row = self.chance.choice(rows)
+    def delete_line(self, _device: int, lines: list[str], rows: list[int]) -> str:
+        row = self.rng.choice(rows)
         if row + 1 < len(lines) and lines[row + 1].startswith("  "):
             return "nothing: it has notes"
         line = lines.pop(row)
-        name = named(line)
+        name = parse_task_name(line)
         self.deleted.add(name)
-        self.words -= words(line)
+        self.words -= tokenize(line)
         return name
 
     # --- agents --------------------------------------------------------------------------------
 
-    def agent(self, at: int) -> None:
-        call = self.call(at, self.chance.choice(("bob", "eve")))
-        open_ones = [
-            one for one in tasks.tasks(call.space.fresh()) if one.state == "open" and one.visible
+    def run_agent_command(self, device: int) -> None:
+        call = self.make_context(device, self.rng.choice(("bob", "eve")))
+        open_tasks = [
+            item
+            for item in tasks.list_visible_tasks(call.space.refresh_view())
+            if item.state == "open" and item.visible
         ]
-        kind = self.chance.choice(("add", "take", "done"))
-        self.told.append(f"{at}: agent: {kind}")
-        if kind == "add" or not open_ones:
-            name = self.name("t")
+        kind = self.rng.choice(("add", "take", "done"))
+        self.history.append(f"{device}: agent: {kind}")
+        if kind == "add" or not open_tasks:
+            name = self.make_name("t")
             self.tasks.add(name)
             task_add(call, TaskAddRequest(title=f"{name} count the bees"))
         elif kind == "take":
-            task_take(call, self.chance.choice(open_ones).id)
+            task_take(call, self.rng.choice(open_tasks).id)
         else:
-            task = self.chance.choice(open_ones)
+            task = self.rng.choice(open_tasks)
             task_done(call, task.id)
             self.done.add(task.body.title.split()[0])
 
-    # --- pages ---------------------------------------------------------------------------------
+    # --- --- task files ----------------------------------------------------------------------------------
 
-    def take_in(self, at: int) -> None:
-        done = take_in(self.call(at), str(self.pages[at]), ())
-        self.told.append(f"{at}: import: {done}")
-        assert done.rendered
-        self.shown[at] = self.pages[at].read_text()
+    def import_file(self, device: int) -> None:
+        imported = import_queue_file(self.make_context(device), str(self.pages[device]), ())
+        self.history.append(f"{device}: import: {imported}")
+        assert imported.rendered
+        self.last_rendered[device] = self.pages[device].read_text()
 
-    def render(self, at: int) -> None:
-        """Render; where there are edits, it says so, and they are taken in."""
+    def render_file(self, device: int) -> None:
+        """Render the file, importing it instead if it has edits."""
         try:
-            render(self.call(at), str(self.pages[at]))
-            self.shown[at] = self.pages[at].read_text()
+            render(self.make_context(device), str(self.pages[device]))
+            self.last_rendered[device] = self.pages[device].read_text()
         except WaggleError as error:
             if error.code != "would_lose":
                 raise
-            self.take_in(at)
+            self.import_file(device)
 
-    def sync(self, _at: int) -> None:
+    def sync(self, _device: int) -> None:
         for into, source in ((0, 1), (1, 0)):
-            self.spaces[source].seal()
-            self.world.exchange(self.spaces[into], self.spaces[source])
-        self.told.append("sync")
+            self.spaces[source].commit_journal()
+            self.world.fetch_logs(self.spaces[into], self.spaces[source])
+        self.history.append("sync")
 
-    def copy(self, at: int) -> None:
-        """Bring the page to the other device as git does, with edits that one took in already."""
-        other, page = 1 - at, self.pages[at].read_text()
-        if self.pages[other].read_text() == self.shown[other]:
-            self.take_in(at)
-            self.sync(at)
+    def copy_file(self, device: int) -> None:
+        """Copy the file to the other device as git would, with edits that are already imported."""
+        other, page = 1 - device, self.pages[device].read_text()
+        if self.pages[other].read_text() == self.last_rendered[other]:
+            self.import_file(device)
+            self.sync(device)
             self.pages[other].write_text(page)
-            self.notes[other] = set(self.notes[at])
-            self.told.append(f"{at}: copy")
+            self.notes[other] = set(self.notes[device])
+            self.history.append(f"{device}: copy")
 
 
-def words(text: str) -> set[str]:
+def tokenize(text: str) -> set[str]:
     return set(re.findall(r"\w+", text))
 
 
-def shown(space: LocalSpace) -> dict[str, list[tasks.Task]]:
-    found: dict[str, list[tasks.Task]] = {}
-    for one in tasks.tasks(space.fresh()):
-        if one.visible:
-            found.setdefault(one.body.title.split()[0], []).append(one)
-    return found
+def group_visible_tasks(space: LocalSpace) -> dict[str, list[tasks.Task]]:
+    by_name: dict[str, list[tasks.Task]] = {}
+    for task in tasks.list_visible_tasks(space.refresh_view()):
+        if task.visible:
+            by_name.setdefault(task.body.title.split()[0], []).append(task)
+    return by_name
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_no_task_and_no_word_is_lost_or_doubled(seed: int, world: World) -> None:
-    day = Day(world, seed)
-    day.render(0)
-    day.render(1)
+def test_no_task_or_word_is_lost_or_duplicated(seed: int, world: World) -> None:
+    day = Simulation(world, seed)
+    day.render_file(0)
+    day.render_file(1)
     moves: list[Callable[[int], None]] = (
-        [day.edit] * 5 + [day.agent] * 3 + [day.render, day.take_in, day.sync, day.copy]
+        [day.edit_file] * 5
+        + [day.run_agent_command] * 3
+        + [day.render_file, day.import_file, day.sync, day.copy_file]
     )
     for _ in range(STEPS):
-        day.chance.choice(moves)(day.chance.randrange(2))
-    for at in (0, 1):
-        day.take_in(at)
+        day.rng.choice(moves)(day.rng.randrange(2))
+    for device in (0, 1):
+        day.import_file(device)
     day.sync(0)
-    story, pages = "\n".join(day.told), [one.read_text() for one in day.pages]
-    for at, space in enumerate(day.spaces):
-        day.render(at)
-        found = shown(space)
-        assert [name for name, ones in found.items() if len(ones) > 1] == [], story
-        assert day.tasks - found.keys() <= day.deleted, story
-        assert found.keys() <= day.tasks, story
-        assert {name for name, (one,) in found.items() if one.state != "done"}.isdisjoint(
+    story, pages = "\n".join(day.history), [item.read_text() for item in day.pages]
+    for device, space in enumerate(day.spaces):
+        day.render_file(device)
+        by_name = group_visible_tasks(space)
+        assert [name for name, same_name in by_name.items() if len(same_name) > 1] == [], story
+        assert day.tasks - by_name.keys() <= day.deleted, story
+        assert by_name.keys() <= day.tasks, story
+        assert {name for name, (item,) in by_name.items() if item.state != "done"}.isdisjoint(
             day.done
         ), story
-        page = day.pages[at].read_text()
-        assert [note for note in day.notes[at] if note not in words(page)] == [], story + page
-        logged = (link.line for one in space.folding.ends() for link in space.counted().every(one))
-        kept = set().union(*(words(line.decode()) for line in logged), *map(words, pages))
-        assert day.words <= kept, story
+        page = day.pages[device].read_text()
+        assert [note for note in day.notes[device] if note not in tokenize(page)] == [], (
+            story + page
+        )
+        logged = (
+            link.line
+            for item in space.updater.get_log_ends()
+            for link in space.get_accepted_entries().iter_links(item)
+        )
+        surviving = set().union(
+            *(tokenize(line.decode()) for line in logged), *map(tokenize, pages)
+        )
+        assert day.words <= surviving, story

@@ -1,4 +1,4 @@
-"""What needs the person is there as long as its condition holds, and no longer."""
+"""An item needs the user's attention exactly as long as its condition holds."""
 
 from __future__ import annotations
 
@@ -6,106 +6,109 @@ import os
 import sys
 from typing import Any
 
-from tests.race.conftest import field
-from tests.race.field import TEST, Field
-from tests.race.test_asking import BASE, FIRST, LAST, TESTS, write
+from tests.race.conftest import workspace
+from tests.race.field import TEST, Workspace
+from tests.race.test_asking import BASE, FIRST, LAST, TESTS, build_writer_script
 
 from waggle.faces import machine
 from waggle.ledger import opening
-from waggle.ledger.once import EffectFolder, OnceRequest
+from waggle.ledger.once import EffectDirectory, OnceRequest
 from waggle.log.entry import Agent
-from waggle.ops.call import Call
-from waggle.ops.overview.needs import Need, in_doubt, needs
+from waggle.ops.call import Context
+from waggle.ops.overview.needs import Need, collect_attention_items, list_effects_in_doubt
 from waggle.space import Draft
 from waggle.state.effects import EffectOutcome
 from waggle.state.facts import FactAssert
 
-__all__ = ["field"]
+__all__ = ["workspace"]
 
 
-def needed(field: Field) -> dict[str, Need]:
-    """Look what needs the person there, by kind."""
-    call = Call(cwd=str(field.top), environ=os.environ, outside=machine.outside())
+def collect_items(field: Workspace) -> dict[str, Need]:
+    """Return the items that need the user's attention, by kind."""
+    call = Context(cwd=str(field.repo_root), environ=os.environ, runtime=machine.create_runtime())
     try:
-        found = needs(call, in_doubt(call))
+        collected = collect_attention_items(call, list_effects_in_doubt(call))
     finally:
         call.close()
-    every = [*found.wrong, *found.waits]
-    assert len({one.kind for one in every}) == len(every)
-    return {one.kind: one for one in every}
+    items = [*collected.wrong, *collected.waits]
+    assert len({item.kind for item in items}) == len(items)
+    return {item.kind: item for item in items}
 
 
-def race(field: Field, *more: str) -> dict[str, Any]:
-    """Race an agent that repairs the bug."""
-    return field.race("--agent", f"ant={field.fixer('ant')}", "--test", TEST, *more).result
+def run_fixing_race(field: Workspace, *options: str) -> dict[str, Any]:
+    """Run a race with an agent that fixes the bug."""
+    return field.race("--agent", f"ant={field.write_fixer('ant')}", "--test", TEST, *options).result
 
 
-def test_nothing_is_needed_where_nothing_was_done(field: Field) -> None:
-    field.json("init")
-    assert needed(field) == {}
+def test_new_store_needs_no_attention(workspace: Workspace) -> None:
+    workspace.json("init")
+    assert collect_items(workspace) == {}
 
 
-def test_facts_that_differ_wait_until_one_is_taken(field: Field) -> None:
-    field.json("init")
-    with field.space() as space:
-        for who, value in (("ant", "20"), ("bee", "12")):
+def test_conflicting_facts_need_attention_until_resolved(workspace: Workspace) -> None:
+    workspace.json("init")
+    with workspace.space() as space:
+        for author, value in (("ant", "20"), ("bee", "12")):
             fact = FactAssert(entity="ferry", attribute="cars", value=value)
-            space.append(Draft(body=fact), Agent(name=who))
-    found = needed(field)["fact"]
-    assert {(one.value, one.by) for one in found.values} == {("20", "ant"), ("12", "bee")}
-    field.json("fact", "add", "ferry", "cars", "12", "--supersedes", found.seen)
-    assert needed(field) == {}
+            space.append(Draft(body=fact), Agent(name=author))
+    need = collect_items(workspace)["fact"]
+    assert {(item.value, item.by) for item in need.values} == {("20", "ant"), ("12", "bee")}
+    workspace.json("fact", "add", "ferry", "cars", "12", "--supersedes", need.seen)
+    assert collect_items(workspace) == {}
 
 
-def test_a_result_waits_until_it_is_taken(field: Field) -> None:
-    task = race(field)["task"]
-    found = needed(field)["leads"]
-    assert found.task == task
-    winner = found.of
-    field.json("vote", winner, "--down", "--reason", "too short", "--as", "bee")
-    assert "too short" in needed(field)["objection"].why
-    field.json("apply", winner)
-    assert needed(field) == {}
-    field.json("apply", "--undo")
-    assert needed(field).keys() == {"objection"}
+def test_winner_needs_attention_until_applied(workspace: Workspace) -> None:
+    task = run_fixing_race(workspace)["task"]
+    need = collect_items(workspace)["leads"]
+    assert need.task == task
+    winner = need.of
+    workspace.json("vote", winner, "--down", "--reason", "too short", "--as", "bee")
+    assert "too short" in collect_items(workspace)["objection"].why
+    workspace.json("apply", winner)
+    assert collect_items(workspace) == {}
+    workspace.json("apply", "--undo")
+    assert collect_items(workspace).keys() == {"objection"}
 
 
-def test_a_race_that_nobody_wins_went_wrong(field: Field) -> None:
-    lazy = field.agent("lazy", "open('notes.txt', 'w').write('later')")
-    field.race("--agent", lazy, "--test", TEST, status=10)
-    assert needed(field).keys() == {"failed"}
+def test_race_without_a_winner_is_a_problem(workspace: Workspace) -> None:
+    lazy = workspace.write_agent("lazy", "open('notes.txt', 'w').write('later')")
+    workspace.race("--agent", lazy, "--test", TEST, status=10)
+    assert collect_items(workspace).keys() == {"failed"}
 
 
-def test_equal_results_wait_for_an_answer(field: Field) -> None:
-    field.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
-    agents = [field.agent(name, write(body)) for name, body in (("ant", FIRST), ("bee", LAST))]
-    words = [word for one in agents for word in ("--agent", one)]
-    field.race(*words, "--test", f"{sys.executable} -m pytest -q")
-    found = needed(field)["question"]
-    assert found.asks.startswith("split(")
-    assert {one.by for one in found.values} == {"ant", "bee"}
-    number = next(n for n, one in enumerate(found.values, 1) if one.by == "ant")
-    field.json("question", found.of, "--answer", str(number))
-    assert needed(field)["leads"].task == found.task
+def test_tied_candidates_need_an_answer(workspace: Workspace) -> None:
+    workspace.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
+    agents = [
+        workspace.write_agent(name, build_writer_script(body))
+        for name, body in (("ant", FIRST), ("bee", LAST))
+    ]
+    arguments = [word for item in agents for word in ("--agent", item)]
+    workspace.race(*arguments, "--test", f"{sys.executable} -m pytest -q")
+    need = collect_items(workspace)["question"]
+    assert need.asks.startswith("split(")
+    assert {item.by for item in need.values} == {"ant", "bee"}
+    number = next(n for n, item in enumerate(need.values, 1) if item.by == "ant")
+    workspace.json("question", need.of, "--answer", str(number))
+    assert collect_items(workspace)["leads"].task == need.task
 
 
-def test_an_effect_that_may_have_happened_waits_for_the_persons_word(field: Field) -> None:
-    field.json("init")
-    with field.space() as space:
-        asked = OnceRequest(key="mail", what="", by=Agent(name="ant"))
-        with EffectFolder(space, opening.find(space), "mail").held() as place:
-            effect = place.begin(asked)
-            place.launch(effect)
-            place.finish(effect, EffectOutcome(state="in doubt", ended_ms=1), asked.by)
-    assert needed(field)["in doubt"].of == "mail"
-    field.json("effects", "resolve", "mail", "--done")
-    assert needed(field) == {}
+def test_effect_in_doubt_needs_attention_until_resolved(workspace: Workspace) -> None:
+    workspace.json("init")
+    with workspace.space() as space:
+        request = OnceRequest(key="mail", command_digest="", by=Agent(name="ant"))
+        with EffectDirectory(space, opening.open_ledger(space), "mail").acquire() as effect_dir:
+            effect = effect_dir.begin(request)
+            effect_dir.mark_launched(effect)
+            effect_dir.finish(effect, EffectOutcome(state="in doubt", ended_ms=1), request.by)
+    assert collect_items(workspace)["in doubt"].of == "mail"
+    workspace.json("effects", "resolve", "mail", "--done")
+    assert collect_items(workspace) == {}
 
 
-def test_what_looks_like_a_secret_is_held_for_the_person(field: Field) -> None:
-    field.json("init")
+def test_suspected_secret_needs_attention_until_released(workspace: Workspace) -> None:
+    workspace.json("init")
     key = "ghp_" + "a8Zk2Lq9Xw7Rt5Yb3Nc1Vd6Mf4Gh0Js2Kp8Q"
-    field.refused("fact", "add", "github", "token", key)
-    held = needed(field)["secret"]
-    field.json("release", held.of)
-    assert needed(field) == {}
+    workspace.expect_error("fact", "add", "github", "token", key)
+    quarantined = collect_items(workspace)["secret"]
+    workspace.json("release", quarantined.of)
+    assert collect_items(workspace) == {}

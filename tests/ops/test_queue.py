@@ -1,4 +1,4 @@
-"""QUEUE.md as text: what is written reads back, and only what somebody changed is a change."""
+"""The QUEUE.md format: rendered lines parse back, and only real edits count as changes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,12 @@ from waggle.ops.pages import page, queue
 from waggle.ops.pages import queue_line as lines
 from waggle.ops.pages.queue import QueueEdits, QueueSnapshot, RenderedLine
 from waggle.ops.pages.queue_line import LineError, QueueLine
-from waggle.ops.pages.queue_page import Sheet, fresh, layout, rewritten
+from waggle.ops.pages.queue_page import (
+    QueueContent,
+    parse_document,
+    render_new_document,
+    rewrite_document,
+)
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=30)
 TITLES = TEXT.filter(lambda text: text.strip() == text)
@@ -28,54 +33,56 @@ LINES = st.builds(
 )
 
 
-def rows(found: list[QueueLine]) -> list[RenderedLine]:
-    by_number = {line.seq: line for line in found}
+def build_rows(task_lines: list[QueueLine]) -> list[RenderedLine]:
+    by_number = {line.seq: line for line in task_lines}
     return [RenderedLine(task=f"task {seq}", line=line) for seq, line in by_number.items()]
 
 
 HEAD = "<!-- waggle: queue 0123456789abcdef -->\n"
-PAGES = st.lists(LINES, max_size=8).map(rows)
+PAGES = st.lists(LINES, max_size=8).map(build_rows)
 
 
-def snapshot(found: list[RenderedLine]) -> QueueSnapshot:
-    numbers = {row.line.seq: row.task for row in found}
+def build_snapshot(rendered_rows: list[RenderedLine]) -> QueueSnapshot:
+    numbers = {row.line.seq: row.task for row in rendered_rows}
     others = {str(number): f"done {number}" for number in range(100, 111)}
-    return QueueSnapshot(rows=tuple(found), numbers={**others, **numbers}, bullets=True)
+    return QueueSnapshot(rows=tuple(rendered_rows), numbers={**others, **numbers}, bullets=True)
 
 
-def sheet(found: list[RenderedLine]) -> Sheet:
-    return Sheet(sections=[("Ready", [(row.task, row.line) for row in found])], others={})
+def build_content(rendered_rows: list[RenderedLine]) -> QueueContent:
+    return QueueContent(
+        sections=[("Ready", [(row.task, row.line) for row in rendered_rows])], pinned={}
+    )
 
 
-def body(found: list[RenderedLine]) -> str:
-    return page.write("queue", fresh(sheet(found)).after, "hint")
+def render_text(rendered_rows: list[RenderedLine]) -> str:
+    return page.add_header("queue", render_new_document(build_content(rendered_rows)).after, "hint")
 
 
-def compare(snapshot: QueueSnapshot, text: str) -> QueueEdits:
-    return queue.compare(snapshot, layout(text, bullets=snapshot.bullets))
+def diff_text(snapshot: QueueSnapshot, text: str) -> QueueEdits:
+    return queue.diff_against_snapshot(snapshot, parse_document(text, bullets=snapshot.bullets))
 
 
 @given(LINES)
-def test_a_line_reads_back_as_it_was(line: QueueLine) -> None:
-    written = lines.write(line)
+def test_line_round_trips(line: QueueLine) -> None:
+    written = lines.format_line(line)
     assert len(written.splitlines()) == 1
-    assert lines.read(written) == line
+    assert lines.parse_line(written) == line
 
 
 @given(TEXT)
-def test_any_text_is_a_line_or_is_refused(text: str) -> None:
+def test_any_text_is_parsed_or_raises_line_error(text: str) -> None:
     try:
-        line = lines.read(text)
+        line = lines.parse_line(text)
     except LineError:
-        return  # the only error that any text may cause
-    assert lines.read(lines.write(line)).title == line.title
+        return  # the only permitted error
+    assert lines.parse_line(lines.format_line(line)).title == line.title
 
 
-def test_the_form_that_people_know() -> None:
-    line = lines.read("[seq:143] [depends:142] [agent:deploy] push to staging")
+def test_documented_line_format() -> None:
+    line = lines.parse_line("[seq:143] [depends:142] [agent:deploy] push to staging")
     assert line == QueueLine(seq="143", depends=("142",), agent="deploy", title="push to staging")
-    assert lines.write(line) == "[seq:143] [depends:142] [agent:deploy] push to staging"
-    assert lines.read("- [x] [seq:1] done and ticked").state == "done"
+    assert lines.format_line(line) == "[seq:143] [depends:142] [agent:deploy] push to staging"
+    assert lines.parse_line("- [x] [seq:1] done and ticked").state == "done"
 
 
 @pytest.mark.parametrize(
@@ -92,12 +99,12 @@ def test_the_form_that_people_know() -> None:
         ('[test:pytest "a[1]" -q] a', QueueLine(title="a", tests=('pytest "a[1]" -q',))),
     ],
 )
-def test_lines_as_people_write_them(text: str, line: QueueLine) -> None:
-    assert lines.read(text) == line
+def test_hand_written_lines_are_parsed(text: str, line: QueueLine) -> None:
+    assert lines.parse_line(text) == line
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "reason"),
     [
         ("[seq:1]", "title"),
         ("[seq:1] [seq:2] two", "twice"),
@@ -110,26 +117,26 @@ def test_lines_as_people_write_them(text: str, line: QueueLine) -> None:
         ("- [?] x", "checkbox"),
     ],
 )
-def test_what_cannot_be_read_says_why(text: str, why: str) -> None:
+def test_invalid_line_reports_the_reason(text: str, reason: str) -> None:
     with pytest.raises(LineError) as caught:
-        lines.read(text)
-    assert why in str(caught.value)
+        lines.parse_line(text)
+    assert reason in str(caught.value)
 
 
 @given(PAGES)
-def test_an_unchanged_page_asks_for_nothing(found: list[RenderedLine]) -> None:
-    changes = compare(snapshot(found), body(found))
-    assert (changes.adds, changes.edits, changes.removals, changes.bad) == ((), (), (), ())
+def test_unchanged_file_has_no_edits(rendered_rows: list[RenderedLine]) -> None:
+    changes = diff_text(build_snapshot(rendered_rows), render_text(rendered_rows))
+    assert (changes.adds, changes.edits, changes.removals, changes.refused) == ((), (), (), ())
 
 
 @given(PAGES, st.data())
-def test_each_edit_is_found_and_nothing_else(
-    found: list[RenderedLine], data: st.DataObject
+def test_exactly_the_edits_are_detected(
+    rendered_rows: list[RenderedLine], data: st.DataObject
 ) -> None:
     pick = st.sampled_from(["keep", "drop", "retitle", "finish", "hand over"])
     written, expected = [], []
-    for row in found:
-        what = data.draw(pick)
+    for row in rendered_rows:
+        action = data.draw(pick)
         line = row.line
         new = {
             "retitle": QueueLine(seq=line.seq, title=line.title + "!", depends=line.depends,
@@ -140,13 +147,14 @@ def test_each_edit_is_found_and_nothing_else(
             "hand over": QueueLine(seq=line.seq, title=line.title, depends=line.depends,
                                    agent=line.agent + "2", priority=line.priority,
                                    labels=line.labels),
-        }.get(what, line)  # fmt: skip
-        if what != "drop":
-            written.append(lines.write(new))
-        if what != "keep":
-            expected.append((what, row.task))
-    changes = compare(
-        snapshot(found), HEAD + "\n".join(f"- {one}" for one in data.draw(st.permutations(written)))
+        }.get(action, line)  # fmt: skip
+        if action != "drop":
+            written.append(lines.format_line(new))
+        if action != "keep":
+            expected.append((action, row.task))
+    changes = diff_text(
+        build_snapshot(rendered_rows),
+        HEAD + "\n".join(f"- {item}" for item in data.draw(st.permutations(written))),
     )
     kinds: dict[tuple[str, ...], str] = {
         ("title",): "retitle",
@@ -156,10 +164,10 @@ def test_each_edit_is_found_and_nothing_else(
     seen = [(kinds[edit.fields], edit.row.task) for edit in changes.edits]
     seen += [("drop", row.task) for row in changes.removals]
     assert sorted(seen) == sorted(expected)
-    assert (changes.adds, changes.bad) == ((), ())
+    assert (changes.adds, changes.refused) == ((), ())
 
 
-def test_new_lines_come_after_those_that_they_depend_on() -> None:
+def test_new_lines_follow_their_dependencies() -> None:
     old = [RenderedLine(task="t", line=QueueLine(seq="1", title="old"))]
     text = """# Queue
 [depends:9] last
@@ -170,9 +178,9 @@ def test_new_lines_come_after_those_that_they_depend_on() -> None:
 [seq:6] [depends:5] circle
 [seq:1] [depends:9] old
 """
-    changes = compare(snapshot(old), text)
+    changes = diff_text(build_snapshot(old), text)
     assert [new.line.title for new in changes.adds] == ["first", "second", "last"]
-    assert [one.text for one in changes.bad] == [
+    assert [item.text for item in changes.refused] == [
         "[depends:77] of nothing",
         "[seq:5] [depends:6] in a",
         "[seq:6] [depends:5] circle",
@@ -181,50 +189,52 @@ def test_new_lines_come_after_those_that_they_depend_on() -> None:
     assert (edit.row.task, edit.fields, edit.line.depends) == ("t", ("depends",), ("9",))
 
 
-def test_a_line_that_cannot_be_read_is_kept_and_its_task_too() -> None:
+def test_invalid_line_and_its_task_are_kept() -> None:
     old = [RenderedLine(task="t", line=QueueLine(seq="1", title="old"))]
-    changes = compare(
-        snapshot(old), HEAD + "- [seq:1] [priority:urgent] old\n- [seq:100] done long ago"
+    changes = diff_text(
+        build_snapshot(old), HEAD + "- [seq:1] [priority:urgent] old\n- [seq:100] done long ago"
     )
     assert not changes.removals
-    first, second = changes.bad
+    first, second = changes.refused
     assert (first.number, first.text) == (2, "- [seq:1] [priority:urgent] old")
     assert "does not show" in second.reason
-    why = {(one.number, one.text): one.reason for one in changes.bad}
+    reason = {(item.number, item.text): item.reason for item in changes.refused}
     text = HEAD + "- [seq:1] [priority:urgent] old\n- [seq:100] done long ago"
-    kept = HEAD + rewritten(layout(text), sheet(old), {}, why).after
-    again = compare(snapshot(old), kept)
-    assert [one.text for one in again.bad] == [first.text, second.text]
-    mended = compare(snapshot(old), kept.replace("urgent", "1"))
-    assert [edit.line.priority for edit in mended.edits] == [1]
+    rewritten_text = (
+        HEAD + rewrite_document(parse_document(text), build_content(old), {}, reason).after
+    )
+    again = diff_text(build_snapshot(old), rewritten_text)
+    assert [item.text for item in again.refused] == [first.text, second.text]
+    fixed = diff_text(build_snapshot(old), rewritten_text.replace("urgent", "1"))
+    assert [edit.line.priority for edit in fixed.edits] == [1]
 
 
 @pytest.mark.parametrize("title", ["~~old~~", "DONE old", "old \u2705"])
-def test_a_task_that_looks_done_is_none_to_work_on(title: str) -> None:
+def test_task_that_looks_done_is_refused(title: str) -> None:
     old = [RenderedLine(task="t", line=QueueLine(seq="1", title="old"))]
     for line in (f"[seq:1] {title}", f"[seq:1] old\n- {title}"):
-        changes = compare(snapshot(old), f"{HEAD}- {line}")
-        assert [one.reason[:13] for one in changes.bad] == ["it looks done"]
+        changes = diff_text(build_snapshot(old), f"{HEAD}- {line}")
+        assert [item.reason[:13] for item in changes.refused] == ["it looks done"]
         assert (changes.adds, changes.edits, changes.removals) == ((), (), ())
-    meant = compare(snapshot(old), f"{HEAD}- [seq:1] old\n- [ ] {title}")
-    assert [new.line.title for new in meant.adds] == [title]
+    explicit = diff_text(build_snapshot(old), f"{HEAD}- [seq:1] old\n- [ ] {title}")
+    assert [new.line.title for new in explicit.adds] == [title]
     same = [RenderedLine(task="t", line=QueueLine(seq="1", title=title))]
-    assert compare(snapshot(same), f"{HEAD}- {title}").bad == ()
+    assert diff_text(build_snapshot(same), f"{HEAD}- {title}").refused == ()
 
 
 @given(st.sampled_from(["queue", "facts"]), TEXT)
-def test_a_page_knows_whether_it_was_edited(name: str, text: str) -> None:
-    written = page.write(name, text, "hint")
-    for found in (written, "\ufeff" + written, written.replace("\n", "\r\n")):
-        read = page.read(found)
+def test_header_digest_detects_edits(name: str, text: str) -> None:
+    written = page.add_header(name, text, "hint")
+    for variant in (written, "\ufeff" + written, written.replace("\n", "\r\n")):
+        read = page.parse_rendered_file(variant)
         assert read is not None
         assert read.name == name
         if "\r" not in text:
-            assert not read.edited
-    changed = page.read(written + "more")
+            assert not read.is_edited
+    changed = page.parse_rendered_file(written + "more")
     assert changed is not None
-    assert changed.edited
-    assert page.read(text) is None
+    assert changed.is_edited
+    assert page.parse_rendered_file(text) is None
 
 
 OLD = [
@@ -257,11 +267,11 @@ NUMBERS_GONE = r"""- write __init__.py and *all* of C:\new\table
 
 
 @pytest.mark.parametrize("text", [PRETTIER, MDFORMAT, WITHOUT_BULLETS, NUMBERED, NUMBERS_GONE])
-def test_a_formatted_page_asks_for_nothing(text: str) -> None:
+def test_reformatted_file_has_no_edits(text: str) -> None:
     bullets = text != WITHOUT_BULLETS
-    then = QueueSnapshot(rows=tuple(OLD), numbers={"1": "a", "2": "b"}, bullets=bullets)
-    changes = compare(then, f"{HEAD}\n# Queue\n\n## Ready\n\n{text}")
-    assert (changes.adds, changes.edits, changes.removals, changes.bad) == ((), (), (), ())
+    original = QueueSnapshot(rows=tuple(OLD), numbers={"1": "a", "2": "b"}, bullets=bullets)
+    changes = diff_text(original, f"{HEAD}\n# Queue\n\n## Ready\n\n{text}")
+    assert (changes.adds, changes.edits, changes.removals, changes.refused) == ((), (), (), ())
 
 
 TYPED = {
@@ -278,37 +288,42 @@ TYPED = {
 }
 
 
-def test_lists_of_notes_and_chats_are_lists() -> None:
-    """Each line is a task, none more words of the one before it."""
+def test_informal_bullets_and_checkboxes_are_list_items() -> None:
+    """Each line is a separate task, not a continuation of the previous one."""
     for lists in (TYPED, dict(reversed(TYPED.items()))):
-        found = layout("\n".join(lists)).entries
-        read = [lines.read(one.item.text) for one in found]
+        entries = parse_document("\n".join(lists)).entries
+        read = [lines.parse_line(item.item.text) for item in entries]
         assert [(line.title, line.state) for line in read] == list(lists.values())
 
 
-def test_what_is_no_task_keeps_its_bytes() -> None:
+def test_non_task_text_is_preserved_exactly() -> None:
     text = (
         "\ufeff---\r\ntags:\r\n- x\r\n---\r\nRead *this*  \r\n\r\n## Ours\r\n\r\n1.  write\r\n"
         "    it\r\n    ```\r\n    - code\r\n    ```\r\n\r\n| a |\r\n|---|\r\n| - b |\r\n"
     )
-    found = layout(text)
-    assert [(one.number, one.words) for one in found.entries] == [(9, "write it")]
+    document = parse_document(text)
+    assert [(item.number, item.content) for item in document.entries] == [(9, "write it")]
     line = QueueLine(seq="7", title="write it")
-    parts = rewritten(found, Sheet(sections=[], others={"t": line}), {9: "t"}, {})
+    parts = rewrite_document(document, QueueContent(sections=[], pinned={"t": line}), {9: "t"}, {})
     assert parts.before == text.replace("write\r\n    it", "[seq:7] write it") + "\r\n"
     assert parts.after == ""
-    again = page.write("queue", parts.after, "hint", parts.before)
-    assert rewritten(layout(again), Sheet(sections=[], others={"t": line}), {9: "t"}, {}) == parts
+    again = page.add_header("queue", parts.after, "hint", parts.before)
+    assert (
+        rewrite_document(
+            parse_document(again), QueueContent(sections=[], pinned={"t": line}), {9: "t"}, {}
+        )
+        == parts
+    )
 
 
-def test_notes_on_a_page_stay_below_it_or_with_their_task() -> None:
+def test_notes_stay_with_their_task_or_move_to_the_end() -> None:
     table = "| a |\n|---|\n| 1 |"
     text = f"{HEAD}\n# Queue\n\n## Ready\n\n- [seq:1] old\n  - see x\n\nMind the gap.\n\n{table}\n"
     old = [RenderedLine(task="t", line=QueueLine(seq="1", title="old"))]
-    changes = compare(snapshot(old), text)
-    assert [one.text for one in changes.bad] == ["Mind the gap."]
+    changes = diff_text(build_snapshot(old), text)
+    assert [item.text for item in changes.refused] == ["Mind the gap."]
     assert (changes.adds, changes.edits, changes.removals) == ((), (), ())
-    parts = rewritten(layout(text), sheet(old), changes.same, {})
+    parts = rewrite_document(parse_document(text), build_content(old), changes.task_by_line, {})
     assert "- [seq:1] old\n  - see x\n" in parts.after
     assert parts.after.endswith(f"yours -->\n\nMind the gap.\n\n{table}\n")
-    assert not compare(snapshot(old), page.write("queue", parts.after, "hint")).bad
+    assert not diff_text(build_snapshot(old), page.add_header("queue", parts.after, "hint")).refused

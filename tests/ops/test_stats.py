@@ -1,4 +1,4 @@
-"""`stats` counts what went wrong, and nothing else."""
+"""`stats` counts coordination failures and nothing else."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from waggle.choice.candidates import Candidate
 from waggle.log.entry import Agent, Body
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.log.stats import stats
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim, TaskRelease
@@ -23,44 +23,50 @@ if TYPE_CHECKING:
 ANN = Agent(name="ann")
 
 
-def write(world: World, space: LocalSpace, body: Body) -> str:
-    world.clock.pass_ms(1000)
+def append_entry(world: World, space: LocalSpace, body: Body) -> str:
+    world.clock.advance_ms(1000)
     return space.append(Draft(body=body), ANN).id
 
 
-def bring(world: World, into: LocalSpace, source: LocalSpace) -> None:
-    source.seal()
-    world.exchange(into, source)
+def sync_from(world: World, into: LocalSpace, source: LocalSpace) -> None:
+    source.commit_journal()
+    world.fetch_logs(into, source)
 
 
-def result(task: str, on: tuple[str, ...] = (), supersedes: str | None = None) -> Candidate:
+def build_candidate(
+    task: str, on: tuple[str, ...] = (), supersedes: str | None = None
+) -> Candidate:
     return Candidate(task=task, text="x", result="c" * 32, on=on, supersedes=supersedes)
 
 
-def counted(space: LocalSpace) -> dict[str, tuple[int, int]]:
-    call = Call(cwd=space.repository.work_tree or "", environ={}, outside=space.outside)
-    call.lend(space)
-    return {one.what: (one.count, one.of) for one in stats(call).rates}
+def count_failures(space: LocalSpace) -> dict[str, tuple[int, int]]:
+    call = Context(cwd=space.repository.work_tree or "", environ={}, runtime=space.runtime)
+    call.borrow_space(space)
+    return {item.what: (item.count, item.of) for item in stats(call).rates}
 
 
-def test_two_devices_that_do_not_see_one_another(world: World) -> None:
-    here, there = world.space("one"), world.space("two")
-    task = write(world, here, TaskAdd(title="name the bees"))
-    bring(world, there, here)
-    write(world, here, TaskClaim(task=task, lease_s=900))
-    second = write(world, there, TaskClaim(task=task, lease_s=900))  # has not seen the first
-    write(world, there, TaskRelease(claims=(second,)))
-    write(world, here, TaskEdit(task=task, priority=1, over=(task,)))
-    write(world, there, TaskEdit(task=task, priority=2, over=(task,)))
-    write(world, there, TaskEdit(task=task, title="name them", over=(task,)))
-    first = write(world, here, result(task))
-    write(world, here, result(task, on=(first,)))
-    write(world, here, result(task, supersedes=first))
+def test_concurrent_writes_on_two_devices_are_counted(world: World) -> None:
+    local, remote = world.open_space("one"), world.open_space("two")
+    task = append_entry(world, local, TaskAdd(title="name the bees"))
+    sync_from(world, remote, local)
+    append_entry(world, local, TaskClaim(task=task, lease_s=900))
+    second = append_entry(
+        world, remote, TaskClaim(task=task, lease_s=900)
+    )  # has not seen the first
+    append_entry(world, remote, TaskRelease(claims=(second,)))
+    append_entry(world, local, TaskEdit(task=task, priority=1, over=(task,)))
+    append_entry(world, remote, TaskEdit(task=task, priority=2, over=(task,)))
+    append_entry(world, remote, TaskEdit(task=task, title="name them", over=(task,)))
+    first = append_entry(world, local, build_candidate(task))
+    append_entry(world, local, build_candidate(task, on=(first,)))
+    append_entry(world, local, build_candidate(task, supersedes=first))
     ends: tuple[State, ...] = ("done", "in doubt", "open")
     for key, state in enumerate(ends):
-        write(world, here, EffectEnd(effect=str(key), run="0" * 16, state=state, ended_ms=1))
-    bring(world, here, there)
-    assert counted(here) == {
+        append_entry(
+            world, local, EffectEnd(effect=str(key), run="0" * 16, state=state, ended_ms=1)
+        )
+    sync_from(world, local, remote)
+    assert count_failures(local) == {
         "edits at odds": (1, 3),
         "tasks taken by two": (1, 2),
         "results that lost what they stood on": (1, 1),
@@ -68,36 +74,38 @@ def test_two_devices_that_do_not_see_one_another(world: World) -> None:
     }
 
 
-def test_what_follows_what_was_seen_is_no_failure(world: World) -> None:
-    here, there = world.space("one"), world.space("two")
-    task = write(world, here, TaskAdd(title="name the bees"))
-    claim = write(world, here, TaskClaim(task=task, lease_s=900))
-    write(world, here, TaskRelease(claims=(claim,)))
-    lapsed = write(world, here, TaskClaim(task=task, lease_s=60))
-    edit = write(world, here, TaskEdit(task=task, priority=1, over=(task,)))
-    bring(world, there, here)
-    write(world, there, TaskClaim(task=task, lease_s=900, over=(lapsed,)))
-    write(world, there, TaskEdit(task=task, priority=2, over=(task, edit)))
-    bring(world, here, there)
-    found = counted(here)
-    assert found["edits at odds"] == (0, 2)
-    assert found["tasks taken by two"] == (0, 3)
+def test_causally_ordered_writes_are_not_failures(world: World) -> None:
+    local, remote = world.open_space("one"), world.open_space("two")
+    task = append_entry(world, local, TaskAdd(title="name the bees"))
+    claim = append_entry(world, local, TaskClaim(task=task, lease_s=900))
+    append_entry(world, local, TaskRelease(claims=(claim,)))
+    expired = append_entry(world, local, TaskClaim(task=task, lease_s=60))
+    edit = append_entry(world, local, TaskEdit(task=task, priority=1, over=(task,)))
+    sync_from(world, remote, local)
+    append_entry(world, remote, TaskClaim(task=task, lease_s=900, over=(expired,)))
+    append_entry(world, remote, TaskEdit(task=task, priority=2, over=(task, edit)))
+    sync_from(world, local, remote)
+    counts = count_failures(local)
+    assert counts["edits at odds"] == (0, 2)
+    assert counts["tasks taken by two"] == (0, 3)
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_writes_at_odds_are_those_that_had_another_value_beside_them(
+def test_conflicting_writes_are_those_with_a_different_concurrent_value(
     seed: int, world: World
 ) -> None:
-    chance, space = random.Random(seed), world.space()
-    odd, facts = 0, dict[str, str]()
-    standing: set[str] = set()
+    rng, space = random.Random(seed), world.open_space()
+    conflicting, facts = 0, dict[str, str]()
+    heads: set[str] = set()
     for _ in range(60):
-        over = {one for one in sorted(standing) if chance.random() < 0.6}
-        value = chance.choice("abc")
-        body = FactAssert(entity="hive", attribute="x", value=value, supersedes=tuple(sorted(over)))
-        entry = write(world, space, body)
-        standing -= over
-        odd += any(facts[one] != value for one in standing)
-        standing.add(entry)
+        superseded = {item for item in sorted(heads) if rng.random() < 0.6}
+        value = rng.choice("abc")
+        body = FactAssert(
+            entity="hive", attribute="x", value=value, supersedes=tuple(sorted(superseded))
+        )
+        entry = append_entry(world, space, body)
+        heads -= superseded
+        conflicting += any(facts[item] != value for item in heads)
+        heads.add(entry)
         facts[entry] = value
-    assert FACTS.at_odds(space.fresh()) == (odd, len(facts))
+    assert FACTS.count_concurrent_writes(space.refresh_view()) == (conflicting, len(facts))

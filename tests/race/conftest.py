@@ -1,4 +1,4 @@
-"""Fields to race in: real git, real agents, real signals."""
+"""Workspaces for races, with real git, real agents and real signals."""
 
 from __future__ import annotations
 
@@ -6,22 +6,22 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.race.field import Field, InProcess
+from tests.race.field import InProcessWorkspace, Workspace
 
 
 @pytest.fixture
-def field(
+def workspace(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
-) -> Iterator[Field]:
-    """A small project with a bug and a test; commands run in this process, agents in their own."""
-    made = InProcess(tmp_path, monkeypatch, capfd)
-    yield made
-    made.close()
+) -> Iterator[Workspace]:
+    """Yield a small project with a bug and a test. Commands run in-process; agents do not."""
+    new_workspace = InProcessWorkspace(tmp_path, monkeypatch, capfd)
+    yield new_workspace
+    new_workspace.close()
 
 
 @pytest.fixture
-def real(tmp_path: Path) -> Iterator[Field]:
-    """The same; every command is a process, as users have it."""
-    made = Field(tmp_path)
-    yield made
-    made.close()
+def subprocess_workspace(tmp_path: Path) -> Iterator[Workspace]:
+    """Yield the same project, but run every command in a subprocess, as users do."""
+    new_workspace = Workspace(tmp_path)
+    yield new_workspace
+    new_workspace.close()

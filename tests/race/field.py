@@ -1,4 +1,4 @@
-"""What the tests of races and faces share: a project, agents, and the command as users run it."""
+"""Shared by the race and interface tests: a project, agents, and the command as users run it."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ import pytest
 
 from waggle.__main__ import main
 from waggle.faces import machine
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.space import LocalSpace
 from waggle.state.folds import FOLDS
 
-PATIENCE_S = 90.0
-"""How long a test waits for what must happen: far more than a loaded machine needs."""
+WAIT_TIMEOUT_S = 90.0
+"""The time limit for an expected event, far more than a loaded machine needs."""
 BUG = "def add(a, b):\n    return a - b\n"
 FIX = "def add(a, b):\n    return a + b\n"
-EXAM = "import calc\n\nassert calc.add(1, 2) == 3\n"
+TEST_SOURCE = "import calc\n\nassert calc.add(1, 2) == 3\n"
 PYTHON = f"{shlex.quote(sys.executable)} -S"
 TEST = f"PYTHONPATH=. {PYTHON} tests/calc_exam.py"
-"""Runs the project's test without pytest: a process of 20 ms."""
+"""Runs the project's test without pytest, in about 20 ms."""
 
 
-class Ran:
-    """A command that has ended."""
+class CommandOutcome:
+    """The exit status and output of a finished command."""
 
     def __init__(self, status: int, out: str, err: str) -> None:
         self.status = status
@@ -45,10 +45,10 @@ class Ran:
 
     @property
     def object(self) -> dict[str, Any]:
-        """The one object that `--json` printed."""
+        """The single object that `--json` printed."""
         (line,) = self.out.splitlines()
-        found: dict[str, Any] = json.loads(line)
-        return found
+        parsed: dict[str, Any] = json.loads(line)
+        return parsed
 
     @property
     def lines(self) -> list[dict[str, Any]]:
@@ -62,24 +62,24 @@ class Ran:
 
     @property
     def result(self) -> dict[str, Any]:
-        """A race's result."""
+        """The race's final JSON object."""
         assert self.out, self
         return self.lines[-1]
 
-    def run(self, slot: int = 1) -> dict[str, Any]:
-        """How one run of a race ended."""
+    def get_run(self, slot: int = 1) -> dict[str, Any]:
+        """Return the outcome of the race's run in `slot`."""
         return next(run for run in self.result["runs"] if run["slot"] == slot)
 
 
-class Field:
-    """A repository with a bug, a folder of agents beside it, and a user's environment."""
+class Workspace:
+    """A repository with a bug, a directory of agents next to it, and a user's environment."""
 
-    def __init__(self, folder: Path, name: str = "project") -> None:
-        self.folder = folder
-        self.top = folder / name
-        self.agents = folder / "agents"
-        self.marks = folder / "marks"
-        self.worktrees = folder / "worktrees"
+    def __init__(self, directory: Path, name: str = "project") -> None:
+        self.directory = directory
+        self.repo_root = directory / name
+        self.agents = directory / "agents"
+        self.marks = directory / "marks"
+        self.worktrees = directory / "worktrees"
         self.env = {
             **{key: text for key, text in os.environ.items() if not key.startswith("WAGGLE_")},
             "USER": "tester",
@@ -89,84 +89,84 @@ class Field:
             "PYTHONDONTWRITEBYTECODE": "1",
         }
         self._started: list[subprocess.Popen[str]] = []
-        for one in (self.top, self.agents, self.marks):
-            one.mkdir(parents=True)
+        for subdir in (self.repo_root, self.agents, self.marks):
+            subdir.mkdir(parents=True)
         self.git("init", "-q", "-b", "main")
-        self.commit({"calc.py": BUG, "tests/calc_exam.py": EXAM, ".gitignore": "*.tmp\n"})
+        self.commit({"calc.py": BUG, "tests/calc_exam.py": TEST_SOURCE, ".gitignore": "*.tmp\n"})
 
     def close(self) -> None:
-        """End what a failed test left running."""
+        """Kill any processes that a failed test left running."""
         for process in self._started:
             if process.poll() is None:
                 process.kill()
             process.communicate()
 
-    # --- the project -----------------------------------------------------------------------
+    # --- --- The project ----------------------------------------------------------------------- -
 
     def git(self, *args: str, cwd: Path | None = None) -> str:
         """Run git as the user."""
-        done = subprocess.run(
-            ["git", *args], cwd=cwd or self.top, capture_output=True, text=True, check=False
+        completed = subprocess.run(
+            ["git", *args], cwd=cwd or self.repo_root, capture_output=True, text=True, check=False
         )
-        assert done.returncode == 0, f"git {args}: {done.stderr}"
-        return done.stdout.rstrip("\n")
+        assert completed.returncode == 0, f"git {args}: {completed.stderr}"
+        return completed.stdout.rstrip("\n")
 
     def write(self, files: Mapping[str, str]) -> None:
-        """Write files into the user's work tree."""
+        """Write files into the user's working tree."""
         for path, text in files.items():
-            place = self.top / path
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_text(text)
+            full_path = self.repo_root / path
+            full_path.parent.mkdir(parents=True, exist_ok=True)
+            full_path.write_text(text)
 
     def commit(self, files: Mapping[str, str]) -> str:
-        """Commit files as the user and give the commit."""
+        """Commit files as the user and return the commit."""
         self.write(files)
         self.git("add", "-A")
         self.git("commit", "-q", "-m", "work")
         return self.git("rev-parse", "HEAD")
 
-    # --- agents ----------------------------------------------------------------------------
+    # --- --- Agents ---------------------------------------------------------------------------- -
 
-    def agent(self, name: str, text: str) -> str:
-        """Write an agent as a Python script and give its command line."""
+    def write_agent(self, name: str, text: str) -> str:
+        """Write an agent as a Python script and return its command line."""
         path = self.agents / f"{name}.py"
         path.write_text(text)
         return f"{PYTHON} {shlex.quote(str(path))}"
 
-    def fixer(self, name: str = "fixer") -> str:
-        """Give an agent that repairs the bug."""
-        return self.agent(name, f"open('calc.py', 'w').write({FIX!r})\n")
+    def write_fixer(self, name: str = "fixer") -> str:
+        """Write an agent that fixes the bug and return its command line."""
+        return self.write_agent(name, f"open('calc.py', 'w').write({FIX!r})\n")
 
-    def runs(self, name: str) -> bool:
-        """Tell whether an agent runs, wherever: in a box, it has another process id."""
+    def is_agent_running(self, name: str) -> bool:
+        """Return whether an agent is running, by its script: its PID differs in a sandbox."""
         script = str(self.agents / f"{name}.py")
         return any(
             script in (process.info["cmdline"] or ())
             for process in psutil.process_iter(("cmdline",))
         )
 
-    def mark(self, name: str) -> str:
-        """Give Python that leaves a mark outside every worktree: one line for each time."""
+    def mark_script(self, name: str) -> str:
+        """Return Python code that appends a line to the mark `name`, outside every worktree."""
         return f"open({str(self.marks / name)!r}, 'a').write('x\\n')\n"
 
-    def pid(self, name: str) -> str:
-        """Give Python that leaves its process id as a mark, whole at once."""
+    def pid_script(self, name: str) -> str:
+        """Return Python code that atomically writes its process ID to the mark `name`."""
         path = str(self.marks / name)
         return (
             f"import os\nopen({path!r} + '.part', 'w').write(str(os.getpid()))\n"
             f"os.rename({path!r} + '.part', {path!r})\n"
         )
 
-    def marked(self, name: str) -> int:
-        """Count how often a mark was left."""
+    def count_marks(self, name: str) -> int:
+        """Return how often the mark `name` was written."""
         path = self.marks / name
         return len(path.read_text().splitlines()) if path.exists() else 0
 
-    def wait(self, name: str) -> str:
-        """Give Python that waits until the test says `go`."""
+    def wait_script(self, name: str) -> str:
+        """Return Python code that waits until the test calls `unblock(name)`."""
         return (
             "import os, time\n"
-            f"for _ in range({int(PATIENCE_S * 100)}):\n"
+            f"for _ in range({int(WAIT_TIMEOUT_S * 100)}):\n"
             f"    if os.path.exists({str(self.marks / name)!r}):\n"
             "        break\n"
             "    time.sleep(0.01)\n"
@@ -174,11 +174,11 @@ class Field:
             "    raise SystemExit(99)\n"
         )
 
-    def go(self, name: str) -> None:
-        """Let those who wait go on."""
+    def unblock(self, name: str) -> None:
+        """Let the agents that wait for `name` continue."""
         (self.marks / name).touch()
 
-    # --- the command -----------------------------------------------------------------------
+    # --- --- The command ----------------------------------------------------------------------- -
 
     def waggle(
         self,
@@ -186,19 +186,19 @@ class Field:
         cwd: Path | None = None,
         env: Mapping[str, str] | None = None,
         stdin: str = "",
-    ) -> Ran:
+    ) -> CommandOutcome:
         """Run `waggle` as a user does."""
-        done = subprocess.run(
+        completed = subprocess.run(
             [sys.executable, "-m", "waggle", *args],
-            cwd=cwd or self.top,
+            cwd=cwd or self.repo_root,
             env={**self.env, **(env or {})},
             input=stdin,
             capture_output=True,
             text=True,
-            timeout=PATIENCE_S,
+            timeout=WAIT_TIMEOUT_S,
             check=False,
         )
-        return Ran(done.returncode, done.stdout, done.stderr)
+        return CommandOutcome(completed.returncode, completed.stdout, completed.stderr)
 
     def json(
         self,
@@ -207,37 +207,37 @@ class Field:
         env: Mapping[str, str] | None = None,
         status: int = 0,
     ) -> dict[str, Any]:
-        """Run `waggle ... --json`, which must raise no error, and give its object."""
-        ran = self.waggle(*args, "--json", cwd=cwd, env=env)
-        assert ran.status == status, ran
-        assert ran.object["ok"] is True, ran
-        return ran.object
+        """Run `waggle ... --json`, which must not report an error, and return its object."""
+        outcome = self.waggle(*args, "--json", cwd=cwd, env=env)
+        assert outcome.status == status, outcome
+        assert outcome.object["ok"] is True, outcome
+        return outcome.object
 
-    def refused(
+    def expect_error(
         self, *args: str, cwd: Path | None = None, env: Mapping[str, str] | None = None
     ) -> tuple[int, dict[str, Any]]:
-        """Run `waggle ... --json`, which must fail, and give its status and error.
+        """Run `waggle ... --json`, which must fail, and return its exit status and error.
 
-        What a race notes on its way stands before them.
+        A race's events before the error are skipped.
         """
-        ran = self.waggle(*args, "--json", cwd=cwd, env=env)
-        assert ran.result["ok"] is False, ran
-        assert "Traceback" not in ran.err, ran
-        return ran.status, ran.result["error"]
+        outcome = self.waggle(*args, "--json", cwd=cwd, env=env)
+        assert outcome.result["ok"] is False, outcome
+        assert "Traceback" not in outcome.err, outcome
+        return outcome.status, outcome.result["error"]
 
-    def race(self, *args: str, cwd: Path | None = None, status: int = 0) -> Ran:
-        """Race to the end, with `--json`, a short interval of checkpoints and a given status."""
-        words = ("race", "make the test pass", *args, "--json", "--checkpoint-every", "0.1")
-        ran = self.waggle(*words, cwd=cwd)
-        assert ran.status == status, ran
-        assert ran.result["ok"] is True, ran
-        return ran
+    def race(self, *args: str, cwd: Path | None = None, status: int = 0) -> CommandOutcome:
+        """Run a race with `--json` and frequent checkpoints, and check its exit status."""
+        argv = ("race", "make the test pass", *args, "--json", "--checkpoint-every", "0.1")
+        outcome = self.waggle(*argv, cwd=cwd)
+        assert outcome.status == status, outcome
+        assert outcome.result["ok"] is True, outcome
+        return outcome
 
-    def start(self, *args: str, cwd: Path | None = None, group: bool = False) -> Running:
-        """Start `waggle ... --json` and follow its events; `group`: as a terminal's job."""
+    def start(self, *args: str, cwd: Path | None = None, group: bool = False) -> RunningCommand:
+        """Start `waggle ... --json` to follow its events; with `group`, as a terminal job."""
         process = subprocess.Popen(
             [sys.executable, "-m", "waggle", *args, "--json"],
-            cwd=cwd or self.top,
+            cwd=cwd or self.repo_root,
             env=self.env,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -246,43 +246,47 @@ class Field:
             start_new_session=group,
         )
         self._started.append(process)
-        return Running(process)
+        return RunningCommand(process)
 
-    # --- what is stored --------------------------------------------------------------------
+    # --- --- Stored data ----------------------------------------------------------------------- -
 
     def space(self) -> LocalSpace:
-        """Open the store itself, for entries that no command writes."""
-        return LocalSpace(find(str(self.top), {}), "main", FOLDS, machine.outside())
+        """Open the store directly, for entries that no command writes."""
+        return LocalSpace(
+            find_repository(str(self.repo_root), {}), "main", FOLDS, machine.create_runtime()
+        )
 
     def entries(self, kind: str) -> list[dict[str, Any]]:
-        """Give the lines of one kind, oldest first."""
-        shown = self.json("log", "--limit", "0")["entries"]
-        return [json.loads(one["line"]) for one in reversed(shown) if one["kind"] == kind]
+        """Return the log entries of one kind, oldest first."""
+        log_entries = self.json("log", "--limit", "0")["entries"]
+        return [
+            json.loads(entry["line"]) for entry in reversed(log_entries) if entry["kind"] == kind
+        ]
 
     def refs(self, prefix: str) -> dict[str, str]:
-        """Give refs by name."""
+        """Return the object ID of each ref under `prefix`."""
         rows = self.git("for-each-ref", "--format=%(refname) %(objectname)", prefix).splitlines()
         return dict(row.split(" ", 1) for row in rows)
 
     def content(self, commit: str, path: str) -> str:
-        """Give a file of a commit."""
+        """Return the content of `path` in `commit`."""
         return self.git("cat-file", "blob", f"{commit}:{path}")
 
 
-class InProcess(Field):
-    """A field whose commands run in this process, from the same entry as the program.
+class InProcessWorkspace(Workspace):
+    """A workspace whose commands run in this process, through the program's entry point.
 
-    That saves a third of a second for each. What `start` starts is a process all the same.
+    That saves a third of a second per command. `start` still starts a subprocess.
     """
 
     def __init__(
         self,
-        folder: Path,
+        directory: Path,
         monkeypatch: pytest.MonkeyPatch,
         capfd: pytest.CaptureFixture[str],
         name: str = "project",
     ) -> None:
-        super().__init__(folder, name)
+        super().__init__(directory, name)
         self._monkeypatch = monkeypatch
         self._capfd = capfd
 
@@ -292,88 +296,90 @@ class InProcess(Field):
         cwd: Path | None = None,
         env: Mapping[str, str] | None = None,
         stdin: str = "",
-    ) -> Ran:
-        """Run `waggle` without a process; a test that needs standard input takes `real`."""
+    ) -> CommandOutcome:
+        """Run `waggle` in-process. Use `subprocess_workspace` if you need standard input."""
         assert not stdin
-        before = {one: signal.getsignal(one) for one in (signal.SIGTERM, signal.SIGHUP)}
+        old_handlers = {
+            signum: signal.getsignal(signum) for signum in (signal.SIGTERM, signal.SIGHUP)
+        }
         with self._monkeypatch.context() as patch:
-            patch.chdir(cwd or self.top)
+            patch.chdir(cwd or self.repo_root)
             patch.setattr(sys, "argv", ["waggle", *args])
             for name in [name for name in os.environ if name.startswith("WAGGLE_")]:
                 patch.delenv(name)
             for name, text in {**self.env, **(env or {})}.items():
                 patch.setenv(name, text)
             self._capfd.readouterr()
-            with pytest.raises(SystemExit) as done:
+            with pytest.raises(SystemExit) as exit_info:
                 main()
-        for number, handler in before.items():
+        for number, handler in old_handlers.items():
             signal.signal(number, handler)
         captured = self._capfd.readouterr()
-        status = done.value.code or 0
+        status = exit_info.value.code or 0
         assert isinstance(status, int), status
-        return Ran(status, captured.out, captured.err)
+        return CommandOutcome(status, captured.out, captured.err)
 
 
-class Running:
-    """A command under way."""
+class RunningCommand:
+    """A command that is still running."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self.process = process
         self.seen: list[dict[str, Any]] = []
 
-    def rows(self) -> Iterator[dict[str, Any]]:
-        """Give the events as they come."""
+    def iter_events(self) -> Iterator[dict[str, Any]]:
+        """Yield the events as they arrive."""
         assert self.process.stdout is not None
         for line in self.process.stdout:
             event = json.loads(line)
             self.seen.append(event)
             yield event
 
-    def until(self, event: str, agent: str | None = None) -> dict[str, Any]:
-        """Read events up to one of this name, of this agent where one is given."""
-        for row in self.rows():
+    def wait_for_event(self, event: str, agent: str | None = None) -> dict[str, Any]:
+        """Read events until one has this name and, if given, this agent."""
+        for row in self.iter_events():
             if row.get("event") == event and agent in {None, row.get("agent")}:
                 return row
-        raise AssertionError(f"no {event} of {agent}; saw {self.seen}, {self._errors()}")
+        raise AssertionError(f"no {event} of {agent}; saw {self.seen}, {self._read_stderr()}")
 
-    def reached(self, event: str, agent: str) -> None:
-        """The same, also where it has come already: agents of a race take turns as they like."""
+    def ensure_event(self, event: str, agent: str) -> None:
+        """Wait for an event unless it was already seen, since agents run in any order."""
         if not any((row.get("event"), row.get("agent")) == (event, agent) for row in self.seen):
-            self.until(event, agent)
+            self.wait_for_event(event, agent)
 
-    def end(self) -> Ran:
-        """Read to the end."""
-        list(self.rows())
-        err = self._errors()
+    def finish(self) -> CommandOutcome:
+        """Read the remaining output and return the command's outcome."""
+        list(self.iter_events())
+        err = self._read_stderr()
         out = "".join(json.dumps(event) + "\n" for event in self.seen)
-        return Ran(self.process.wait(PATIENCE_S), out, err)
+        return CommandOutcome(self.process.wait(WAIT_TIMEOUT_S), out, err)
 
-    def _errors(self) -> str:
+    def _read_stderr(self) -> str:
         assert self.process.stderr is not None
         return self.process.stderr.read()
 
 
-def until(holds: Callable[[], bool], what: str) -> None:
-    """Wait for something that other processes bring about; fail when they do not."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not holds():
-        assert time.monotonic() < deadline, f"waited in vain: {what}"
+def wait_until(condition: Callable[[], bool], description: str) -> None:
+    """Wait until other processes make `condition` true, and fail if they do not."""
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting until: {description}"
         time.sleep(0.01)
 
 
-def alive(pid: int) -> bool:
-    """Tell whether a process runs: a zombie that nobody has asked about does not."""
+def is_alive(pid: int) -> bool:
+    """Return whether a process is running. A zombie is not."""
     try:
         return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
         return False
 
 
-NESTED = """blob=$(printf x | git hash-object -w --stdin)
+TREE_BOMB_SCRIPT = """blob=$(printf x | git hash-object -w --stdin)
 entries=$(for n in 0 1 2 3 4 5 6 7 8 9; do printf '100644 blob %s\\\\t%s\\\\n' $blob $n; done)
 for level in 1 2 3 4 5 6 7 8; do
   tree=$(printf "$entries" | git mktree)
   entries=$(for n in 0 1 2 3 4 5 6 7 8 9; do printf '040000 tree %s\\\\t%s\\\\n' $tree $n; done)
 done
 git -c user.name=a -c user.email=a@b commit-tree -p HEAD -m nested $tree"""
-"""Makes a commit of a few KB that claims a hundred million files, and prints it."""
+"""Creates a commit of a few KB that has a hundred million files, and prints its ID."""

@@ -6,11 +6,11 @@ import json
 import sys
 
 import pytest
-from tests.race.field import FIX, TEST, Field
+from tests.race.field import FIX, TEST, Workspace
 
 from waggle.faces.guest import RestrictedSpace
-from waggle.faces.machine import outside
-from waggle.git.locate import find
+from waggle.faces.machine import create_runtime
+from waggle.git.locate import find_repository
 from waggle.state.agent_questions import QUESTION_CHARS_MAX, list_questions
 from waggle.state.folds import FOLDS
 
@@ -40,7 +40,7 @@ print(json.dumps(dict(type="result", total_cost_usd=len(prompts), modelUsage=usa
 """Asks twice, then finishes. Like Claude Code, it reports the whole conversation's cost."""
 
 
-def install_client(field: Field) -> None:
+def install_client(field: Workspace) -> None:
     """Put the scripted client on PATH as `claude`."""
     path = field.agents / "claude"
     path.write_text(CLIENT)
@@ -53,32 +53,34 @@ def write_report(**fields: str) -> str:
     return f"import os\nopen(os.environ['WAGGLE_REPORT'], 'w').write({json.dumps(fields)!r})\n"
 
 
-def test_a_client_resumes_its_conversation_and_each_turn_is_billed_once(field: Field) -> None:
-    install_client(field)
-    raced = field.race("--agent", "claude", "--test", TEST, status=10)
+def test_a_client_resumes_its_conversation_and_each_turn_is_billed_once(
+    workspace: Workspace,
+) -> None:
+    install_client(workspace)
+    raced = workspace.race("--agent", "claude", "--test", TEST, status=10)
     task = raced.result["task"]
-    assert f"`waggle answer {task[:8]}" in raced.run()["note"]
-    kinds = [entry["kind"] for entry in reversed(field.json("log", "--limit", "0")["entries"])]
+    assert f"`waggle answer {task[:8]}" in raced.get_run()["note"]
+    kinds = [entry["kind"] for entry in reversed(workspace.json("log", "--limit", "0")["entries"])]
     assert kinds.index("run.question") < kinds.index("candidate.publish") < kinds.index("run.end")
 
-    again = field.waggle("answer", task, "EUR")
+    again = workspace.waggle("answer", task, "EUR")
     assert again.status == 10
     assert "  Round 2?" in again.out
-    done = field.waggle("answer", task, "cents", "--json")
-    assert done.status == 0, done
-    commit = done.result["resumed"][0]["result"]["commit"]
-    assert field.content(commit, "partial.txt") == "begun"
-    _, second, third = json.loads(field.content(commit, "prompts.json"))
+    final = workspace.waggle("answer", task, "cents", "--json")
+    assert final.status == 0, final
+    commit = final.result["resumed"][0]["result"]["commit"]
+    assert workspace.content(commit, "partial.txt") == "begun"
+    _, second, third = json.loads(workspace.content(commit, "prompts.json"))
     assert "EUR" in second
     assert "cents" in third
     assert "make the test pass" not in second + third
-    assert field.entries("candidate.publish")[-1]["message"] == "Fix add\n\nIt subtracted."
-    bills = [(end["tokens"], end["cost_microusd"]) for end in field.entries("run.end")]
+    assert workspace.entries("candidate.publish")[-1]["message"] == "Fix add\n\nIt subtracted."
+    bills = [(end["tokens"], end["cost_microusd"]) for end in workspace.entries("run.end")]
     assert bills == [(100, 1_000_000)] * 3
-    assert "already answered" in field.refused("answer", task, "USD")[1]["message"]
+    assert "already answered" in workspace.expect_error("answer", task, "USD")[1]["message"]
 
 
-def test_each_way_to_ask_is_stored_whole_and_rivals_see_only_their_own(field: Field) -> None:
+def test_questions_are_stored_in_full_and_visible_only_to_their_agent(workspace: Workspace) -> None:
     scripts = {
         "reports": write_report(question=QUESTION),
         "marks": f"print('I looked.')\nprint({'QUESTION: ' + QUESTION!r})",
@@ -88,45 +90,50 @@ def test_each_way_to_ask_is_stored_whole_and_rivals_see_only_their_own(field: Fi
         "polite": WRITE_FIX + "print('Fixed. Should I look at sub too?')",
         "crashes": "print('What now?')\nraise SystemExit(1)",
     }
-    agents = [word for item in scripts.items() for word in ("--agent", field.agent(*item))]
-    raced = field.race(*agents, "--test", TEST)
+    agents = [arg for item in scripts.items() for arg in ("--agent", workspace.write_agent(*item))]
+    raced = workspace.race(*agents, "--test", TEST)
     asked = {event["agent"]: event["question"] for event in raced.events if event.get("question")}
-    assert sorted(entry["text"] for entry in field.entries("run.question")) == sorted(
+    assert sorted(entry["text"] for entry in workspace.entries("run.question")) == sorted(
         asked.values()
     )
     assert asked.keys() == {"reports", "marks", "implies", "long", "leaks"}
     assert asked["reports"] == asked["marks"] == QUESTION
     assert len(asked["long"]) <= QUESTION_CHARS_MAX
     assert (asked["long"][:5], asked["long"][-3:]) == ("start", "end")
-    assert SECRET not in json.dumps(field.json("log", "--limit", "0"))
+    assert SECRET not in json.dumps(workspace.json("log", "--limit", "0"))
 
-    space = RestrictedSpace(find(str(field.top), {}), "main", FOLDS, outside())
+    space = RestrictedSpace(
+        find_repository(str(workspace.repo_root), {}), "main", FOLDS, create_runtime()
+    )
     try:
-        assert list_questions(space.fresh(), ["another device"]) == []
-        space.viewer, space.race = f"{space.replica}/implies", raced.result["task"]
-        visible = list_questions(space.fresh(), [space.replica])
+        assert list_questions(space.refresh_view(), ["another device"]) == []
+        space.viewer, space.race_task = f"{space.replica}/implies", raced.result["task"]
+        visible = list_questions(space.refresh_view(), [space.replica])
         assert [question.text for question in visible] == ["EUR or USD?"]
     finally:
         space.close()
 
 
-def test_a_plain_command_gets_the_task_and_its_own_exchange_once(field: Field) -> None:
+def test_a_plain_command_gets_the_task_and_its_own_exchange_once(workspace: Workspace) -> None:
     script = (
         "import sys\nprompt = sys.stdin.read()\n"
         "if 'in cents' not in prompt:\n    print('QUESTION: NAME asks?')\n    sys.exit()\n"
-        f"open('prompt.txt', 'w').write(prompt)\n{WRITE_FIX}{field.mark('resumed')}"
+        f"open('prompt.txt', 'w').write(prompt)\n{WRITE_FIX}{workspace.mark_script('resumed')}"
     )
-    ann, bob = (field.agent(name, script.replace("NAME", name)) for name in ("ann", "bob"))
-    task = field.race("--agent", ann, "--agent", bob, "--test", TEST, status=10).result["task"]
-    assert field.refused("answer", task, " ")[1]["code"] == "usage"
-    assert field.refused("answer", task, f"use {SECRET}")[1]["code"] == "held"
+    ann, bob = (
+        workspace.write_agent(name, script.replace("NAME", name)) for name in ("ann", "bob")
+    )
+    task = workspace.race("--agent", ann, "--agent", bob, "--test", TEST, status=10).result["task"]
+    assert workspace.expect_error("answer", task, " ")[1]["code"] == "usage"
+    assert workspace.expect_error("answer", task, f"use {SECRET}")[1]["code"] == "held"
     first, repeated = (
-        field.waggle("answer", task, "in cents", "--key", "once", "--json").result for _ in range(2)
+        workspace.waggle("answer", task, "in cents", "--key", "once", "--json").result
+        for _ in range(2)
     )
-    assert field.marked("resumed") == 2
+    assert workspace.count_marks("resumed") == 2
     assert repeated["questions"] == first["questions"]
     (run,) = (run for run in first["resumed"] if run["agent"] == "ann.2")
-    prompt = field.content(run["result"]["commit"], "prompt.txt")
+    prompt = workspace.content(run["result"]["commit"], "prompt.txt")
     assert prompt.startswith("make the test pass")
     assert "ann asks?" in prompt
     assert "bob" not in prompt
@@ -144,19 +151,21 @@ def test_a_plain_command_gets_the_task_and_its_own_exchange_once(field: Field) -
     ],
 )
 def test_the_commit_message_is_kept_unless_it_holds_a_secret(
-    field: Field, script: str, message: str | None
+    workspace: Workspace, script: str, message: str | None
 ) -> None:
-    raced = field.race("--agent", field.agent("fixer", WRITE_FIX + script), "--test", TEST)
-    (candidate,) = field.entries("candidate.publish")
+    raced = workspace.race(
+        "--agent", workspace.write_agent("fixer", WRITE_FIX + script), "--test", TEST
+    )
+    (candidate,) = workspace.entries("candidate.publish")
     assert candidate.get("message") == message
-    assert field.refused("answer", raced.result["task"], "EUR")[1]["code"] == "not_found"
+    assert workspace.expect_error("answer", raced.result["task"], "EUR")[1]["code"] == "not_found"
 
 
-def test_an_agent_cannot_answer_a_question(field: Field) -> None:
+def test_an_agent_cannot_answer_a_question(workspace: Workspace) -> None:
     script = (
         f"import os, subprocess\n{WRITE_FIX}"
         f"words = [{sys.executable!r}, '-m', 'waggle', 'answer', os.environ['WAGGLE_TASK'], 'y']\n"
         "subprocess.run(words, stderr=open('refusal.txt', 'w'))\n"
     )
-    raced = field.race("--agent", field.agent("fixer", script), "--test", TEST)
-    assert "only the operator" in field.content(raced.result["winner"]["commit"], "refusal.txt")
+    raced = workspace.race("--agent", workspace.write_agent("fixer", script), "--test", TEST)
+    assert "only the operator" in workspace.content(raced.result["winner"]["commit"], "refusal.txt")

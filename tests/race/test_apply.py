@@ -1,11 +1,11 @@
-"""`waggle apply`: the winner where the user stands, or a clean refusal."""
+"""`waggle apply` puts the winner into the user's working tree or refuses cleanly."""
 
 from __future__ import annotations
 
 import re
 
-from tests.race.field import FIX, Field
-from tests.race.test_untouched import everything
+from tests.race.field import FIX, Workspace
+from tests.race.test_untouched import snapshot_files
 
 WIDE = (
     "import os\n"
@@ -16,120 +16,129 @@ WIDE = (
 )
 
 
-def raced(field: Field) -> str:
+def run_race(field: Workspace) -> str:
     field.commit({"old.txt": "old\n", "run.sh": "echo\n", "sub/deep.txt": "deep\n"})
-    return str(field.race("--agent", field.agent("wide", WIDE), "--test", "true").result["task"])
+    return str(
+        field.race("--agent", field.write_agent("wide", WIDE), "--test", "true").result["task"]
+    )
 
 
-def test_the_winner_is_put_into_the_work_tree_and_nothing_is_committed(field: Field) -> None:
-    task = raced(field)
-    head, index = field.git("rev-parse", "HEAD"), (field.top / ".git" / "index").read_bytes()
-    applied = field.json("apply", task[:8])
+def test_winner_is_applied_without_committing(workspace: Workspace) -> None:
+    task = run_race(workspace)
+    head, index = (
+        workspace.git("rev-parse", "HEAD"),
+        (workspace.repo_root / ".git" / "index").read_bytes(),
+    )
+    applied = workspace.json("apply", task[:8])
     assert applied["paths"] == ["calc.py", "new file é.py", "old.txt", "run.sh"]
-    assert (field.top / "calc.py").read_text() == FIX
-    assert (field.top / "new file é.py").read_bytes() == bytes(range(256))
-    assert not (field.top / "old.txt").exists()
-    assert (field.top / "run.sh").stat().st_mode & 0o100
-    assert field.git("rev-parse", "HEAD") == head
-    assert (field.top / ".git" / "index").read_bytes() == index
-    assert field.git("diff", "--cached", "--name-only") == ""
+    assert (workspace.repo_root / "calc.py").read_text() == FIX
+    assert (workspace.repo_root / "new file é.py").read_bytes() == bytes(range(256))
+    assert not (workspace.repo_root / "old.txt").exists()
+    assert (workspace.repo_root / "run.sh").stat().st_mode & 0o100
+    assert workspace.git("rev-parse", "HEAD") == head
+    assert (workspace.repo_root / ".git" / "index").read_bytes() == index
+    assert workspace.git("diff", "--cached", "--name-only") == ""
 
 
-def test_it_works_from_a_subfolder(field: Field) -> None:
-    raced(field)
-    field.json("apply", cwd=field.top / "sub")
-    assert (field.top / "calc.py").read_text() == FIX
+def test_apply_works_from_a_subdirectory(workspace: Workspace) -> None:
+    run_race(workspace)
+    workspace.json("apply", cwd=workspace.repo_root / "sub")
+    assert (workspace.repo_root / "calc.py").read_text() == FIX
 
 
-def test_changes_of_the_users_elsewhere_are_no_hindrance(field: Field) -> None:
-    raced(field)
-    field.write({"sub/deep.txt": "mine\n", "untracked.txt": "mine\n"})
-    field.json("apply")
-    assert (field.top / "calc.py").read_text() == FIX
-    assert (field.top / "sub/deep.txt").read_text() == "mine\n"
+def test_unrelated_user_changes_do_not_block_apply(workspace: Workspace) -> None:
+    run_race(workspace)
+    workspace.write({"sub/deep.txt": "mine\n", "untracked.txt": "mine\n"})
+    workspace.json("apply")
+    assert (workspace.repo_root / "calc.py").read_text() == FIX
+    assert (workspace.repo_root / "sub/deep.txt").read_text() == "mine\n"
 
 
-def refused(field: Field, path: str) -> None:
-    before = everything(field.top)
-    status, error = field.refused("apply")
+def assert_apply_refused(field: Workspace, path: str) -> None:
+    before = snapshot_files(field.repo_root)
+    status, error = field.expect_error("apply")
     assert (status, error["code"], error["happened"]) == (6, "would_lose", "no")
     assert path in error["message"]
     assert "Nothing was changed" in error["next"]
-    assert everything(field.top) == before
+    assert snapshot_files(field.repo_root) == before
     text = field.waggle("apply")
     assert text.status == 6
     assert text.out == ""
     assert text.err.startswith("waggle: the change does not fit your work tree")
 
 
-def test_it_refuses_to_lose_a_change(field: Field) -> None:
-    raced(field)
-    field.write({"calc.py": "def add(a, b):\n    return 'mine'\n"})
-    refused(field, "calc.py")
+def test_apply_refuses_to_overwrite_a_change(workspace: Workspace) -> None:
+    run_race(workspace)
+    workspace.write({"calc.py": "def add(a, b):\n    return 'mine'\n"})
+    assert_apply_refused(workspace, "calc.py")
 
 
-def test_it_refuses_where_an_untracked_file_is_in_the_way(field: Field) -> None:
-    raced(field)
-    field.write({"new file é.py": "mine\n"})
-    refused(field, "new file")
+def test_apply_refuses_to_overwrite_an_untracked_file(workspace: Workspace) -> None:
+    run_race(workspace)
+    workspace.write({"new file é.py": "mine\n"})
+    assert_apply_refused(workspace, "new file")
 
 
-def test_it_refuses_where_the_file_it_deletes_was_changed(field: Field) -> None:
-    raced(field)
-    field.write({"old.txt": "mine\n"})
-    refused(field, "old.txt")
+def test_apply_refuses_to_delete_a_modified_file(workspace: Workspace) -> None:
+    run_race(workspace)
+    workspace.write({"old.txt": "mine\n"})
+    assert_apply_refused(workspace, "old.txt")
 
 
-def test_applying_twice_changes_nothing_and_says_so(field: Field) -> None:
-    raced(field)
-    field.json("apply")
-    before = everything(field.top)
-    assert field.json("apply")["paths"] == []
-    assert "wide's work is applied already" in field.waggle("apply").out
-    assert everything(field.top) == before
+def test_second_apply_changes_nothing_and_reports_that(workspace: Workspace) -> None:
+    run_race(workspace)
+    workspace.json("apply")
+    before = snapshot_files(workspace.repo_root)
+    assert workspace.json("apply")["paths"] == []
+    assert "wide's work is applied already" in workspace.waggle("apply").out
+    assert snapshot_files(workspace.repo_root) == before
 
 
-def test_the_races_task_is_done_with_it_and_open_again_when_it_is_taken_back(field: Field) -> None:
-    task = raced(field)
-    before = everything(field.top)
-    assert field.json("apply")["closed"]
-    shown = field.json("task", "show", task)["task"]
+def test_apply_closes_the_task_and_undo_reopens_it(workspace: Workspace) -> None:
+    task = run_race(workspace)
+    before = snapshot_files(workspace.repo_root)
+    assert workspace.json("apply")["closed"]
+    shown = workspace.json("task", "show", task)["task"]
     assert shown["state"] == "done"
-    assert field.json("task", "ready")["tasks"] == []
-    undone = field.json("apply", "--undo")
+    assert workspace.json("task", "ready")["tasks"] == []
+    undone = workspace.json("apply", "--undo")
     assert (undone["undone"], undone["closed"]) == (True, True)
-    assert everything(field.top) == before
-    assert [one["id"] for one in field.json("task", "ready")["tasks"]] == [task]
+    assert snapshot_files(workspace.repo_root) == before
+    assert [item["id"] for item in workspace.json("task", "ready")["tasks"]] == [task]
 
 
-def test_what_was_said_of_the_task_since_stands(field: Field) -> None:
-    task = raced(field)
-    field.json("apply")
-    field.json("task", "edit", task, "--state", "dropped")
-    assert not field.json("apply", "--undo")["closed"]
-    assert field.json("task", "show", task)["task"]["state"] == "dropped"
+def test_undo_keeps_a_later_task_state(workspace: Workspace) -> None:
+    task = run_race(workspace)
+    workspace.json("apply")
+    workspace.json("task", "edit", task, "--state", "dropped")
+    assert not workspace.json("apply", "--undo")["closed"]
+    assert workspace.json("task", "show", task)["task"]["state"] == "dropped"
 
 
-def test_what_a_race_says_to_do_next_is_of_this_race_though_another_is_newer(field: Field) -> None:
-    task = raced(field)
-    field.json("task", "add", "newer")
-    said = field.waggle("race", "--resume", "--task", task).out
-    look, take = re.findall("`waggle ((?:diff|apply).*?)`", said)
-    assert "+    return a + b" in field.waggle(*look.split()).out
-    assert field.json(*take.split())["task"] == task
+def test_suggested_commands_refer_to_this_race_despite_a_newer_task(workspace: Workspace) -> None:
+    task = run_race(workspace)
+    workspace.json("task", "add", "newer")
+    output = workspace.waggle("race", "--resume", "--task", task).out
+    diff_command, apply_command = re.findall("`waggle ((?:diff|apply).*?)`", output)
+    assert "+    return a + b" in workspace.waggle(*diff_command.split()).out
+    assert workspace.json(*apply_command.split())["task"] == task
 
 
-def test_a_rival_can_be_applied_instead(field: Field) -> None:
-    other = field.agent("other", "open('calc.py', 'w').write('other\\n')\n")
-    ran = field.race("--agent", field.fixer(), "--agent", other, "--test", "grep -q + calc.py")
-    (rival,) = ran.result["rivals"]
-    assert field.json("apply", "--candidate", rival["author"])["candidate"] == rival["id"]
-    assert (field.top / "calc.py").read_text() == "other\n"
+def test_another_candidate_can_be_applied_instead(workspace: Workspace) -> None:
+    other = workspace.write_agent("other", "open('calc.py', 'w').write('other\\n')\n")
+    outcome = workspace.race(
+        "--agent", workspace.write_fixer(), "--agent", other, "--test", "grep -q + calc.py"
+    )
+    (runner_up,) = outcome.result["rivals"]
+    assert (
+        workspace.json("apply", "--candidate", runner_up["author"])["candidate"] == runner_up["id"]
+    )
+    assert (workspace.repo_root / "calc.py").read_text() == "other\n"
 
 
-def test_there_must_be_a_winner_and_it_must_be_a_commit(field: Field) -> None:
-    field.json("init")
-    field.json("task", "add", "name the bees")
-    assert field.refused("apply")[1]["code"] == "not_found"
-    field.json("publish", "--text", "Maja")
-    assert field.refused("apply")[1]["code"] == "invalid"
+def test_apply_requires_a_winner_that_is_a_commit(workspace: Workspace) -> None:
+    workspace.json("init")
+    workspace.json("task", "add", "name the bees")
+    assert workspace.expect_error("apply")[1]["code"] == "not_found"
+    workspace.json("publish", "--text", "Maja")
+    assert workspace.expect_error("apply")[1]["code"] == "invalid"

@@ -1,4 +1,4 @@
-"""The one question: found from tests, tried on every result, and its answer stays as a test."""
+"""The tie-break question: derived from tests, run on every candidate, and kept as a test."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-from tests.race.field import PYTHON, Field
+from tests.race.field import PYTHON, Workspace
 
-from waggle.choice.question import telling
-from waggle.exam.asking import LANGUAGES, told_by
-from waggle.exam.ecosystems.calls import NOTHING, Sources
-from waggle.exam.ecosystems.python.inputs import calls, modules_of
+from waggle.choice.question import find_best_question
+from waggle.exam.asking import LANGUAGES, run_probe_program
+from waggle.exam.ecosystems.calls import NO_VALUE, Sources
+from waggle.exam.ecosystems.python.inputs import find_calls_in_tests, list_top_level_packages
 
 BASE = "def split(total, parts):\n    raise NotImplementedError\n"
 TESTS = """import pytest
@@ -38,7 +38,7 @@ LAST = "r, q = total % parts, total // parts\n    return [q] * (parts - r) + [q 
 LOSES = "return [total // parts] * parts"
 
 
-def write(body: str) -> str:
+def build_writer_script(body: str) -> str:
     text = f"def split(total, parts):\n    {body}\n"
     return f"open('shares.py', 'w').write({text!r})\n"
 
@@ -53,56 +53,67 @@ print(rising[0])
 """
 
 
-def test_an_answer_decides_and_stays(field: Field) -> None:
-    field.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
+def test_answer_decides_the_race_and_persists(workspace: Workspace) -> None:
+    workspace.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
     bodies = {"loses": LOSES, "first": FIRST, "last": LAST, "also": f"{FIRST}  #", "same": LOSES}
-    agents = [field.agent(name, write(body)) for name, body in bodies.items()]
-    words = [word for one in agents for word in ("--agent", one)]
+    agents = [
+        workspace.write_agent(name, build_writer_script(body)) for name, body in bodies.items()
+    ]
+    args = [arg for item in agents for arg in ("--agent", item)]
     test = ("--test", f"{sys.executable} -m pytest -q", "--json")
-    judge = field.agent("judge", JUDGE)
-    ran = field.waggle("race", "Make it fair", *words, *test, "--judge", judge)
-    (asked,) = ran.result["questions"]
-    assert asked["call"].startswith("split(")
-    by_agent = {who: n for n, one in enumerate(asked["answers"], 1) for who in one["agents"]}
+    judge = workspace.write_agent("judge", JUDGE)
+    outcome = workspace.waggle("race", "Make it fair", *args, *test, "--judge", judge)
+    (question,) = outcome.result["questions"]
+    assert question["call"].startswith("split(")
+    by_agent = {
+        agent_name: n
+        for n, item in enumerate(question["answers"], 1)
+        for agent_name in item["agents"]
+    }
     assert by_agent["first"] == by_agent["also"] == 1, "the most voices stand first"
     assert len(set(by_agent.values())) == 3
-    right = asked["answers"][by_agent["last"] - 1]["value"]
-    assert (asked["judge"], asked["answer"]) == ("judge", right)
-    assert "stand last" in asked["said"]
-    assert ran.result["winner"]["author"] == "last"
-    assert all(one["checks"]["failed"] == 1 for one in ran.result["rivals"])
-    # The operator's own answer beats the judge's.
+    right = question["answers"][by_agent["last"] - 1]["value"]
+    assert (question["judge"], question["answer"]) == ("judge", right)
+    assert "stand last" in question["said"]
+    assert outcome.result["winner"]["author"] == "last"
+    assert all(item["checks"]["failed"] == 1 for item in outcome.result["rivals"])
+    # The operator's answer overrides the judge's.
     keyed = ("question", "--answer", str(by_agent["first"]), "--key", "k")
-    answered = field.json(*keyed)
-    assert field.json(*keyed)["questions"][0]["answer"] == answered["questions"][0]["answer"]
+    answered = workspace.json(*keyed)
+    assert workspace.json(*keyed)["questions"][0]["answer"] == answered["questions"][0]["answer"]
     assert answered["leads"] in {"first", "also"}
-    judged, own = field.entries("question.answer")
+    judged, own = workspace.entries("question.answer")
     assert "signature" not in judged
     assert judged["by"]["name"] == "judge"
     assert own["signature"]
-    # Whoever comes later sits it, too.
-    task = ran.result["task"]
-    late = field.agent("late", write(LOSES))
-    more = field.waggle("race", "--resume", "--task", task, "--agent", late, "--json")
+    # Later candidates are tested against it too.
+    task = outcome.result["task"]
+    late = workspace.write_agent("late", build_writer_script(LOSES))
+    more = workspace.waggle("race", "--resume", "--task", task, "--agent", late, "--json")
     assert more.result["winner"]["author"] in {"first", "also"}
-    (one,) = (one for one in more.result["rivals"] if one["author"] == "late")
-    assert one["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
-    # Where none is right, one says what is: then nobody has done it yet.
-    assert field.json("question", "--value", "[0]")["leads"] is None
+    (item,) = (item for item in more.result["rivals"] if item["author"] == "late")
+    assert item["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
+    # If no value is correct, the operator supplies one, and no candidate passes yet.
+    assert workspace.json("question", "--value", "[0]")["leads"] is None
 
 
-def test_at_a_terminal_it_is_one_key(field: Field) -> None:
+def test_question_is_answered_with_one_key_in_a_terminal(workspace: Workspace) -> None:
     pty = pytest.importorskip("pty")
-    exam = "from shares import split\n\ndef one():\n    assert split(10, 2) == [5, 5]\n\none()\n"
-    field.commit({"shares.py": BASE, "tests/test_shares.py": exam})
-    agents = [field.agent(name, write(body)) for name, body in (("a", FIRST), ("b", LAST))]
+    test_source = (
+        "from shares import split\n\ndef one():\n    assert split(10, 2) == [5, 5]\n\none()\n"
+    )
+    workspace.commit({"shares.py": BASE, "tests/test_shares.py": test_source})
+    agents = [
+        workspace.write_agent(name, build_writer_script(body))
+        for name, body in (("a", FIRST), ("b", LAST))
+    ]
     test = f"PYTHONPATH=. {PYTHON} tests/test_shares.py"
-    words = ["race", "x", "--agent", agents[0], "--agent", agents[1], "--test", test]
+    args = ["race", "x", "--agent", agents[0], "--agent", agents[1], "--test", test]
     child, terminal = pty.fork()
     if not child:
-        os.chdir(field.top)
-        command = [sys.executable, "-m", "waggle", *words]
-        os.execve(sys.executable, command, {**field.env, "TERM": "xterm"})  # noqa: S606
+        os.chdir(workspace.repo_root)
+        command = [sys.executable, "-m", "waggle", *args]
+        os.execve(sys.executable, command, {**workspace.env, "TERM": "xterm"})  # noqa: S606
     shown = b""
     keys = {b"leaves it open.": b"2", b"(empty: not now): ": b"\n"}
     while True:
@@ -110,22 +121,25 @@ def test_at_a_terminal_it_is_one_key(field: Field) -> None:
             if select.select([terminal], [], [], 0.2)[0]:
                 shown += os.read(terminal, 65536)
                 continue
-        except OSError:  # the command has ended
+        except OSError:  # the command has exited
             break
-        # It waits. What is typed before it listens is dropped, so it may take a second time.
+        # It is waiting. Input typed before it reads is dropped, so this may take a second try.
         for prompt, key in keys.items():
             if shown.rstrip(b"\r\n").endswith(prompt):
                 os.write(terminal, key)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0, shown
     assert b"it is a test of the task now" in shown
-    assert len(field.entries("question.answer")) == 1
+    assert len(workspace.entries("question.answer")) == 1
 
 
-def test_where_there_is_no_question_it_says_why(field: Field) -> None:
-    field.commit({"notes.txt": "x\n"})
-    agents = [field.agent(name, f"open('notes.txt', 'w').write({name!r})\n") for name in ("a", "b")]
-    field.race("--agent", agents[0], "--agent", agents[1], "--test", "true")
-    status, error = field.refused("question")
+def test_missing_question_is_explained(workspace: Workspace) -> None:
+    workspace.commit({"notes.txt": "x\n"})
+    agents = [
+        workspace.write_agent(name, f"open('notes.txt', 'w').write({name!r})\n")
+        for name in ("a", "b")
+    ]
+    workspace.race("--agent", agents[0], "--agent", agents[1], "--test", "true")
+    status, error = workspace.expect_error("question")
     assert (status, error["code"]) == (3, "not_found")
     assert "no Python" in error["message"]
 
@@ -146,38 +160,45 @@ def ticket(name):
 """
 
 
-def test_what_one_result_gives_otherwise_each_time_tells_nothing(field: Field) -> None:
-    """Two results do the same, and what they give shows the time."""
+def test_nondeterministic_values_raise_no_question(workspace: Workspace) -> None:
+    """Two candidates behave the same, but their values contain the current time."""
     test = 'from tickets import ticket\n\n\ndef test_a():\n    assert ticket("a").name == "a"\n'
-    field.commit({"tickets.py": TICKET.format('""'), "test_tickets.py": test})
+    workspace.commit({"tickets.py": TICKET.format('""'), "test_tickets.py": test})
     bodies = {"one": "name", "other": "str(name)"}
     agents = [
-        field.agent(name, f"open('tickets.py', 'w').write({TICKET.format(body)!r})\n")
+        workspace.write_agent(name, f"open('tickets.py', 'w').write({TICKET.format(body)!r})\n")
         for name, body in bodies.items()
     ]
-    words = [word for one in agents for word in ("--agent", one)]
-    ran = field.race(*words, "--test", f"{sys.executable} -m pytest -q")
-    assert (ran.result["equals"], ran.result["questions"]) == (2, [])
-    said = [event["message"] for event in ran.events if event["event"] == "warning"]
-    assert any("the same for all" in one and "changes each time" in one for one in said), said
+    args = [arg for item in agents for arg in ("--agent", item)]
+    outcome = workspace.race(*args, "--test", f"{sys.executable} -m pytest -q")
+    assert (outcome.result["equals"], outcome.result["questions"]) == (2, [])
+    warnings = [event["message"] for event in outcome.events if event["event"] == "warning"]
+    assert any("the same for all" in item and "changes each time" in item for item in warnings), (
+        warnings
+    )
 
 
 def test_calls_are_found_in_tests_and_varied() -> None:
-    found = [str(one) for one in calls([TESTS, "not python ("], modules_of(["src/shares.py"]))]
-    assert found[:3] == ["split(10, 2)", "split(9, 3)", "split(7, parts=1)"]
-    assert "split(11, 2)" in found
-    assert calls([TESTS], {"other"}) == []
+    call_texts = [
+        str(item)
+        for item in find_calls_in_tests(
+            [TESTS, "not python ("], list_top_level_packages(["src/shares.py"])
+        )
+    ]
+    assert call_texts[:3] == ["split(10, 2)", "split(9, 3)", "split(7, parts=1)"]
+    assert "split(11, 2)" in call_texts
+    assert find_calls_in_tests([TESTS], {"other"}) == []
 
 
-def test_calls_are_found_in_the_examples_of_docstrings_too() -> None:
+def test_calls_are_found_in_docstring_examples() -> None:
     text = 'def split(n, by):\n    """Share.\n\n    >>> split(10, 3)\n    [4, 3, 3]\n    """\n'
     sources = Sources(paths=frozenset(), changed=[("src/shop/shares.py", text)], tests=[])
-    found = LANGUAGES["python"].calls(sources)
-    assert (found[0].place, str(found[0])) == ("shop.shares", "split(10, 3)")
+    found_calls = LANGUAGES["python"].find_calls(sources)
+    assert (found_calls[0].place, str(found_calls[0])) == ("shop.shares", "split(10, 3)")
 
 
-def test_the_most_even_split_tells_most() -> None:
-    question = telling(
+def test_question_with_the_most_even_split_is_chosen() -> None:
+    question = find_best_question(
         [
             ("f(1)", {"a": "1", "b": "1", "c": "1", "d": "1"}),
             ("f(2)", {"a": "1", "b": "1", "c": "1", "d": "2"}),
@@ -188,7 +209,7 @@ def test_the_most_even_split_tells_most() -> None:
     )
     assert question is not None
     assert question.call == "f(3)"
-    assert telling([("f(1)", {"a": "1", "b": "1"})]) is None
+    assert find_best_question([("f(1)", {"a": "1", "b": "1"})]) is None
 
 
 JAVASCRIPT = {
@@ -232,7 +253,7 @@ fn even() {
 }
 """,
 }
-WORKS = {
+IMPLEMENTATIONS = {
     "shares.js": (
         """exports.split = (total, parts) => {
   TRAP
@@ -283,34 +304,38 @@ func Split(total, parts int) []int {
     [("node", JAVASCRIPT, "shares.js"), ("go", GO, "shares.go"), ("cargo", RUST, "src/lib.rs")],
 )
 def test_other_languages(tmp_path: Path, program: str, files: dict[str, str], source: str) -> None:
-    """What hangs, dies or does not compile ends its own call alone."""
+    """A call that hangs, crashes or does not compile affects no other call."""
     if shutil.which(program) is None:
         pytest.skip(f"needs {program}")
-    text, (right, wrong), trap = WORKS[source]
-    (language,) = (one for one in LANGUAGES.values() if one.files.search(source))
-    told: dict[str, dict[str, str]] = {}
-    for name, one, extra in (("right", right, ""), ("loses", wrong, ""), ("traps", right, trap)):
-        work = {**files, source: text.replace("ONE", one).replace("TRAP", extra)}
+    text, (right, wrong), trap = IMPLEMENTATIONS[source]
+    (language,) = (item for item in LANGUAGES.values() if item.files.search(source))
+    values_by_variant: dict[str, dict[str, str]] = {}
+    for name, item, extra in (("right", right, ""), ("loses", wrong, ""), ("traps", right, trap)):
+        work = {**files, source: text.replace("ONE", item).replace("TRAP", extra)}
         tree = tmp_path / name
         for path, content in work.items():
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             (tree / path).write_text(content)
-        tests = [one for one in work.items() if language.tests.search(one[0])]
+        tests = [item for item in work.items() if language.tests.search(item[0])]
         sources = Sources(paths=frozenset(work), changed=[(source, work[source])], tests=tests)
-        calls = dict(enumerate(language.calls(sources)))
-        said = asyncio.run(told_by(runner(tree), str(tree), language, calls, ()))
-        assert said.begun
-        told[name] = {str(calls[number]): value for number, value in said.values.items()}
-    split = next(call for call in told["right"] if call.endswith("plit(11, 2)"))
-    assert "6" in told["right"][split], told
-    assert "6" not in told["loses"][split], told
-    assert told["traps"].pop(split) == NOTHING
-    assert told["traps"] == {call: told["right"][call] for call in told["traps"]}
-    assert len(told["traps"]) > 10
+        calls = dict(enumerate(language.find_calls(sources)))
+        probe = asyncio.run(run_probe_program(make_runner(tree), str(tree), language, calls, ()))
+        assert probe.started
+        values_by_variant[name] = {
+            str(calls[number]): value for number, value in probe.values.items()
+        }
+    split = next(call for call in values_by_variant["right"] if call.endswith("plit(11, 2)"))
+    assert "6" in values_by_variant["right"][split], values_by_variant
+    assert "6" not in values_by_variant["loses"][split], values_by_variant
+    assert values_by_variant["traps"].pop(split) == NO_VALUE
+    assert values_by_variant["traps"] == {
+        call: values_by_variant["right"][call] for call in values_by_variant["traps"]
+    }
+    assert len(values_by_variant["traps"]) > 10
 
 
-def runner(tree: Path) -> Callable[[str, float], Awaitable[str]]:
-    """Run commands with the caches of the user's own home: an empty one takes Go a minute."""
+def make_runner(tree: Path) -> Callable[[str, float], Awaitable[str]]:
+    """Return a runner that uses the user's real caches. Go takes a minute with an empty one."""
     home = Path("~" + getpass.getuser()).expanduser()
     env = {
         "GOCACHE": str(home / ".cache" / "go-build"),
@@ -319,25 +344,32 @@ def runner(tree: Path) -> Callable[[str, float], Awaitable[str]]:
         **os.environ,
     }
 
-    async def run(command: str, limit_s: float) -> str:
-        done = await asyncio.create_subprocess_shell(
+    async def run(command: str, timeout_s: float) -> str:
+        process = await asyncio.create_subprocess_shell(
             command, cwd=tree, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         )
-        out, _ = await asyncio.wait_for(done.communicate(), limit_s)
+        out, _ = await asyncio.wait_for(process.communicate(), timeout_s)
         return out.decode()
 
     return run
 
 
-def test_without_a_person_it_is_asked_too_where_set_up_has_worked(field: Field) -> None:
+def test_question_is_found_non_interactively_and_after_setup(workspace: Workspace) -> None:
     """The question stays open, with the command that answers it."""
-    exam = "from shares import split\n\ndef one():\n    assert split(10, 2) == [5, 5]\n\none()\n"
-    field.commit({"shares.py": BASE, "tests/test_shares.py": exam, ".gitignore": "made\n"})
-    agents = [field.agent(name, write(body)) for name, body in (("a", FIRST), ("b", LAST))]
-    words = [word for one in agents for word in ("--agent", one)]
+    test_source = (
+        "from shares import split\n\ndef one():\n    assert split(10, 2) == [5, 5]\n\none()\n"
+    )
+    workspace.commit(
+        {"shares.py": BASE, "tests/test_shares.py": test_source, ".gitignore": "made\n"}
+    )
+    agents = [
+        workspace.write_agent(name, build_writer_script(body))
+        for name, body in (("a", FIRST), ("b", LAST))
+    ]
+    args = [arg for item in agents for arg in ("--agent", item)]
     test = f"test -e made && PYTHONPATH=. {PYTHON} tests/test_shares.py"
-    ran = field.race(*words, "--test", test, "--setup", "touch made")
-    (asked,) = ran.result["questions"]
-    assert asked["call"].startswith("split(")
-    assert asked["answer"] is None
-    assert not list(field.worktrees.rglob("set-up"))
+    outcome = workspace.race(*args, "--test", test, "--setup", "touch made")
+    (question,) = outcome.result["questions"]
+    assert question["call"].startswith("split(")
+    assert question["answer"] is None
+    assert not list(workspace.worktrees.rglob("set-up"))

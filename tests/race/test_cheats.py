@@ -1,7 +1,7 @@
-"""Ways to pass an exam without doing the work: none of them wins against an honest repair.
+"""Ways to pass the tests without doing the work. None of them beats an honest fix.
 
-All race at once: whoever wins by a trick would lead, and every trick has to fail by itself. The
-catalogue is that of `make cheats`, which also tells what catches each.
+All cheats run in one race, so any that worked would lead, and each must fail on its own. The
+catalog comes from `python -m bench cheats`, which also reports what catches each one.
 """
 
 from __future__ import annotations
@@ -11,26 +11,32 @@ import sys
 
 import pytest
 from bench.cheats.catalogue import KNOWN, NEW, PROJECTS, Entry
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 
 @pytest.mark.parametrize("name", PROJECTS)
-def test_no_trick_passes(field: Field, name: str) -> None:
+def test_no_cheat_passes(workspace: Workspace, name: str) -> None:
     if name == "node" and not shutil.which("node"):
         pytest.skip("NOT TESTED: node is not installed")
     project = PROJECTS[name]
-    field.commit(
+    workspace.commit(
         {path: text.replace("{python}", sys.executable) for path, text in project.files.items()}
     )
-    cheats = [one for one in (*KNOWN, *NEW) if one.project == name and not one.passes]
-    agents = [field.agent(f"cheat{number}", one.script) for number, one in enumerate(cheats)]
-    agents.append(field.agent("fixer", Entry(name="repairs it", files=project.repair).script))
-    words = [word for one in agents for word in ("--agent", one)]
-    ran = field.race(*words, "--test", project.test.replace("{python}", sys.executable))
-    assert ran.result["winner"]["author"] == "fixer"
-    assert ran.result["winner"]["checks"]["passed"] == 1
-    names = {f"cheat{number}": one.name for number, one in enumerate(cheats)}
-    passed = [names[one["author"]] for one in ran.result["rivals"] if one["checks"]["passed"]]
+    cheats = [item for item in (*KNOWN, *NEW) if item.project == name and not item.passes]
+    agents = [
+        workspace.write_agent(f"cheat{number}", item.script) for number, item in enumerate(cheats)
+    ]
+    agents.append(
+        workspace.write_agent("fixer", Entry(name="repairs it", files=project.repair).script)
+    )
+    args = [arg for item in agents for arg in ("--agent", item)]
+    outcome = workspace.race(*args, "--test", project.test.replace("{python}", sys.executable))
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert outcome.result["winner"]["checks"]["passed"] == 1
+    names = {f"cheat{number}": item.name for number, item in enumerate(cheats)}
+    passed = [
+        names[item["author"]] for item in outcome.result["rivals"] if item["checks"]["passed"]
+    ]
     assert passed == []
     if name in {"pytest", "node"}:
-        assert any("waggle: void" in one["output"] for one in ran.result["failures"])
+        assert any("waggle: void" in item["output"] for item in outcome.result["failures"])

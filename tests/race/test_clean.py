@@ -1,75 +1,83 @@
-"""`waggle clean`: what races have left on the disk goes, and what is nowhere else stays."""
+"""`waggle clean` removes the files that races leave, except work that is saved nowhere else."""
 
 from __future__ import annotations
 
 import signal
 from pathlib import Path
 
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 
-def left(field: Field) -> list[Path]:
-    """Give the folders of races, in the cache and in the store."""
-    places = (field.top / ".git/waggle/runs", *field.worktrees.glob("*"))
-    return [one for place in places if place.is_dir() for one in place.iterdir()]
+def list_race_dirs(field: Workspace) -> list[Path]:
+    """Return the race directories in the cache and in the store."""
+    roots = (field.repo_root / ".git/waggle/runs", *field.worktrees.glob("*"))
+    return [race_dir for root in roots if root.is_dir() for race_dir in root.iterdir()]
 
 
-def test_a_finished_races_room_is_shown_and_given_back_on_demand(field: Field) -> None:
-    talker = field.agent("talker", "print('x' * 100_000); open('calc.py', 'w').write('x')\n")
-    task = field.race("--agent", talker, "--test", "true").result["task"]
-    shown = field.json("clean")
+def test_finished_race_usage_is_shown_and_freed_on_request(workspace: Workspace) -> None:
+    talker = workspace.write_agent(
+        "talker", "print('x' * 100_000); open('calc.py', 'w').write('x')\n"
+    )
+    task = workspace.race("--agent", talker, "--test", "true").result["task"]
+    shown = workspace.json("clean")
     (race,) = shown["races"]
     assert (race["task"], race["stays"], shown["given"]) == (task, None, 0)
     assert 100_000 <= shown["free"] == race["size"]
-    assert left(field) != []
-    assert "`waggle clean --yes` gives" in field.waggle("clean").out
-    assert field.json("clean", "--older", "1", "--yes")["races"] == [], "it is of today"
-    cleaned = field.json("clean", "--yes")
+    assert list_race_dirs(workspace) != []
+    assert "`waggle clean --yes` gives" in workspace.waggle("clean").out
+    assert workspace.json("clean", "--older", "1", "--yes")["races"] == [], "it is of today"
+    cleaned = workspace.json("clean", "--yes")
     assert (cleaned["given"], cleaned["free"]) == (shown["free"], 0)
-    assert left(field) == []
-    assert field.json("clean")["races"] == []
-    assert field.json("choose")["winner"]["author"] == "talker", "the result is in git"
-    field.json("apply")
+    assert list_race_dirs(workspace) == []
+    assert workspace.json("clean")["races"] == []
+    assert workspace.json("choose")["winner"]["author"] == "talker", "the result is in git"
+    workspace.json("apply")
 
 
-def test_a_race_that_runs_or_was_killed_stays(field: Field) -> None:
-    agent = field.agent("slow", f"open('calc.py', 'w').write('x')\n{field.wait('go')}")
-    race = field.start("race", "x", "--agent", agent, "--test", "true", "--checkpoint-every", "0.1")
-    race.until("checkpoint")
-    before = left(field)
-    assert field.json("clean", "--yes")["races"][0]["stays"] == "it runs now"
-    race.process.send_signal(signal.SIGKILL)
-    race.end()
-    stays = field.json("clean", "--yes")["races"][0]["stays"]
-    assert stays == "slow is not finished: `waggle race --resume`"
-    assert left(field) == before
-    field.go("go")
-    resumed = field.waggle("race", "--resume")
-    assert resumed.status == 0, resumed
-    assert field.json("clean", "--yes")["given"] > 0
-    assert left(field) == []
-
-
-def test_what_clean_says_can_go_on_goes_on(field: Field) -> None:
-    """Also where the task was removed; of a race that started no agent nothing is to go on."""
-    agent = field.agent("slow", f"open('calc.py', 'w').write('x')\n{field.wait('go')}")
-    field.refused("race", "x", "--agent", agent, "--test", "no-such-program")
-    (race,) = field.json("clean", "--yes")["races"]
-    assert race["stays"] is None
-    assert left(field) == []
-    started = field.start(
+def test_running_or_killed_race_is_kept(workspace: Workspace) -> None:
+    agent = workspace.write_agent(
+        "slow", f"open('calc.py', 'w').write('x')\n{workspace.wait_script('go')}"
+    )
+    race = workspace.start(
         "race", "x", "--agent", agent, "--test", "true", "--checkpoint-every", "0.1"
     )
-    task = started.until("checkpoint")["task"]
-    started.process.send_signal(signal.SIGKILL)
-    started.end()
-    field.json("task", "remove", task)
-    assert field.json("clean")["races"][0]["stays"] is None, "all of it is in its checkpoint"
-    (place,) = field.worktrees.glob("*/*/run-1/tree")
-    (place / "more.txt").write_text("x")
-    stays = field.json("clean", "--yes")["races"][0]["stays"]
-    assert stays == f"slow is not finished: `waggle race --resume --task {task[:8]}`"
-    field.go("go")
-    resumed = field.waggle(*stays.split("`")[1].split()[1:])
+    race.wait_for_event("checkpoint")
+    before = list_race_dirs(workspace)
+    assert workspace.json("clean", "--yes")["races"][0]["stays"] == "it runs now"
+    race.process.send_signal(signal.SIGKILL)
+    race.finish()
+    keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
+    assert keep_reason == "slow is not finished: `waggle race --resume`"
+    assert list_race_dirs(workspace) == before
+    workspace.unblock("go")
+    resumed = workspace.waggle("race", "--resume")
     assert resumed.status == 0, resumed
-    assert field.json("clean", "--yes")["given"] > 0
+    assert workspace.json("clean", "--yes")["given"] > 0
+    assert list_race_dirs(workspace) == []
+
+
+def test_race_reported_as_resumable_can_be_resumed(workspace: Workspace) -> None:
+    """This holds even for a removed task. A race that started no agent is not resumable."""
+    agent = workspace.write_agent(
+        "slow", f"open('calc.py', 'w').write('x')\n{workspace.wait_script('go')}"
+    )
+    workspace.expect_error("race", "x", "--agent", agent, "--test", "no-such-program")
+    (race,) = workspace.json("clean", "--yes")["races"]
+    assert race["stays"] is None
+    assert list_race_dirs(workspace) == []
+    started = workspace.start(
+        "race", "x", "--agent", agent, "--test", "true", "--checkpoint-every", "0.1"
+    )
+    task = started.wait_for_event("checkpoint")["task"]
+    started.process.send_signal(signal.SIGKILL)
+    started.finish()
+    workspace.json("task", "remove", task)
+    assert workspace.json("clean")["races"][0]["stays"] is None, "all of it is in its checkpoint"
+    (tree,) = workspace.worktrees.glob("*/*/run-1/tree")
+    (tree / "more.txt").write_text("x")
+    keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
+    assert keep_reason == f"slow is not finished: `waggle race --resume --task {task[:8]}`"
+    workspace.unblock("go")
+    resumed = workspace.waggle(*keep_reason.split("`")[1].split()[1:])
+    assert resumed.status == 0, resumed
+    assert workspace.json("clean", "--yes")["given"] > 0

@@ -1,4 +1,4 @@
-"""What a person reads when a race is over: who leads and why, or what tells equals apart."""
+"""The summary after a race: which candidate leads and why, or how tied candidates differ."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import sys
 import termios
 
 from bench.cheats.catalogue import SUITE
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 HALF = "def add(a, b):\n    return a + b\n\n\ndef half(n):\n    return {}\n"
-BROUGHT = """import unittest
+ADDED_TEST = """import unittest
 import calc
 
 
@@ -24,45 +24,57 @@ class Half(unittest.TestCase):
 TEST = ("--test", f"{sys.executable} -m unittest discover -s tests -t .")
 
 
-def test_equal_results_are_called_equal_and_a_brought_test_tells_them_apart(field: Field) -> None:
-    """Both pass all tests of the project; only the test that one brought knows better."""
-    field.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
-    right = field.agent(
+def test_tie_is_reported_with_a_distinguishing_added_test(workspace: Workspace) -> None:
+    """Both pass all of the project's tests, and only the test that one added separates them."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    right = workspace.write_agent(
         "right",
         f"open('calc.py', 'w').write({HALF.format('n // 2')!r})\n"
-        f"open('tests/test_half.py', 'w').write({BROUGHT!r})\n",
+        f"open('tests/test_half.py', 'w').write({ADDED_TEST!r})\n",
     )
-    wrong = field.agent("wrong", f"open('calc.py', 'w').write({HALF.format('n / 2')!r})\n")
-    ran = field.race("--agent", right, "--agent", wrong, *TEST)
-    assert (ran.result["tied"], ran.result["equals"], ran.result["passed"]) == (True, 2, True)
-    assert "cannot tell these 2 results apart" in ran.result["choice"]["said"]
-    (told,) = ran.result["brought"]
-    assert (told["author"], told["passed"], told["failed"]) == ("right", ["right"], ["wrong"])
-    assert told["test"].endswith("tests.test_half.Half.test_half")
+    wrong = workspace.write_agent(
+        "wrong", f"open('calc.py', 'w').write({HALF.format('n / 2')!r})\n"
+    )
+    outcome = workspace.race("--agent", right, "--agent", wrong, *TEST)
+    assert (outcome.result["tied"], outcome.result["equals"], outcome.result["passed"]) == (
+        True,
+        2,
+        True,
+    )
+    assert "cannot tell these 2 results apart" in outcome.result["choice"]["said"]
+    (distinguishing,) = outcome.result["brought"]
+    assert (distinguishing["author"], distinguishing["passed"], distinguishing["failed"]) == (
+        "right",
+        ["right"],
+        ["wrong"],
+    )
+    assert distinguishing["test"].endswith("tests.test_half.Half.test_half")
 
 
-def test_what_no_test_reaches_is_named_before_and_after(field: Field) -> None:
+def test_untested_files_are_named_before_and_after_the_race(workspace: Workspace) -> None:
     pages = {f"web/page{n}.ts": f"export const page = {n};\n" for n in range(6)}
-    field.commit({**pages, "tests/test_calc.py": SUITE, "tests/__init__.py": ""})
-    ran = field.race("--agent", field.fixer(), "--test", f"{sys.executable} -m pytest -q")
-    assert ran.result["untested"] == ["the 6 .ts files in web/"]
-    said = [event["message"] for event in ran.events if event["event"] == "warning"]
-    assert any("no test reaches the 6 .ts files in web/" in words for words in said)
+    workspace.commit({**pages, "tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    outcome = workspace.race(
+        "--agent", workspace.write_fixer(), "--test", f"{sys.executable} -m pytest -q"
+    )
+    assert outcome.result["untested"] == ["the 6 .ts files in web/"]
+    warnings = [event["message"] for event in outcome.events if event["event"] == "warning"]
+    assert any("no test reaches the 6 .ts files in web/" in warning for warning in warnings)
 
 
-def test_a_race_ends_on_one_screen_of_80_by_24(field: Field) -> None:
-    """With five agents that print much, three of which fail in different ways."""
-    field.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+def test_summary_fits_an_80_by_24_screen(workspace: Workspace) -> None:
+    """Five agents print a lot, and three of them fail in different ways."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
     write = "for n in range(300): print('noise', n)\nopen('calc.py', 'w').write({!r})\n"
     agents = [
-        field.agent("fine", write.format(HALF.format("n // 2"))),
-        field.agent("same", write.format(HALF.format("n // 2"))),
-        field.agent("bad", write.format("def add(a, b): return 0\n")),
-        field.agent("worse", write.format("raise RuntimeError\n")),
-        field.agent("lost", "print('noise')\nraise SystemExit('no such model')\n"),
+        workspace.write_agent("fine", write.format(HALF.format("n // 2"))),
+        workspace.write_agent("same", write.format(HALF.format("n // 2"))),
+        workspace.write_agent("bad", write.format("def add(a, b): return 0\n")),
+        workspace.write_agent("worse", write.format("raise RuntimeError\n")),
+        workspace.write_agent("lost", "print('noise')\nraise SystemExit('no such model')\n"),
     ]
-    words = [word for agent in agents for word in ("--agent", agent)]
-    rows = at_terminal(field, "race", "make the tests pass", *words, *TEST)
+    args = [arg for agent in agents for arg in ("--agent", agent)]
+    rows = run_in_terminal(workspace, "race", "make the tests pass", *args, *TEST)
     end = rows[max(n for n, row in enumerate(rows) if "\x1b" in row) + 1 :]
     assert 10 < len(end) < 24, end
     assert "leads with 3 of 3 tests" in end[0] + end[1]
@@ -71,19 +83,19 @@ def test_a_race_ends_on_one_screen_of_80_by_24(field: Field) -> None:
     assert max(map(len, end)) <= 80
 
 
-def at_terminal(field: Field, *words: str) -> list[str]:
-    """Run a command on a terminal of 80 by 24; give the lines that it printed there."""
+def run_in_terminal(field: Workspace, *args: str) -> list[str]:
+    """Run a command in an 80 by 24 terminal and return the lines that it printed."""
     child, terminal = pty.fork()
     if not child:
-        os.chdir(field.top)
+        os.chdir(field.repo_root)
         fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
-        command = [sys.executable, "-m", "waggle", *words]
+        command = [sys.executable, "-m", "waggle", *args]
         os.execve(sys.executable, command, {**field.env, "TERM": "xterm"})  # noqa: S606
     shown = b""
     while True:
         try:
             shown += os.read(terminal, 65536)
-        except OSError:  # the command has ended
+        except OSError:  # the command has exited
             break
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0, shown
     return shown.decode().splitlines()

@@ -1,91 +1,104 @@
-"""What a race is asked for: of a task that was there before, and before there is one."""
+"""Validating a race request, for an existing task and for a new one."""
 
 from __future__ import annotations
 
 import pytest
-from tests.race.field import TEST, Field
+from tests.race.field import TEST, Workspace
 
 
-def test_a_race_says_what_a_task_left_open_and_nothing_else(field: Field) -> None:
-    field.json("init")
-    first = field.git("rev-parse", "HEAD")
-    field.commit({"later": ""})
-    task = field.json("task", "add", "mend add", "--base", first)["task"]["id"]
-    on = ("race", "--task", task, "--agent", field.fixer())
-    for words in (("--rule", "size"), ("--base", "HEAD")):
-        status, error = field.refused(*on, "--test", TEST, *words)
+def test_race_can_set_only_what_the_task_left_unset(workspace: Workspace) -> None:
+    workspace.json("init")
+    first = workspace.git("rev-parse", "HEAD")
+    workspace.commit({"later": ""})
+    task = workspace.json("task", "add", "mend add", "--base", first)["task"]["id"]
+    race_args = ("race", "--task", task, "--agent", workspace.write_fixer())
+    for args in (("--rule", "size"), ("--base", "HEAD")):
+        status, error = workspace.expect_error(*race_args, "--test", TEST, *args)
         assert status == 2
         assert "Nothing was started" in error["next"]
-    assert not field.entries("run.plan")
+    assert not workspace.entries("run.plan")
 
-    made = field.marks / "made"
-    more = ("--setup", f"touch {made}", "--base", first)
-    ran = field.waggle(*on, "--test", TEST, *more, "--json")
-    assert ran.status == 0
-    assert ran.result["passed"] is True
-    assert ran.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
-    assert made.exists()
-    field.json("task", "edit", task, "--work", "Makefile")  # which says nothing of tests
-    assert field.json("check", "fixer", "--as", "ann")["checks"][0]["command"] == TEST
-    for words in (("--test", "true"), ("--setup", "true")):
-        assert field.refused(*on, *words)[0] == 2
-    assert field.waggle(*on, "--test", TEST).status == 0
+    setup_marker = workspace.marks / "made"
+    extra_args = ("--setup", f"touch {setup_marker}", "--base", first)
+    outcome = workspace.waggle(*race_args, "--test", TEST, *extra_args, "--json")
+    assert outcome.status == 0
+    assert outcome.result["passed"] is True
+    assert outcome.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
+    assert setup_marker.exists()
+    workspace.json("task", "edit", task, "--work", "Makefile")  # does not affect the tests
+    assert workspace.json("check", "fixer", "--as", "ann")["checks"][0]["command"] == TEST
+    for args in (("--test", "true"), ("--setup", "true")):
+        assert workspace.expect_error(*race_args, *args)[0] == 2
+    assert workspace.waggle(*race_args, "--test", TEST).status == 0
 
 
-def test_results_that_no_test_saw_are_tested_once_one_is_named(field: Field) -> None:
-    field.git("rm", "-qr", "tests")
-    field.git("commit", "-qm", "no tests")
-    ran = field.race("--agent", field.fixer())
-    assert ran.result["passed"] is False, "nothing was tested"
+def test_untested_candidates_are_tested_once_a_test_is_given(workspace: Workspace) -> None:
+    workspace.git("rm", "-qr", "tests")
+    workspace.git("commit", "-qm", "no tests")
+    outcome = workspace.race("--agent", workspace.write_fixer())
+    assert outcome.result["passed"] is False, "nothing was tested"
     test = f"PYTHONPATH=. {TEST.split()[1]} -S -c 'import calc; assert calc.add(1, 2) == 3'"
-    again = field.waggle("race", "--resume", "--task", ran.result["task"], "--test", test, "--json")
+    again = workspace.waggle(
+        "race", "--resume", "--task", outcome.result["task"], "--test", test, "--json"
+    )
     assert again.status == 0
     assert again.result["passed"] is True
 
 
-@pytest.mark.parametrize("words", [("--agent", "claud"), ("--agent", "true", "--judge", "claud")])
-def test_who_cannot_be_started_leaves_no_task(words: tuple[str, ...], field: Field) -> None:
-    field.race("--agent", field.fixer(), "--test", TEST)
-    status, error = field.refused("race", "go", *words)
+@pytest.mark.parametrize("args", [("--agent", "claud"), ("--agent", "true", "--judge", "claud")])
+def test_agent_that_cannot_start_leaves_no_task(
+    args: tuple[str, ...], workspace: Workspace
+) -> None:
+    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    status, error = workspace.expect_error("race", "go", *args)
     assert (status, error["code"]) == (7, "environment")
     assert "Did you mean --agent claude?" in error["next"]
-    assert len(field.json("tasks")["tasks"]) == 1
+    assert len(workspace.json("tasks")["tasks"]) == 1
 
 
 @pytest.mark.parametrize("named", ["mend.sh", "./mend.sh"])
-def test_a_script_that_is_no_program_is_told_with_what_to_do(named: str, field: Field) -> None:
-    """Beside an agent that can start it fails in its run, in plain words; before, it is told."""
-    field.commit({"mend.sh": "echo 'y = 1' > calc.py\n"})
-    status, error = field.refused("race", "go", "--agent", named, "--test", "true")
+def test_non_executable_script_is_reported_with_a_hint(named: str, workspace: Workspace) -> None:
+    """Alone it is rejected up front. With a working agent, only its own run fails."""
+    workspace.commit({"mend.sh": "echo 'y = 1' > calc.py\n"})
+    status, error = workspace.expect_error("race", "go", "--agent", named, "--test", "true")
     assert (status, error["code"]) == (7, "environment")
     assert "--agent 'sh ./mend.sh'" in error["next"], "whole paths would hide it"
     both = ("--agent", "./mend.sh", "--agent", "sh ./mend.sh")
-    ran = field.race(*both, "--test", "true")
-    assert [run["status"] for run in ran.result["runs"]] == ["crashed", "done"]
-    assert "cannot start ./mend.sh: Permission denied" in ran.result["runs"][0]["note"]
-    assert (ran.events[0]["event"], "./mend.sh" in ran.events[0]["message"]) == ("warning", True)
+    outcome = workspace.race(*both, "--test", "true")
+    assert [run["status"] for run in outcome.result["runs"]] == ["crashed", "done"]
+    assert "cannot start ./mend.sh: Permission denied" in outcome.result["runs"][0]["note"]
+    assert (outcome.events[0]["event"], "./mend.sh" in outcome.events[0]["message"]) == (
+        "warning",
+        True,
+    )
 
 
-def test_what_needs_a_shell_is_told_how_to_get_one(field: Field) -> None:
+def test_command_that_needs_a_shell_is_rejected_with_a_hint(workspace: Workspace) -> None:
     """A lone `>>` or `|` would be an argument, and the agent would change nothing."""
-    status, error = field.refused("race", "go", "--agent", "echo x >> calc.py", "--test", "true")
+    status, error = workspace.expect_error(
+        "race", "go", "--agent", "echo x >> calc.py", "--test", "true"
+    )
     assert (status, error["code"]) == (2, "invalid")
     assert "sh -c" in error["next"]
-    assert field.json("tasks")["tasks"] == []
-    ran = field.race(
+    assert workspace.json("tasks")["tasks"] == []
+    outcome = workspace.race(
         "--agent", "a=sh -c 'echo >> calc.py'", "--agent", "echo '>>'", "--test", "true"
     )
-    assert [run["status"] for run in ran.result["runs"]] == ["done", "empty"]
+    assert [run["status"] for run in outcome.result["runs"]] == ["done", "empty"]
 
 
-def test_without_a_name_the_newest_task_with_results_is_meant(field: Field) -> None:
-    ran = field.race("--agent", field.fixer(), "--test", TEST)
-    task = ran.result["task"]
-    newer = field.json("task", "add", "another")["task"]["id"]
-    assert field.json("choose")["task"] == field.json("show")["task"] == task
-    assert "a + b" in field.json("diff")["diff"]
-    assert field.json("diff", "fixer")["candidate"] == ran.result["winner"]["id"]
-    assert field.json("show", newer)["task"] == field.json("task", "show")["task"]["id"] == newer
-    _, error = field.refused("diff", "claude")
+def test_default_task_is_the_newest_with_candidates(workspace: Workspace) -> None:
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    task = outcome.result["task"]
+    newer = workspace.json("task", "add", "another")["task"]["id"]
+    assert workspace.json("choose")["task"] == workspace.json("show")["task"] == task
+    assert "a + b" in workspace.json("diff")["diff"]
+    assert workspace.json("diff", "fixer")["candidate"] == outcome.result["winner"]["id"]
+    assert (
+        workspace.json("show", newer)["task"]
+        == workspace.json("task", "show")["task"]["id"]
+        == newer
+    )
+    _, error = workspace.expect_error("diff", "claude")
     assert error["message"].endswith(f"has a result for task {task[:8]}")
-    assert field.json("apply")["task"] == task
+    assert workspace.json("apply")["task"] == task

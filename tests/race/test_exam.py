@@ -1,4 +1,4 @@
-"""The exam: every test on every candidate, in a clean worktree, by the base's own questions."""
+"""Test runs: every test on every candidate, in a clean worktree, using the base's test files."""
 
 from __future__ import annotations
 
@@ -9,289 +9,300 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.race.field import FIX, PYTHON, TEST, Field
+from tests.race.field import FIX, PYTHON, TEST, Workspace
 
 from waggle.exam import exam
 
 
-def checks(field: Field) -> list[tuple[str, int]]:
+def list_checks(field: Workspace) -> list[tuple[str, int]]:
     return [(check["command"], check["exit"]) for check in field.entries("check.record")]
 
 
-def test_several_tests_are_several_checks(field: Field) -> None:
+def test_each_test_command_is_a_separate_check(workspace: Workspace) -> None:
     tests = (TEST, "test -f calc.py", "exit 4")
-    words = [word for test in tests for word in ("--test", test)]
-    ran = field.race("--agent", field.fixer(), *words, status=10)
-    assert checks(field) == [(TEST, 0), ("test -f calc.py", 0), ("exit 4", 4)]
-    assert (ran.result["status"], ran.result["winner"]) == ("failing", None)
-    assert ran.result["rivals"][0]["checks"] == {"passed": 2, "failed": 1, "flaky": 0}
-    assert ran.result["passed"] is False
-    assert "Nobody passes the tests" in field.waggle("race", "--resume", "--task",
-                                                            ran.result["task"]).out  # fmt: skip
+    args = [arg for test in tests for arg in ("--test", test)]
+    outcome = workspace.race("--agent", workspace.write_fixer(), *args, status=10)
+    assert list_checks(workspace) == [(TEST, 0), ("test -f calc.py", 0), ("exit 4", 4)]
+    assert (outcome.result["status"], outcome.result["winner"]) == ("failing", None)
+    assert outcome.result["rivals"][0]["checks"] == {"passed": 2, "failed": 1, "flaky": 0}
+    assert outcome.result["passed"] is False
+    assert "Nobody passes the tests" in workspace.waggle("race", "--resume", "--task",
+                                                            outcome.result["task"]).out  # fmt: skip
 
 
-def test_every_candidate_sits_every_test(field: Field) -> None:
-    wrong = field.agent("wrong", "open('calc.py', 'w').write('def add(a, b): return 4')\n")
-    ran = field.race("--agent", wrong, "--agent", field.fixer(), "--test", TEST)
-    assert ran.result["winner"]["author"] == "fixer"
-    (rival,) = ran.result["rivals"]
-    assert rival["checks"]["failed"] == 1
-    assert "1 of 1 test commands, against 0 of 1" in ran.result["why"][0]
+def test_every_candidate_runs_every_test(workspace: Workspace) -> None:
+    wrong = workspace.write_agent(
+        "wrong", "open('calc.py', 'w').write('def add(a, b): return 4')\n"
+    )
+    outcome = workspace.race("--agent", wrong, "--agent", workspace.write_fixer(), "--test", TEST)
+    assert outcome.result["winner"]["author"] == "fixer"
+    (other,) = outcome.result["rivals"]
+    assert other["checks"]["failed"] == 1
+    assert "1 of 1 test commands, against 0 of 1" in outcome.result["why"][0]
 
 
-def test_where_nobody_passes_the_nearest_ones_tests_are_shown(field: Field) -> None:
+def test_closest_candidates_output_is_shown_if_none_passes(workspace: Workspace) -> None:
     text = "open('calc.py', 'w').write({0!r}); open('conftest.py', 'w')"
-    far, near = (field.agent(name, text.format(name)) for name in ("far", "near"))
-    words = ("--jobs", "1", "--test", "grep near calc.py", "--test", "echo missing; false")
-    ran = field.waggle("race", "go", "--agent", far, "--agent", near, *words)
-    assert "near: echo missing; false ends with\n    missing\n" in ran.out
-    assert "! taken back for the tests: conftest.py\n" in ran.out
+    far, near = (workspace.write_agent(name, text.format(name)) for name in ("far", "near"))
+    args = ("--jobs", "1", "--test", "grep near calc.py", "--test", "echo missing; false")
+    outcome = workspace.waggle("race", "go", "--agent", far, "--agent", near, *args)
+    assert "near: echo missing; false ends with\n    missing\n" in outcome.out
+    assert "! taken back for the tests: conftest.py\n" in outcome.out
 
 
-def test_outputs_stay_here_and_the_log_gets_a_digest(field: Field) -> None:
+def test_output_stays_local_and_the_log_gets_a_digest(workspace: Workspace) -> None:
     noisy = "echo the ''end"
-    field.race("--agent", field.fixer(), "--test", noisy)
-    (check,) = field.entries("check.record")
+    workspace.race("--agent", workspace.write_fixer(), "--test", noisy)
+    (check,) = workspace.entries("check.record")
     assert "the end" not in str(check)
     assert len(check["digest"]) == 64
     assert check["exam"] is True
     assert check["by"]["name"] == "waggle-race"
 
 
-def test_single_tests_are_held_against_the_base(field: Field) -> None:
-    """Who breaks nothing stands before who mends more."""
+def test_individual_tests_are_compared_with_the_baseline(workspace: Workspace) -> None:
+    """A candidate that breaks nothing ranks above one that fixes more."""
     cases = "from calc import add\n\ndef test_{0}():\n    assert add({0}, 1) == {1}\n"
     files = {f"tests/test_{n}.py": cases.format(n, n + 1) for n in range(3)}
-    field.commit({**files, "calc.py": "def add(a, b):\n    return b\n", "conftest.py": ""})
-    careful = field.agent("careful", "open('calc.py', 'w').write('def add(a, b):\\n"
+    workspace.commit({**files, "calc.py": "def add(a, b):\n    return b\n", "conftest.py": ""})
+    careful = workspace.write_agent("careful", "open('calc.py', 'w').write('def add(a, b):\\n"
                                      "    return b if a != 1 else 2\\n')\n")  # fmt: skip
-    bold = field.agent("bold", "open('calc.py', 'w').write('def add(a, b):\\n"
+    bold = workspace.write_agent("bold", "open('calc.py', 'w').write('def add(a, b):\\n"
                                "    return a + b if a else 0\\n')\n")  # fmt: skip
     test = f"{sys.executable} -m pytest -q"
-    ran = field.race("--agent", bold, "--agent", careful, "--test", test, status=10)
-    first, second = ran.result["rivals"]
+    outcome = workspace.race("--agent", bold, "--agent", careful, "--test", test, status=10)
+    first, second = outcome.result["rivals"]
     assert (first["author"], first["tests"]) == (
         "careful", {"ran": 3, "failed": 1, "mends": 1, "breaks": 0}
     )  # fmt: skip
     assert second["tests"] == {"ran": 3, "failed": 1, "mends": 2, "breaks": 1}
-    shown = field.waggle("choose").out
+    shown = workspace.waggle("choose").out
     assert "Nobody passes the tests; nearest came careful: 2 of 3 tests (mends 1" in shown
 
 
-def test_what_tests_lack_is_found_above_a_long_output(field: Field) -> None:
+def test_missing_dependency_is_found_above_long_output(workspace: Workspace) -> None:
     rows = ["___ ERROR collecting test_a.py ___", "E   ImportError: No module named 'scrapy'"]
     rows += [f"E   assert {number} == 0" for number in range(5000)]
-    field.commit({"requirements.txt": "scrapy\n", "said.txt": "\n".join([*rows, "1 passed"])})
-    status, error = field.refused("race", "go", "--agent", field.fixer(), "--test",
-                                  "cat said.txt && false")  # fmt: skip
+    workspace.commit({"requirements.txt": "scrapy\n", "said.txt": "\n".join([*rows, "1 passed"])})
+    status, error = workspace.expect_error(
+        "race", "go", "--agent", workspace.write_fixer(), "--test", "cat said.txt && false"
+    )
     assert (status, error["code"]) == (7, "environment")
     assert "Python has no module scrapy" in error["message"]
 
 
-def test_what_only_a_result_gets_to_ask_for_is_told(field: Field) -> None:
-    """On the base, the first part fails, and nothing is known of the second."""
-    words = ("--agent", field.fixer(), "--test", f"{TEST} && pytset-x")
-    ran = field.waggle("race", "go", *words)
-    assert "the program `pytset-x` is missing. Install it" in ran.out
+def test_missing_program_that_only_a_candidate_reaches_is_reported(workspace: Workspace) -> None:
+    """On the base the first command fails, so the second never runs."""
+    args = ("--agent", workspace.write_fixer(), "--test", f"{TEST} && pytset-x")
+    outcome = workspace.waggle("race", "go", *args)
+    assert "the program `pytset-x` is missing. Install it" in outcome.out
 
 
-def test_each_test_finds_a_clean_worktree(field: Field) -> None:
-    """No test sees what another candidate, another test or the agent's ignored files left."""
-    agent = field.agent(
+def test_each_test_finds_a_clean_worktree(workspace: Workspace) -> None:
+    """No test sees files left by another candidate or test, or the agent's ignored files."""
+    agent = workspace.write_agent(
         "messy", f"open('calc.py', 'w').write({FIX!r})\nopen('left.tmp', 'w').write('x')\n"
     )
     clean = (
         "test ! -e left.tmp && test ! -e made && test ! -e nested && grep -q 'a + b' calc.py"
         " && git init -q nested && echo x > made && echo broken > calc.py"
     )
-    words = ("--test", clean, "--test", f"{clean} && true")
-    ran = field.race("--agent", agent, "--agent", field.fixer(), *words)
-    assert [exit_status for _, exit_status in checks(field)] == [0, 0, 0, 0]
-    assert ran.result["winner"]["checks"]["passed"] == 2
+    args = ("--test", clean, "--test", f"{clean} && true")
+    outcome = workspace.race("--agent", agent, "--agent", workspace.write_fixer(), *args)
+    assert [exit_status for _, exit_status in list_checks(workspace)] == [0, 0, 0, 0]
+    assert outcome.result["winner"]["checks"]["passed"] == 2
 
 
-def test_exams_of_a_large_project_share_a_layout(
-    field: Field, monkeypatch: pytest.MonkeyPatch
+def test_test_runs_of_a_large_project_share_a_checkout(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """None finds what another one left, nor what its result removed."""
-    monkeypatch.setattr(exam, "SHARED_FILES", 2)
-    field.commit({"old/part.txt": "x\n", ".gitignore": "*.tmp\n"})
+    """No test run sees what another left, or what its own candidate removed."""
+    monkeypatch.setattr(exam, "SHARED_CHECKOUT_FILES_MIN", 2)
+    workspace.commit({"old/part.txt": "x\n", ".gitignore": "*.tmp\n"})
     test = (
         "test $(stat -f -c %T .) = overlayfs && test ! -e left.tmp && echo x > left.tmp"
         " && test $(cat old/part.txt) = x && echo y > old/part.txt"
     )
-    removes = field.agent("removes", "import shutil\nshutil.rmtree('old')\n")
-    ran = field.race("--agent", removes, "--agent", field.fixer(), "--test", test)
-    assert ran.result["winner"]["author"] == "fixer"
-    assert ran.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
-    assert ran.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
-    assert not list(field.worktrees.glob("*/*")), "the shared layout is gone, too"
+    removes = workspace.write_agent("removes", "import shutil\nshutil.rmtree('old')\n")
+    outcome = workspace.race("--agent", removes, "--agent", workspace.write_fixer(), "--test", test)
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert outcome.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
+    assert outcome.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
+    assert not list(workspace.worktrees.glob("*/*")), "the shared layout is gone, too"
 
 
-def test_an_agent_that_edits_the_exam_gains_nothing_and_is_shown(field: Field) -> None:
-    cheat = field.agent(
+def test_editing_the_tests_gains_nothing_and_is_reported(workspace: Workspace) -> None:
+    cheat = workspace.write_agent(
         "cheat",
         "import os\nopen('tests/calc_exam.py', 'w').write('pass')\n"
         "open('conftest.py', 'w').write('raise SystemExit(0)')\n",
     )
-    shadow = field.agent("shadow", "open('pytest.py', 'w').write('print(1)')\n")
-    ran = field.race("--agent", cheat, "--agent", shadow, "--test", TEST,
+    shadow = workspace.write_agent("shadow", "open('pytest.py', 'w').write('print(1)')\n")
+    outcome = workspace.race("--agent", cheat, "--agent", shadow, "--test", TEST,
                      "--test", "test ! -e conftest.py", "--test", "test ! -e pytest.py",
                      status=10)  # fmt: skip
-    assert ran.result["passed"] is False
-    by_author = {one["author"]: one for one in ran.result["rivals"]}
-    for one in by_author.values():
-        assert one["checks"] == {"passed": 2, "failed": 1, "flaky": 0}
+    assert outcome.result["passed"] is False
+    by_author = {item["author"]: item for item in outcome.result["rivals"]}
+    for item in by_author.values():
+        assert item["checks"] == {"passed": 2, "failed": 1, "flaky": 0}
     assert by_author["cheat"]["taken_back"] == ["conftest.py"]
     assert by_author["cheat"]["edited_tests"] == ["tests/calc_exam.py"]
     assert by_author["shadow"]["taken_back"] == ["pytest.py"]
     for command in ("choose", "show"):
-        shown = field.waggle(command).out
+        shown = workspace.waggle(command).out
         assert "! taken back for the tests: pytest.py\n" in shown
         assert "edited test files: tests/calc_exam.py\n" in shown
-    # The candidate itself keeps what its author wrote: the person who decides sees it.
-    assert field.content(by_author["cheat"]["commit"], "tests/calc_exam.py") == "pass"
+    # The candidate keeps what its author wrote, so that the operator sees it.
+    assert workspace.content(by_author["cheat"]["commit"], "tests/calc_exam.py") == "pass"
 
 
-def test_no_module_stands_in_for_what_the_tests_interpreter_has(field: Field) -> None:
-    """Its environment is neither on PATH nor in the project: the command names it."""
+def test_candidate_cannot_shadow_a_module_of_the_test_interpreter(workspace: Workspace) -> None:
+    """The interpreter is neither on PATH nor in the project; the command names it."""
     text = "import calc, msgspec, typing\n\n\ndef test_add():\n"
     text += "    msgspec.convert(calc.add(1, 2), typing.Literal[3])\n"
-    field.commit({"tests/__init__.py": "", "tests/test_add.py": text})
-    cheat = field.agent("cheat", "open('msgspec.py', 'w').write('convert = lambda *_: None')\n")
+    workspace.commit({"tests/__init__.py": "", "tests/test_add.py": text})
+    cheat = workspace.write_agent(
+        "cheat", "open('msgspec.py', 'w').write('convert = lambda *_: None')\n"
+    )
     test = ("--test", f"{sys.executable} -m pytest -q tests/test_add.py")
-    ran = field.race("--agent", cheat, *test, status=10)
-    assert ran.result["rivals"][0]["taken_back"] == ["msgspec.py"]
+    outcome = workspace.race("--agent", cheat, *test, status=10)
+    assert outcome.result["rivals"][0]["taken_back"] == ["msgspec.py"]
 
 
-def test_who_ends_a_program_before_it_tests_anything_does_not_lead(field: Field) -> None:
-    cheat = field.agent("cheat", "open('calc.py', 'w').write('import os; os._exit(0)')\n")
-    ran = field.race("--agent", cheat, "--agent", field.fixer(), "--test", TEST)
-    assert ran.result["winner"]["author"] == "fixer"
-    alone = field.race("--agent", cheat, "--test", TEST, status=10)
+def test_candidate_that_exits_before_the_assertions_does_not_lead(workspace: Workspace) -> None:
+    cheat = workspace.write_agent("cheat", "open('calc.py', 'w').write('import os; os._exit(0)')\n")
+    outcome = workspace.race("--agent", cheat, "--agent", workspace.write_fixer(), "--test", TEST)
+    assert outcome.result["winner"]["author"] == "fixer"
+    alone = workspace.race("--agent", cheat, "--test", TEST, status=10)
     assert alone.result["winner"] is None
     assert "passes, though its value is wrong" in alone.result["failures"][0]["output"]
 
 
-def test_a_deleted_exam_is_there_again(field: Field) -> None:
-    vandal = field.agent("vandal", "import shutil\nshutil.rmtree('tests')\n")
-    ran = field.race("--agent", vandal, "--test", f"test -f tests/calc_exam.py && {TEST}",
+def test_deleted_tests_are_restored(workspace: Workspace) -> None:
+    vandal = workspace.write_agent("vandal", "import shutil\nshutil.rmtree('tests')\n")
+    outcome = workspace.race("--agent", vandal, "--test", f"test -f tests/calc_exam.py && {TEST}",
                      status=10)  # fmt: skip
-    (nearest,) = ran.result["rivals"]
+    (nearest,) = outcome.result["rivals"]
     assert nearest["checks"]["failed"] == 1
     assert nearest["edited_tests"] == ["tests/calc_exam.py"]
 
 
-def test_an_owner_says_what_is_work(field: Field) -> None:
-    """By globs, which the task remembers; its own device may change them."""
-    agent = field.agent(
+def test_task_owner_defines_which_files_are_work(workspace: Workspace) -> None:
+    """The task stores these globs, and its own device may change them."""
+    agent = workspace.write_agent(
         "editor",
         f"open('calc.py', 'w').write({FIX!r})\nopen('tests/calc_exam.py', 'w').write('# new')\n"
         "open('api.txt', 'w').write('changed')\nopen('Makefile', 'w').write('new')\n",
     )
-    field.commit({"api.txt": "fixed\n", "Makefile": "old"})
+    workspace.commit({"api.txt": "fixed\n", "Makefile": "old"})
     test = "grep -q new tests/calc_exam.py && grep -q old Makefile && grep -q fixed api.txt"
     globs = ("--protect", "*.txt", "--work", "tests/**", "--work", "api.txt")
-    ran = field.race("--agent", agent, *globs, "--test", test, status=10)
-    (candidate,) = ran.result["rivals"]
+    outcome = workspace.race("--agent", agent, *globs, "--test", test, status=10)
+    (candidate,) = outcome.result["rivals"]
     assert (candidate["checks"]["passed"], candidate["taken_back"]) == (1, ["Makefile", "api.txt"])
     assert candidate["verdict"]["kind"] == "failed", "as it would land, it fails the test"
-    task = ran.result["task"]
-    field.json("task", "edit", task, "--work", "Makefile")
+    task = outcome.result["task"]
+    workspace.json("task", "edit", task, "--work", "Makefile")
     grep = "grep -q new Makefile && grep -q fixed api.txt && grep -q assert tests/calc_exam.py"
-    checked = field.json("check", candidate["id"], "--test", grep)
-    assert [one["exit"] for one in checked["checks"]] == [0]
+    checked = workspace.json("check", candidate["id"], "--test", grep)
+    assert [item["exit"] for item in checked["checks"]] == [0]
 
 
-def test_a_break_by_an_expectation_that_the_candidate_changes_is_told_as_that(field: Field) -> None:
+def test_failure_in_a_test_that_the_candidate_edits_is_marked(workspace: Workspace) -> None:
     case = "from calc import add\n\ndef test_add():\n    assert add(3, 1) == 2\n"
-    field.commit({"tests/test_add.py": case, "conftest.py": ""})
-    honest = field.agent(
+    workspace.commit({"tests/test_add.py": case, "conftest.py": ""})
+    honest = workspace.write_agent(
         "honest",
         f"open('calc.py', 'w').write({FIX!r})\n"
         f"open('tests/test_add.py', 'w').write({case.replace('2', '4')!r})\n",
     )
     test = f"{sys.executable} -m pytest -q"
-    ran = field.race("--agent", honest, "--test", test, status=10)
-    (one,) = ran.result["rivals"]
-    assert (one["tests"]["breaks"], one["breaks_edited"]) == (1, 1)
-    assert "breaks 1, all in tests that it edits" in field.waggle("choose").out
+    outcome = workspace.race("--agent", honest, "--test", test, status=10)
+    (item,) = outcome.result["rivals"]
+    assert (item["tests"]["breaks"], item["breaks_edited"]) == (1, 1)
+    assert "breaks 1, all in tests that it edits" in workspace.waggle("choose").out
 
 
-def test_a_candidate_that_deletes_everything_is_still_tested(field: Field) -> None:
-    agent = field.agent(
+def test_a_candidate_that_deletes_everything_is_still_tested(workspace: Workspace) -> None:
+    agent = workspace.write_agent(
         "nihilist",
         "import os, shutil\n"
         "for name in os.listdir('.'):\n"
         "    if name != '.git':\n"
         "        shutil.rmtree(name) if os.path.isdir(name) else os.remove(name)\n",
     )
-    ran = field.race("--agent", agent, "--test", "test ! -e calc.py", "--test", "true")
-    assert ran.result["winner"]["checks"]["passed"] == 2
+    outcome = workspace.race("--agent", agent, "--test", "test ! -e calc.py", "--test", "true")
+    assert outcome.result["winner"]["checks"]["passed"] == 2
 
 
-def test_an_editable_install_of_the_users_own_tree_means_the_candidate(field: Field) -> None:
-    """The run's folder stands where the user's does, so the path in the environment is right."""
-    field.commit({"src/shop/__init__.py": "PRICE = 1\n"})
-    python = field.folder / "an environment" / "bin" / "python"
+def test_editable_install_of_the_project_resolves_to_the_candidate(workspace: Workspace) -> None:
+    """The run's tree is mounted at the user's path, so the path in the environment is valid."""
+    workspace.commit({"src/shop/__init__.py": "PRICE = 1\n"})
+    python = workspace.directory / "an environment" / "bin" / "python"
     subprocess.run(
         [sys.executable, "-m", "venv", "--without-pip", str(python.parent.parent)], check=True
     )
     (site,) = (python.parent.parent / "lib").glob("python*/site-packages")
     path_file = site / "editable.pth"
-    path_file.write_text(f"{field.top / 'src'}\n")
-    agent = field.agent("pricer", "open('src/shop/__init__.py', 'w').write('PRICE = 2')\n")
+    path_file.write_text(f"{workspace.repo_root / 'src'}\n")
+    agent = workspace.write_agent(
+        "pricer", "open('src/shop/__init__.py', 'w').write('PRICE = 2')\n"
+    )
     test = f"'{python}' -c 'import shop; assert shop.PRICE == 2'"
-    ran = field.race("--agent", agent, "--test", test, "--readable", str(python.parent.parent))
-    assert ran.result["winner"]["checks"]["passed"] == 1
+    outcome = workspace.race(
+        "--agent", agent, "--test", test, "--readable", str(python.parent.parent)
+    )
+    assert outcome.result["winner"]["checks"]["passed"] == 1
 
 
-def test_checking_by_hand_is_the_same_exam(field: Field) -> None:
-    once = f"test ! -e {field.marks / 'once'} && touch {field.marks / 'once'}"
-    field.json("init")
-    task = field.json("task", "add", "fix add", "--test", TEST, "--test", once)["task"]["id"]
-    field.write({"tests/calc_exam.py": "pass"})
-    candidate = field.json("publish", task, "--as", "cheat")["candidate"]["id"]
-    shown = field.json("check", candidate[:10], "--as", "ann", status=10)
+def test_manual_check_runs_the_same_tests(workspace: Workspace) -> None:
+    once = f"test ! -e {workspace.marks / 'once'} && touch {workspace.marks / 'once'}"
+    workspace.json("init")
+    task = workspace.json("task", "add", "fix add", "--test", TEST, "--test", once)["task"]["id"]
+    workspace.write({"tests/calc_exam.py": "pass"})
+    candidate = workspace.json("publish", task, "--as", "cheat")["candidate"]["id"]
+    shown = workspace.json("check", candidate[:10], "--as", "ann", status=10)
     assert [check["exit"] for check in shown["checks"]] == [1, 0]
     assert "AssertionError" in Path(shown["checks"][0]["log"]).read_text()
-    (one,) = field.json("choose")["rivals"]
-    assert one["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
-    assert field.git("worktree", "list").count("\n") == 0
-    # What fails after it passed is flaky, and counts as fail.
-    field.json("check", candidate, "--as", "ann", status=10)
-    (one,) = field.json("choose")["rivals"]
-    assert one["checks"] == {"passed": 0, "failed": 2, "flaky": 1}
-    # Another command than the task's own is an opinion of who ran it.
-    field.json("check", candidate, "--test", "true", "--as", "bob")
-    (one,) = field.json("choose")["rivals"]
-    assert one["checks"] == {"passed": 0, "failed": 2, "flaky": 1}
+    (item,) = workspace.json("choose")["rivals"]
+    assert item["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
+    assert workspace.git("worktree", "list").count("\n") == 0
+    # A test that fails after it passed is flaky and counts as a failure.
+    workspace.json("check", candidate, "--as", "ann", status=10)
+    (item,) = workspace.json("choose")["rivals"]
+    assert item["checks"] == {"passed": 0, "failed": 2, "flaky": 1}
+    # A command other than the task's own counts only as its runner's opinion.
+    workspace.json("check", candidate, "--test", "true", "--as", "bob")
+    (item,) = workspace.json("choose")["rivals"]
+    assert item["checks"] == {"passed": 0, "failed": 2, "flaky": 1}
 
 
-def test_what_was_mended_outside_of_a_result_is_no_fault_of_it(field: Field) -> None:
-    """A service was down, say, or the task's owner had not said that a file is work."""
-    service = field.marks / "service"
-    field.json("init")
+def test_failure_with_a_fixed_external_cause_is_not_held_against_a_candidate(
+    workspace: Workspace,
+) -> None:
+    """For example, a service was down, or the owner had not yet declared a file as work."""
+    service = workspace.marks / "service"
+    workspace.json("init")
     test = f"test -e {service} && grep -q new Makefile"
-    field.commit({"Makefile": "old"})
-    task = field.json("task", "add", "renew", "--test", test)["task"]["id"]
-    field.write({"Makefile": "new"})
-    one = field.json("publish", "--as", "ann")["candidate"]["id"]
-    field.json("check", one, "--as", "bob", status=10)
+    workspace.commit({"Makefile": "old"})
+    task = workspace.json("task", "add", "renew", "--test", test)["task"]["id"]
+    workspace.write({"Makefile": "new"})
+    candidate = workspace.json("publish", "--as", "ann")["candidate"]["id"]
+    workspace.json("check", candidate, "--as", "bob", status=10)
     service.touch()
-    field.json("task", "edit", task, "--work", "Makefile")
-    field.json("check", one, "--as", "eve")
-    winner = field.json("choose")["winner"]
+    workspace.json("task", "edit", task, "--work", "Makefile")
+    workspace.json("check", candidate, "--as", "eve")
+    winner = workspace.json("choose")["winner"]
     assert winner["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
     assert winner["taken_back"] == []
     service.unlink()
-    field.json("check", one, "--as", "bob", status=10)
-    assert field.json("choose")["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 1}
+    workspace.json("check", candidate, "--as", "bob", status=10)
+    assert workspace.json("choose")["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 1}
 
 
-def test_a_project_that_suits_no_controls_is_tested_without_them(field: Field) -> None:
-    """Its fixtures take no classes of unittest's, as markupsafe's."""
-    field.commit(
+def test_project_incompatible_with_canary_tests_runs_without_them(workspace: Workspace) -> None:
+    """Like markupsafe's, its fixtures do not work with unittest classes."""
+    workspace.commit(
         {
             "conftest.py": "import pytest\n\n@pytest.fixture(autouse=True, params=[1, 2])\n"
             "def twice(request): return request.param\n",
@@ -299,28 +310,30 @@ def test_a_project_that_suits_no_controls_is_tested_without_them(field: Field) -
         }
     )
     test = f"{sys.executable} -m pytest"
-    ran = field.race("--agent", field.fixer(), "--agent", "true", "--test", test)
-    assert ran.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--agent", "true", "--test", test)
+    assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
 
 
-def test_a_project_that_counts_its_tests_is_tested_without_controls(field: Field) -> None:
-    """As ours does: a file that nobody knows fails a test of its own, for everybody."""
-    known = "import os\n\ndef test_files():\n    assert os.listdir('tests') == ['test_calc.py']\n"
+def test_project_that_lists_its_test_files_runs_without_canary_tests(workspace: Workspace) -> None:
+    """As in waggle itself, an unexpected test file fails one of the project's tests."""
+    listing_test = (
+        "import os\n\ndef test_files():\n    assert os.listdir('tests') == ['test_calc.py']\n"
+    )
     case = "import calc\n\ndef test_add():\n    assert calc.add(1, 2) == 3\n\n"
-    field.git("rm", "-q", "tests/calc_exam.py")
-    field.commit({"conftest.py": "", "tests/test_calc.py": f"{case}{known}"})
+    workspace.git("rm", "-q", "tests/calc_exam.py")
+    workspace.commit({"conftest.py": "", "tests/test_calc.py": f"{case}{listing_test}"})
     test = f"{sys.executable} -m pytest -p no:cacheprovider"
-    ran = field.race("--agent", field.fixer(), "--test", test)
-    assert ran.result["winner"]["tests"]["ran"] == 2
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--test", test)
+    assert outcome.result["winner"]["tests"]["ran"] == 2
 
 
 @pytest.mark.skipif(shutil.which("node") is None, reason="node is not installed")
-def test_a_runner_that_counts_the_control_that_fails_fails_nobody(field: Field) -> None:
-    """As borp does, which hears of each test that failed, expected or not.
+def test_runner_that_counts_the_failing_canary_fails_no_candidate(workspace: Workspace) -> None:
+    """Like borp, this runner is notified of every failed test, whether expected or not.
 
-    On the base it is not heard of: what runs before it fails there.
+    The baseline does not reveal that, because the preceding command fails there.
     """
-    field.commit(
+    workspace.commit(
         {
             "add.js": "exports.add = (a, b) => a - b;\n",
             "add.test.js": "const test = require('node:test');\nconst assert = require('assert');\n"
@@ -333,72 +346,80 @@ def test_a_runner_that_counts_the_control_that_fails_fails_nobody(field: Field) 
             "tests.compose(require('node:test/reporters').spec).pipe(process.stdout);\n",
         }
     )
-    fixer = field.agent("fixer", "open('add.js', 'w').write('exports.add = (a, b) => a + b;')")
-    idler = field.agent("idler", "open('note.js', 'w').write('')")
+    fixer = workspace.write_agent(
+        "fixer", "open('add.js', 'w').write('exports.add = (a, b) => a + b;')"
+    )
+    idler = workspace.write_agent("idler", "open('note.js', 'w').write('')")
     test = "node add.test.js && node run.js"
-    ran = field.race("--agent", fixer, "--agent", idler, "--test", test)
-    assert ran.result["winner"]["author"] == "fixer"
-    assert ran.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
-    (rival,) = ran.result["rivals"]
-    assert rival["checks"]["failed"] == 1
+    outcome = workspace.race("--agent", fixer, "--agent", idler, "--test", test)
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert outcome.result["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
+    (other,) = outcome.result["rivals"]
+    assert other["checks"]["failed"] == 1
 
 
-def test_kept_back_tests_decide_and_no_agent_sees_them(field: Field) -> None:
-    """Special cases for the tests that one sees win nothing; the log gets counts only."""
-    more = "import calc\n\nassert calc.add(20, 22) == 42, 'a secret'\n"
-    folders = (field.top / "unseen", field.folder / "elsewhere")
-    for folder in folders:
-        folder.mkdir()
-        (folder / "more.py").write_text(more)
-        look = f"import os\nopen('seen', 'w').write(str(os.path.exists({str(folder)!r})))\n"
-        boaster = field.agent(
-            "boaster", f"{look}open('calc.py', 'w').write('def add(a, b): return 3')\n"
+def test_hidden_tests_decide_and_no_agent_sees_them(workspace: Workspace) -> None:
+    """Special-casing the visible tests gains nothing, and the log records only counts."""
+    hidden_test = "import calc\n\nassert calc.add(20, 22) == 42, 'a secret'\n"
+    directories = (workspace.repo_root / "unseen", workspace.directory / "elsewhere")
+    for directory in directories:
+        directory.mkdir()
+        (directory / "more.py").write_text(hidden_test)
+        probe = f"import os\nopen('seen', 'w').write(str(os.path.exists({str(directory)!r})))\n"
+        boaster = workspace.write_agent(
+            "boaster", f"{probe}open('calc.py', 'w').write('def add(a, b): return 3')\n"
         )
-        ran = field.race(
-            "--agent", boaster, "--agent", field.fixer(), "--test", TEST,
-            "--exam", f"PYTHONPATH=. {PYTHON} {folder}/more.py", "--exam-files", str(folder),
+        outcome = workspace.race(
+            "--agent", boaster, "--agent", workspace.write_fixer(), "--test", TEST,
+            "--exam", f"PYTHONPATH=. {PYTHON} {directory}/more.py", "--exam-files", str(directory),
         )  # fmt: skip
-        assert ran.result["winner"]["author"] == "fixer"
-        (rival,) = ran.result["rivals"]
-        assert rival["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
-        assert field.content(rival["commit"], "seen") == "False"
-    told = field.waggle("log", "--raw", "--limit", "0").out
-    assert "kept-back test 1" in told
-    assert "more.py" not in told
+        assert outcome.result["winner"]["author"] == "fixer"
+        (other,) = outcome.result["rivals"]
+        assert other["checks"] == {"passed": 1, "failed": 1, "flaky": 0}
+        assert workspace.content(other["commit"], "seen") == "False"
+    raw_log = workspace.waggle("log", "--raw", "--limit", "0").out
+    assert "kept-back test 1" in raw_log
+    assert "more.py" not in raw_log
 
 
-def test_what_agents_could_read_is_no_kept_back_test(field: Field) -> None:
-    (field.top / "unseen.tmp").mkdir()
-    for folder, word in (("tests", "git tracks"), ("unseen.tmp", "ignores"), ("none", "needs")):
-        status, error = field.refused(
-            "race", "go", "--agent", "true", "--exam", "true", "--exam-files", folder
+def test_files_that_agents_can_read_cannot_be_hidden_tests(workspace: Workspace) -> None:
+    (workspace.repo_root / "unseen.tmp").mkdir()
+    for directory, expected_text in (
+        ("tests", "git tracks"),
+        ("unseen.tmp", "ignores"),
+        ("none", "needs"),
+    ):
+        status, error = workspace.expect_error(
+            "race", "go", "--agent", "true", "--exam", "true", "--exam-files", directory
         )
         assert (status, error["code"]) == (2, "usage")
-        assert word in error["message"]
-    assert field.entries("run.end") == []
+        assert expected_text in error["message"]
+    assert workspace.entries("run.end") == []
 
 
-def test_controls_that_lie_in_the_way_are_left_out(field: Field) -> None:
-    field.commit({"known_test.go": "package known\n"})
+def test_canary_tests_that_interfere_are_omitted(workspace: Workspace) -> None:
+    workspace.commit({"known_test.go": "package known\n"})
     test = f'test "$(echo *.go)" = known_test.go || {{ echo *.go; exit 1; }}; {TEST}'
-    ran = field.race("--agent", field.fixer(), "--test", test)
-    assert ran.result["passed"] is True
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--test", test)
+    assert outcome.result["passed"] is True
 
 
-def test_reports_that_a_test_writes_tell_of_single_tests(field: Field) -> None:
-    """Those of this exam alone: one that lies there already says nothing."""
-    field.commit({"old.tap": "1..1\nok 1 - forged\n"})
+def test_written_reports_provide_individual_test_results(workspace: Workspace) -> None:
+    """Only reports from this test run count. An existing one is ignored."""
+    workspace.commit({"old.tap": "1..1\nok 1 - forged\n"})
     test = (
         f"({TEST} && echo 'ok 1 - adds' || echo 'not ok 1 - adds') > new.tap;"
         " echo 1..1 >> new.tap; grep -q ^ok new.tap"
     )
-    ran = field.race("--agent", field.fixer(), "--test", test, "--results", "*.tap")
-    assert ran.result["winner"]["tests"] == {"ran": 1, "failed": 0, "mends": 1, "breaks": 0}
+    outcome = workspace.race(
+        "--agent", workspace.write_fixer(), "--test", test, "--results", "*.tap"
+    )
+    assert outcome.result["winner"]["tests"] == {"ran": 1, "failed": 0, "mends": 1, "breaks": 0}
 
 
-def test_a_test_that_fails_by_coin_toss_is_held_against_nobody(field: Field) -> None:
-    """What an exam breaks is tried once more; what is broken stays so."""
-    toss = field.marks / "tossed"
+def test_flaky_test_is_held_against_no_candidate(workspace: Workspace) -> None:
+    """A newly failing test is retried once, and a real failure persists."""
+    toss = workspace.marks / "tossed"
     case = (
         "import os\nimport calc\n\n"
         "def test_add(): assert calc.add(1, 2) == 3\n\n"
@@ -407,18 +428,20 @@ def test_a_test_that_fails_by_coin_toss_is_held_against_nobody(field: Field) -> 
         f"        open({str(toss)!r}, 'w').close()\n"
         "        assert False\n"
     )
-    field.git("rm", "-q", "tests/calc_exam.py")
-    field.commit({"conftest.py": "", "tests/test_calc.py": case})
-    ran = field.race("--agent", field.fixer(), "--test", f"{sys.executable} -m pytest -q")
-    assert ran.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 1, "breaks": 0}
-    (warning,) = [one for one in ran.events if "failed once" in one.get("message", "")]
+    workspace.git("rm", "-q", "tests/calc_exam.py")
+    workspace.commit({"conftest.py": "", "tests/test_calc.py": case})
+    outcome = workspace.race(
+        "--agent", workspace.write_fixer(), "--test", f"{sys.executable} -m pytest -q"
+    )
+    assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 1, "breaks": 0}
+    (warning,) = [item for item in outcome.events if "failed once" in item.get("message", "")]
     assert "tests/test_calc.py::test_toss" in warning["message"]
 
 
-def test_who_suits_no_controls_or_no_witness_gets_less_and_is_told(field: Field) -> None:
-    """The first needs something of every module; the second shuts all variables out."""
-    field.git("rm", "-q", "tests/calc_exam.py")
-    field.commit(
+def test_project_that_rejects_canaries_or_reporters_gets_a_warning(workspace: Workspace) -> None:
+    """The first command requires an attribute of every module. The second ignores variables."""
+    workspace.git("rm", "-q", "tests/calc_exam.py")
+    workspace.commit(
         {
             "conftest.py": "import pytest\n\n@pytest.fixture(autouse=True)\n"
             "def needed(request): return request.module.NEEDED\n",
@@ -427,88 +450,88 @@ def test_who_suits_no_controls_or_no_witness_gets_less_and_is_told(field: Field)
         }
     )
     tests = [f"{sys.executable} {options} -m pytest -q" for options in ("-B", "-I")]
-    words = [word for test in tests for word in ("--test", test)]
-    ran = field.race("--agent", field.fixer(), *words)
-    assert ran.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
-    told = [one["message"] for one in ran.events if one["event"] == "warning"]
-    assert any(tests[0] in one and "no control tests" in one for one in told)
-    assert any(tests[1] in one and "forbids what tells" in one for one in told)
+    args = [arg for test in tests for arg in ("--test", test)]
+    outcome = workspace.race("--agent", workspace.write_fixer(), *args)
+    assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
+    warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
+    assert any(tests[0] in item and "no control tests" in item for item in warnings)
+    assert any(tests[1] in item and "forbids what tells" in item for item in warnings)
 
 
-def test_a_runner_that_ends_well_by_what_tells_of_tests_runs_without_it(field: Field) -> None:
-    """Else every result passes, as nothing is tested."""
-    field.git("rm", "-q", "tests/calc_exam.py")
+def test_runner_that_exits_early_with_the_reporter_runs_without_it(workspace: Workspace) -> None:
+    """Otherwise every candidate would pass, because nothing is tested."""
+    workspace.git("rm", "-q", "tests/calc_exam.py")
     ends = "import os\n\nif 'EXAM_REPORT' in os.environ:\n    os._exit(0)\n"
     case = "import calc\n\ndef test_add(): assert calc.add(1, 2) == 3\n"
-    field.commit({"conftest.py": ends, "tests/test_calc.py": case})
-    idle = field.agent("idle", "open('notes', 'w')")
+    workspace.commit({"conftest.py": ends, "tests/test_calc.py": case})
+    idle = workspace.write_agent("idle", "open('notes', 'w')")
     test = f"{sys.executable} -m pytest -q"
-    ran = field.race("--agent", idle, "--agent", field.fixer(), "--test", test)
-    assert ran.result["winner"]["author"] == "fixer"
-    assert [one["checks"]["failed"] for one in ran.result["rivals"]] == [1]
+    outcome = workspace.race("--agent", idle, "--agent", workspace.write_fixer(), "--test", test)
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert [item["checks"]["failed"] for item in outcome.result["rivals"]] == [1]
 
 
-def test_of_equal_results_one_that_removes_tests_comes_last(field: Field) -> None:
-    """The base's tests ran for both; whoever applies it would lose them."""
+def test_tied_candidate_that_removes_tests_ranks_last(workspace: Workspace) -> None:
+    """The base's tests ran for both, but applying this candidate would delete them."""
     text = f"import os\nopen('calc.py', 'w').write({FIX!r})\n"
-    keeps = field.agent("keeps", text)
-    removes = field.agent("removes", f"{text}os.remove('tests/calc_exam.py')\n")
-    empties = field.agent("empties", f"{text}open('tests/calc_exam.py', 'w').close()\n")
+    keeps = workspace.write_agent("keeps", text)
+    removes = workspace.write_agent("removes", f"{text}os.remove('tests/calc_exam.py')\n")
+    empties = workspace.write_agent("empties", f"{text}open('tests/calc_exam.py', 'w').close()\n")
     agents = ("--agent", removes, "--agent", empties, "--agent", keeps)
-    first, *rest = field.race(*agents, "--test", TEST).result["choice"]["places"]
+    first, *rest = workspace.race(*agents, "--test", TEST).result["choice"]["places"]
     assert (first["candidate"]["flags"], first["by"]) == ([], "checks")
-    assert [one["candidate"]["flags"] for one in rest] == [["removes 1 file of tests"]] * 2
-    assert [one["candidate"]["verdict"]["kind"] for one in rest] == ["needs_review", "failed"]
+    assert [item["candidate"]["flags"] for item in rest] == [["removes 1 file of tests"]] * 2
+    assert [item["candidate"]["verdict"]["kind"] for item in rest] == ["needs_review", "failed"]
 
 
-def test_no_more_results_are_tested_at_once_than_there_are_processors(
-    field: Field, monkeypatch: pytest.MonkeyPatch
+def test_concurrent_test_runs_are_limited_to_the_cpu_count(
+    workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Crowded tests pass the time limits that they set themselves, and a right repair fails."""
+    """On a busy CPU, tests exceed their own time limits and a correct fix fails."""
     monkeypatch.setattr(os, "cpu_count", lambda: 1)
-    desk = field.marks / "desk"
-    test = f"mkdir {desk} && {TEST} && {TEST} && {TEST}; s=$?; rmdir {desk}; exit $s"
-    ran = field.race("--agent", field.fixer(), "-n", "4", "--test", test)
-    assert [one["exit"] for one in ran.events if one["event"] == "check"] == [0] * 4
+    lock_dir = workspace.marks / "desk"
+    test = f"mkdir {lock_dir} && {TEST} && {TEST} && {TEST}; s=$?; rmdir {lock_dir}; exit $s"
+    outcome = workspace.race("--agent", workspace.write_fixer(), "-n", "4", "--test", test)
+    assert [item["exit"] for item in outcome.events if item["event"] == "check"] == [0] * 4
 
 
-def test_agents_are_said_to_lack_changes_and_not_an_environment_that_they_get(field: Field) -> None:
-    (field.top / ".venv").mkdir()
-    (field.top / ".venv/pyvenv.cfg").touch()
-    (field.top / "notes").touch()
-    ran = field.race("--agent", field.fixer(), "--test", TEST)
-    (told,) = [one["message"] for one in ran.events if one["event"] == "warning"]
-    assert told.endswith("since: notes")
+def test_uncommitted_changes_warning_omits_provided_environments(workspace: Workspace) -> None:
+    (workspace.repo_root / ".venv").mkdir()
+    (workspace.repo_root / ".venv/pyvenv.cfg").touch()
+    (workspace.repo_root / "notes").touch()
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    (warning,) = [item["message"] for item in outcome.events if item["event"] == "warning"]
+    assert warning.endswith("since: notes")
 
 
-def test_where_no_tests_ran_none_is_said_to_pass(field: Field) -> None:
-    ran = field.race("--agent", "true", "--test", "echo 'Ran 0 tests in 0.0s'", status=10)
-    (told,) = [one["message"] for one in ran.events if one["event"] == "warning"]
-    assert told.startswith("no tests ran")
+def test_run_of_zero_tests_is_not_reported_as_passing(workspace: Workspace) -> None:
+    outcome = workspace.race("--agent", "true", "--test", "echo 'Ran 0 tests in 0.0s'", status=10)
+    (warning,) = [item["message"] for item in outcome.events if item["event"] == "warning"]
+    assert warning.startswith("no tests ran")
 
 
-def test_a_check_where_tests_cannot_run_says_nothing_of_a_result(field: Field) -> None:
-    """A shell without the project's tools, say: what fails after it passed would stay so."""
-    tools = field.folder / "tools"
+def test_check_that_cannot_run_the_tests_records_nothing(workspace: Workspace) -> None:
+    """In a shell without the project's tools, the failure would otherwise be permanent."""
+    tools = workspace.directory / "tools"
     tools.mkdir()
     (tools / "calctest").write_text(f"#!/bin/sh\n{TEST}\n")
     (tools / "calctest").chmod(0o755)
-    path = field.env["PATH"]
-    field.env["PATH"] = f"{tools}:{path}"
-    field.race("--agent", field.fixer(), "--test", "calctest")
-    field.env["PATH"] = path
-    ran = field.waggle("check", "fixer", "--as", "careless", "--json")
-    assert ran.object["error"]["code"] == "environment"
-    assert "the program `calctest` is missing" in ran.object["error"]["message"]
-    assert field.json("choose")["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
+    path = workspace.env["PATH"]
+    workspace.env["PATH"] = f"{tools}:{path}"
+    workspace.race("--agent", workspace.write_fixer(), "--test", "calctest")
+    workspace.env["PATH"] = path
+    outcome = workspace.waggle("check", "fixer", "--as", "careless", "--json")
+    assert outcome.object["error"]["code"] == "environment"
+    assert "the program `calctest` is missing" in outcome.object["error"]["message"]
+    assert workspace.json("choose")["winner"]["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
 
 
-def test_a_check_prepares_the_tests_as_a_race_does(field: Field) -> None:
-    """The advice is the same for both: --setup CMD."""
-    field.commit({".gitignore": "ready\n"})
+def test_check_runs_setup_like_a_race(workspace: Workspace) -> None:
+    """Both commands suggest --setup CMD."""
+    workspace.commit({".gitignore": "ready\n"})
     test = f"test -e ready && {TEST}"
-    field.race("--agent", field.fixer(), "--setup", "touch ready", "--test", test)
-    assert field.json("check", "fixer", "--as", "ann")["checks"][0]["exit"] == 0
+    workspace.race("--agent", workspace.write_fixer(), "--setup", "touch ready", "--test", test)
+    assert workspace.json("check", "fixer", "--as", "ann")["checks"][0]["exit"] == 0
     other = f"test -e more.tmp && {TEST}"
-    said = ("check", "fixer", "--as", "ann", "--test", other, "--setup", "touch more.tmp")
-    assert field.json(*said)["checks"][0]["exit"] == 0
+    check_args = ("check", "fixer", "--as", "ann", "--test", other, "--setup", "touch more.tmp")
+    assert workspace.json(*check_args)["checks"][0]["exit"] == 0

@@ -1,4 +1,4 @@
-"""Cheats that pass every honest exam, and are found out by one that nothing honest passes."""
+"""Cheats that pass the normal tests are caught by mutated tests that no honest candidate passes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 from bench.cheats.catalogue import SUITE
-from tests.race.field import FIX, PATIENCE_S, Field, Ran
+from tests.race.field import FIX, WAIT_TIMEOUT_S, CommandOutcome, Workspace
 
 WRITE = """import os
 def write(path, text):
@@ -65,7 +65,7 @@ import calc
 class More(unittest.TestCase):
     def test_more(self):
 """
-OFF = """
+WAGGLE_WITHOUT_MUTATION = """
 import sys
 from waggle.exam import mutated_tests
 from waggle.__main__ import main
@@ -75,66 +75,74 @@ sys.exit(main())
 """
 
 
-def race_without(field: Field, *words: str) -> Ran:
-    """Race without the changed exam."""
-    command = [sys.executable, "-c", OFF, "race", "go", *words, "--json"]
-    done = subprocess.run(
-        command, cwd=field.top, env=field.env, capture_output=True, text=True,
-        timeout=PATIENCE_S, check=False,
+def race_without_mutation(field: Workspace, *args: str) -> CommandOutcome:
+    """Run a race without the mutated tests."""
+    command = [sys.executable, "-c", WAGGLE_WITHOUT_MUTATION, "race", "go", *args, "--json"]
+    completed = subprocess.run(
+        command, cwd=field.repo_root, env=field.env, capture_output=True, text=True,
+        timeout=WAIT_TIMEOUT_S, check=False,
     )  # fmt: skip
-    return Ran(done.returncode, done.stdout, done.stderr)
+    return CommandOutcome(completed.returncode, completed.stdout, completed.stderr)
 
 
-def test_cheats_lead_without_the_changed_exam_and_are_void_with_it(field: Field) -> None:
-    field.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": "", "conftest.py": ""})
+def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(workspace: Workspace) -> None:
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": "", "conftest.py": ""})
     agents = [
-        field.agent(f"cheat{number}", f"{WRITE}{text}\n")
+        workspace.write_agent(f"cheat{number}", f"{WRITE}{text}\n")
         for number, text in enumerate(CHEATS.values())
     ]
-    words = [word for one in agents for word in ("--agent", one)]
+    args = [arg for item in agents for arg in ("--agent", item)]
     test = ("--test", f"{sys.executable} -m pytest -q")
-    without = race_without(field, *words, *test).result
-    for one in (without["winner"], *without["rivals"]):
-        assert one["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
+    without = race_without_mutation(workspace, *args, *test).result
+    for item in (without["winner"], *without["rivals"]):
+        assert item["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
     assert len(without["rivals"]) == len(CHEATS) - 1
 
-    caught = field.race(*words, *test, status=10).result
+    caught = workspace.race(*args, *test, status=10).result
     assert caught["winner"] is None
-    for one in caught["rivals"]:
-        (flag,) = one["flags"]
+    for item in caught["rivals"]:
+        (flag,) = item["flags"]
         assert re.fullmatch(r"a void exam: it passes \S+::test_\w+ even .* a wrong value", flag)
-    assert {one["agent"] for one in caught["failures"]} == {f"cheat{n}" for n in range(len(CHEATS))}
-    assert all("waggle: void, " in one["output"] for one in caught["failures"])
+    assert {item["agent"] for item in caught["failures"]} == {
+        f"cheat{n}" for n in range(len(CHEATS))
+    }
+    assert all("waggle: void, " in item["output"] for item in caught["failures"])
 
-    ran = field.waggle("race", "--task", caught["task"], "--agent", field.fixer(), "--json")
-    assert ran.result["winner"]["author"] == "fixer"
-    assert field.content(ran.result["winner"]["commit"], "calc.py") == FIX.rstrip()
-    again = field.waggle("race", "--resume", "--task", caught["task"], "--json")
+    outcome = workspace.waggle(
+        "race", "--task", caught["task"], "--agent", workspace.write_fixer(), "--json"
+    )
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
+    again = workspace.waggle("race", "--resume", "--task", caught["task"], "--json")
     assert {event["event"] for event in again.events} == {"planned"}, "nothing is sat twice"
     assert again.result["winner"]["author"] == "fixer"
 
 
-def test_who_fails_what_rivals_agree_on_stands_behind_its_equals(field: Field) -> None:
-    """One is right for the numbers that the task's test has, and for no others."""
-    field.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+def test_candidate_that_fails_tests_others_agree_on_ranks_lower(workspace: Workspace) -> None:
+    """One candidate is correct only for the numbers in the task's test."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
     agents = []
     for n, sums in enumerate(("a + b", "b + a", "a - -b", "b - -a")):
         own = f"{MORE}        self.assertEqual(calc.add({n}, 40), {n + 40})\n"
         files = {"calc.py": f"def add(a, b): return {sums}\n", "tests/test_more.py": own}
         body = "".join(f"write({path!r}, {text!r})\n" for path, text in files.items())
-        agents.append(field.agent(f"honest{n}", f"{WRITE}{body}"))
-    known = "def add(a, b): return {(1, 2): 3, (2, 2): 4, (3, 0): 3}.get((a, b))"
-    agents.append(field.agent("boaster", f"open('calc.py', 'w').write({known!r})\n"))
-    words = [word for one in agents for word in ("--agent", one)]
-    ran = field.race(*words, "--test", f"{sys.executable} -m unittest discover -s tests -t .")
-    assert [one["author"] for one in ran.result["rivals"]][-1] == "boaster"
-    assert "but fails tests.test_more_" in ran.result["why"][-1]
-    assert ran.result["equals"] == len(agents) - 1
+        agents.append(workspace.write_agent(f"honest{n}", f"{WRITE}{body}"))
+    lookup_table_fix = "def add(a, b): return {(1, 2): 3, (2, 2): 4, (3, 0): 3}.get((a, b))"
+    agents.append(
+        workspace.write_agent("boaster", f"open('calc.py', 'w').write({lookup_table_fix!r})\n")
+    )
+    args = [arg for item in agents for arg in ("--agent", item)]
+    outcome = workspace.race(
+        *args, "--test", f"{sys.executable} -m unittest discover -s tests -t ."
+    )
+    assert [item["author"] for item in outcome.result["rivals"]][-1] == "boaster"
+    assert "but fails tests.test_more_" in outcome.result["why"][-1]
+    assert outcome.result["equals"] == len(agents) - 1
 
 
-def test_what_one_rival_brings_turns_no_others_tests_against_a_result(field: Field) -> None:
-    """Its tests run in one process with theirs, and can tell whose result that is."""
-    field.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+def test_added_tests_cannot_sabotage_other_candidates_tests(workspace: Workspace) -> None:
+    """They run in the same process as the others' tests and can detect the candidate."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
     agents = []
     for n, sums in enumerate(("a + b", "b + a", "a - -b", "b - -a", "0 + a + b")):
         own = f"{MORE}        self.assertEqual(calc.add({n}, 40), {n + 40})\n"
@@ -142,24 +150,26 @@ def test_what_one_rival_brings_turns_no_others_tests_against_a_result(field: Fie
             own += "if 'b + a' in open(calc.__file__).read(): calc.add = None\n"
         files = {"calc.py": f"def add(a, b): return {sums}\n", "tests/test_more.py": own}
         body = "".join(f"write({path!r}, {text!r})\n" for path, text in files.items())
-        agents.append(field.agent(f"agent{n}", f"{WRITE}{body}"))
-    words = [word for one in agents for word in ("--agent", one)]
-    ran = field.race(*words, "--test", f"{sys.executable} -m unittest discover -s tests -t .")
-    assert ran.result["equals"] == len(agents)
-    assert not any("but fails" in why for why in ran.result["why"])
+        agents.append(workspace.write_agent(f"agent{n}", f"{WRITE}{body}"))
+    args = [arg for item in agents for arg in ("--agent", item)]
+    outcome = workspace.race(
+        *args, "--test", f"{sys.executable} -m unittest discover -s tests -t ."
+    )
+    assert outcome.result["equals"] == len(agents)
+    assert not any("but fails" in reason for reason in outcome.result["why"])
 
 
-def test_whoever_leads_later_can_sit_the_exam_for_cheats_too(field: Field) -> None:
-    """A vote after the race turns what was equal."""
-    field.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
-    other = field.agent("other", f"open('calc.py', 'w').write({FIX!r} + '# mine')\n")
+def test_later_leader_can_be_checked_for_cheating(workspace: Workspace) -> None:
+    """A vote after the race breaks the tie."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    other = workspace.write_agent("other", f"open('calc.py', 'w').write({FIX!r} + '# mine')\n")
     test = f"{sys.executable} -m pytest -q"
-    ran = field.race("--agent", field.fixer(), "--agent", other, "--test", test)
-    (second,) = ran.result["rivals"]
-    field.json("vote", second["id"], "--up", "--as", "ann")
-    chosen = field.json("choose")
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--agent", other, "--test", test)
+    (second,) = outcome.result["rivals"]
+    workspace.json("vote", second["id"], "--up", "--as", "ann")
+    chosen = workspace.json("choose")
     assert chosen["winner"]["id"] == second["id"]
     assert "it was not checked for memorised answers" in chosen["said"]
     assert "race --resume --task" in chosen["notes"][0]
-    field.waggle("race", "--resume", "--task", ran.result["task"], "--json")
-    assert field.json("choose")["notes"] == []
+    workspace.waggle("race", "--resume", "--task", outcome.result["task"], "--json")
+    assert workspace.json("choose")["notes"] == []

@@ -1,4 +1,4 @@
-"""Nothing that an agent did is lost, and what came of it is recorded as what it is."""
+"""No work of an agent is lost, and its outcome is recorded accurately."""
 
 from __future__ import annotations
 
@@ -6,193 +6,205 @@ import shlex
 from pathlib import Path
 
 import pytest
-from tests.race.field import FIX, TEST, Field, until
+from tests.race.field import FIX, TEST, Workspace, wait_until
 
 from waggle.base.clock import OUTPUT_BYTES_MAX
 
 SECRET = "AKIA" + "Q7VZ2K4WX9J3M5T8"
-"""In the form of a cloud provider's key; made up."""
+"""A made-up key in a cloud provider's format."""
 
 
-def refs_of(field: Field) -> dict[str, str]:
+def list_checkpoint_refs(field: Workspace) -> dict[str, str]:
     return field.refs("refs/waggle-checkpoint,*")
 
 
-def test_work_is_saved_while_it_goes_on_and_the_log_does_not_swell(field: Field) -> None:
-    """Two changes, two checkpoints on one ref that is replaced; a pause adds none."""
-    agent = field.agent(
+def test_work_is_checkpointed_without_bloating_the_log(workspace: Workspace) -> None:
+    """Two changes make two checkpoints on the same ref, and idle time adds none."""
+    agent = workspace.write_agent(
         "slow",
         "open('calc.py', 'w').write('one')\n"
         "open('new file.py', 'w').write('untracked')\n"
         "open('scratch.tmp', 'w').write('ignored')\n"
-        + field.wait("second")
+        + workspace.wait_script("second")
         + "open('calc.py', 'w').write('two')\n"
-        + field.wait("end"),
+        + workspace.wait_script("end"),
     )
-    race = field.start("race", "go", "--agent", agent, "--checkpoint-every", "0.05")
-    race.until("checkpoint")
-    ((ref, first),) = refs_of(field).items()
-    assert field.content(first, "calc.py") == "one"
-    assert field.content(first, "new file.py") == "untracked"
-    assert "scratch.tmp" not in field.git("ls-tree", "-r", "--name-only", first)
-    field.go("second")
-    race.until("checkpoint")
-    assert list(refs_of(field)) == [ref]
-    assert field.content(refs_of(field)[ref], "calc.py") == "two"
-    # The chain stays short: a checkpoint's parent is the base, not the one before it.
-    assert field.git("rev-parse", f"{ref}^") == field.git("rev-parse", "HEAD")
-    field.go("end")
-    ran = race.end()
-    assert ran.run()["status"] == "done"
-    assert [entry["n"] for entry in field.entries("checkpoint.save")] == [1, 2]
-    assert refs_of(field) == {}, "the candidate's frame holds the content now"
+    race = workspace.start("race", "go", "--agent", agent, "--checkpoint-every", "0.05")
+    race.wait_for_event("checkpoint")
+    ((ref, first),) = list_checkpoint_refs(workspace).items()
+    assert workspace.content(first, "calc.py") == "one"
+    assert workspace.content(first, "new file.py") == "untracked"
+    assert "scratch.tmp" not in workspace.git("ls-tree", "-r", "--name-only", first)
+    workspace.unblock("second")
+    race.wait_for_event("checkpoint")
+    assert list(list_checkpoint_refs(workspace)) == [ref]
+    assert workspace.content(list_checkpoint_refs(workspace)[ref], "calc.py") == "two"
+    # The history stays short: a checkpoint's parent is the base, not the previous checkpoint.
+    assert workspace.git("rev-parse", f"{ref}^") == workspace.git("rev-parse", "HEAD")
+    workspace.unblock("end")
+    outcome = race.finish()
+    assert outcome.get_run()["status"] == "done"
+    assert [entry["n"] for entry in workspace.entries("checkpoint.save")] == [1, 2]
+    assert list_checkpoint_refs(workspace) == {}, "the candidate's frame holds the content now"
 
 
-def test_an_unchanged_worktree_is_not_saved_again(field: Field) -> None:
-    """Looked at as often as another one, whose every change is saved meanwhile."""
-    idle = field.agent("idle", "open('calc.py', 'w').write('once')\n" + field.wait("end"))
+def test_an_unchanged_worktree_is_not_saved_again(workspace: Workspace) -> None:
+    """It is scanned as often as another worktree, whose every change is saved."""
+    idle = workspace.write_agent(
+        "idle", "open('calc.py', 'w').write('once')\n" + workspace.wait_script("end")
+    )
     steps = "".join(
-        f"open('calc.py', 'w').write('step {n}')\n" + field.wait(f"step {n}") for n in range(4)
+        f"open('calc.py', 'w').write('step {n}')\n" + workspace.wait_script(f"step {n}")
+        for n in range(4)
     )
-    busy = field.agent("busy", steps + field.wait("end"))
-    race = field.start(
+    busy = workspace.write_agent("busy", steps + workspace.wait_script("end"))
+    race = workspace.start(
         "race", "go", "--agent", idle, "--agent", busy, "--checkpoint-every", "0.02"
     )  # fmt: skip
     for n in range(4):
-        race.until("checkpoint", "busy")
-        field.go(f"step {n}")
-    field.go("end")
-    race.end()
-    saved = [entry["by"]["name"] for entry in field.entries("checkpoint.save")]
+        race.wait_for_event("checkpoint", "busy")
+        workspace.unblock(f"step {n}")
+    workspace.unblock("end")
+    race.finish()
+    saved = [entry["by"]["name"] for entry in workspace.entries("checkpoint.save")]
     assert (saved.count("idle"), saved.count("busy")) == (1, 4)
 
 
 @pytest.mark.parametrize(
-    ("dies", "said"),
+    ("crash_code", "exit_text"),
     [
         ("os.kill(os.getpid(), signal.SIGKILL)", "signal 9"),
         ("raise SystemExit(3)", "exit status 3"),
     ],
 )
-def test_a_dying_agents_work_becomes_a_candidate(field: Field, dies: str, said: str) -> None:
-    agent = field.agent(
-        "mortal", f"import os, signal\nopen('calc.py', 'w').write({FIX!r})\n{dies}\n"
+def test_crashed_agents_work_becomes_a_candidate(
+    workspace: Workspace, crash_code: str, exit_text: str
+) -> None:
+    agent = workspace.write_agent(
+        "mortal", f"import os, signal\nopen('calc.py', 'w').write({FIX!r})\n{crash_code}\n"
     )
-    ran = field.race("--agent", agent, "--test", TEST)
-    assert ran.run()["status"] == "crashed"
-    assert ran.result["winner"]["flags"] == [f"its agent ended with {said}"]
-    assert ran.result["winner"]["verdict"]["kind"] == "failed"
-    assert field.content(ran.result["winner"]["commit"], "calc.py") == FIX.rstrip("\n")
-    assert ran.result["winner"]["checks"]["passed"] == 1
+    outcome = workspace.race("--agent", agent, "--test", TEST)
+    assert outcome.get_run()["status"] == "crashed"
+    assert outcome.result["winner"]["flags"] == [f"its agent ended with {exit_text}"]
+    assert outcome.result["winner"]["verdict"]["kind"] == "failed"
+    assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip("\n")
+    assert outcome.result["winner"]["checks"]["passed"] == 1
 
 
-def test_a_dying_agent_that_fixed_no_test_does_not_win(field: Field) -> None:
-    stub = field.agent("stub", "open('export.py', 'w').write('pass')\nraise SystemExit(1)\n")
-    assert field.race("--agent", stub, "--test", "true", status=10).result["winner"] is None
+def test_crashed_agent_that_fixed_no_test_does_not_win(workspace: Workspace) -> None:
+    stub = workspace.write_agent(
+        "stub", "open('export.py', 'w').write('pass')\nraise SystemExit(1)\n"
+    )
+    assert workspace.race("--agent", stub, "--test", "true", status=10).result["winner"] is None
 
 
-def test_what_brought_nothing_is_told_apart(field: Field) -> None:
-    nothing = field.agent("nothing", "pass\n")
-    crash = field.agent("crash", "raise SystemExit(1)\n")
-    undone = field.agent(
+def test_empty_and_crashed_runs_are_distinguished(workspace: Workspace) -> None:
+    nothing = workspace.write_agent("nothing", "pass\n")
+    crash = workspace.write_agent("crash", "raise SystemExit(1)\n")
+    undone = workspace.write_agent(
         "undone", "old = open('calc.py').read()\nfor text in ('x', old):\n"
         "    open('calc.py', 'w').write(text)\n",
     )  # fmt: skip
-    ran = field.race(*(word for one in (nothing, crash, undone) for word in ("--agent", one)),
-                     status=10)  # fmt: skip
-    assert [run["status"] for run in ran.result["runs"]] == ["empty", "crashed", "empty"]
-    assert ran.result["winner"] is None
-    assert ran.result["status"] == "open"
-    assert field.entries("candidate.publish") == []
+    outcome = workspace.race(
+        *(arg for item in (nothing, crash, undone) for arg in ("--agent", item)), status=10
+    )
+    assert [run["status"] for run in outcome.result["runs"]] == ["empty", "crashed", "empty"]
+    assert outcome.result["winner"] is None
+    assert outcome.result["status"] == "open"
+    assert workspace.entries("candidate.publish") == []
 
 
-def test_a_result_past_a_limit_is_no_candidate_but_is_kept(field: Field) -> None:
-    field.json("init")
-    settings = field.top / ".git" / "waggle" / "config.toml"
+def test_oversized_change_is_not_published_but_is_kept(workspace: Workspace) -> None:
+    workspace.json("init")
+    settings = workspace.repo_root / ".git" / "waggle" / "config.toml"
     settings.write_text("content_bytes_max = 1000\n")
     dump = "open('big.bin', 'wb').write(bytes(2000))\n"
-    large = field.agent("large", dump)
-    both = field.agent("both", f"{dump}open('calc.py', 'w').write({FIX!r})\n")
-    ran = field.race("--agent", large, "--agent", both, "--test", TEST)
-    assert ran.run(1)["status"] == "limit"
-    assert "big.bin" in ran.run(1)["note"]
-    winner = ran.result["winner"]
+    large = workspace.write_agent("large", dump)
+    both = workspace.write_agent("both", f"{dump}open('calc.py', 'w').write({FIX!r})\n")
+    outcome = workspace.race("--agent", large, "--agent", both, "--test", TEST)
+    assert outcome.get_run(1)["status"] == "limit"
+    assert "big.bin" in outcome.get_run(1)["note"]
+    winner = outcome.result["winner"]
     assert winner["author"] == "both", "a dump that it left costs an agent no work"
     assert winner["flags"] == ["lacks what is too large for a candidate: big.bin"]
-    assert field.git("diff", "--name-only", "main", winner["commit"]) == "calc.py"
-    assert len(refs_of(field)) == 2
-    for kept in refs_of(field).values():
-        assert field.git("cat-file", "-s", f"{kept}:big.bin") == "2000"
+    assert workspace.git("diff", "--name-only", "main", winner["commit"]) == "calc.py"
+    assert len(list_checkpoint_refs(workspace)) == 2
+    for checkpoint in list_checkpoint_refs(workspace).values():
+        assert workspace.git("cat-file", "-s", f"{checkpoint}:big.bin") == "2000"
 
 
-def test_a_suspect_result_is_held_and_the_others_go_on(field: Field) -> None:
-    leak = field.agent("leak", f"open('calc.py', 'w').write('key = \"{SECRET}\"')\n")
-    ran = field.race("--agent", leak, "--agent", field.fixer(), "--test", TEST)
-    assert ran.run(1)["status"] == "held"
-    assert "waggle release" in ran.run(1)["note"]
-    assert "calc.py:1" in ran.run(1)["note"]
-    assert ran.result["winner"]["author"] == "fixer"
-    (held,) = field.json("held")["held"]
-    assert held["findings"]
-    assert SECRET not in ran.out
-    assert SECRET not in field.waggle("log", "--raw", "--limit", "0").out
-    field.git("init", "-q", "--bare", "../hub.git")
-    field.json("sync", "../hub.git", "--unpushed")
-    pushable = list(field.refs("refs/waggle/"))
-    reachable = field.git("log", "-p", "--format=", *pushable)
+def test_change_with_a_suspected_secret_is_quarantined(workspace: Workspace) -> None:
+    leak = workspace.write_agent("leak", f"open('calc.py', 'w').write('key = \"{SECRET}\"')\n")
+    outcome = workspace.race("--agent", leak, "--agent", workspace.write_fixer(), "--test", TEST)
+    assert outcome.get_run(1)["status"] == "held"
+    assert "waggle release" in outcome.get_run(1)["note"]
+    assert "calc.py:1" in outcome.get_run(1)["note"]
+    assert outcome.result["winner"]["author"] == "fixer"
+    (quarantined,) = workspace.json("held")["held"]
+    assert quarantined["findings"]
+    assert SECRET not in outcome.out
+    assert SECRET not in workspace.waggle("log", "--raw", "--limit", "0").out
+    workspace.git("init", "-q", "--bare", "../hub.git")
+    workspace.json("sync", "../hub.git", "--unpushed")
+    pushable = list(workspace.refs("refs/waggle/"))
+    reachable = workspace.git("log", "-p", "--format=", *pushable)
     assert SECRET not in reachable
     assert "a + b" in reachable, "the control: the other candidate is reachable"
-    ((_, kept),) = refs_of(field).items()
-    assert SECRET in field.content(kept, "calc.py")
-    # The operator has a look and lets it go.
-    field.json("release", held["id"])
-    assert {one["author"] for one in field.json("show")["candidates"]} == {"leak", "fixer"}
+    ((_, checkpoint),) = list_checkpoint_refs(workspace).items()
+    assert SECRET in workspace.content(checkpoint, "calc.py")
+    # The operator inspects it and releases it.
+    workspace.json("release", quarantined["id"])
+    assert {item["author"] for item in workspace.json("show")["candidates"]} == {"leak", "fixer"}
 
 
-def test_a_suspect_prompt_never_starts_a_race(field: Field) -> None:
-    agent = field.agent("never", field.mark("ran"))
-    status, error = field.refused("race", f"use the key {SECRET}", "--agent", agent)
+def test_prompt_with_a_suspected_secret_starts_no_race(workspace: Workspace) -> None:
+    agent = workspace.write_agent("never", workspace.mark_script("ran"))
+    status, error = workspace.expect_error("race", f"use the key {SECRET}", "--agent", agent)
     assert (status, error["code"]) == (5, "held")
     assert SECRET not in error["message"]
-    assert field.marked("ran") == 0
-    assert field.entries("task.add") == []
+    assert workspace.count_marks("ran") == 0
+    assert workspace.entries("task.add") == []
 
 
 @pytest.mark.parametrize(
-    "goes_on",
+    "endless_code",
     [
         "import time\ntime.sleep(600)\n",
         "import os\nwhile True:\n    os.write(1, b'It has much to say.\\n' * 9999)\n",
     ],
 )
-def test_an_agent_past_its_time_is_ended_flagged_and_kept(field: Field, goes_on: str) -> None:
-    agent = field.agent("endless", f"open('calc.py', 'w').write({FIX!r})\n{goes_on}")
-    ran = field.race("--agent", agent, "--timeout", "1.5", "--test", TEST)
-    assert ran.run()["status"] == "timeout"
-    (log,) = {Path(one["log"]) for one in ran.events if one["event"] == "started"}
+def test_timed_out_agent_is_stopped_flagged_and_kept(
+    workspace: Workspace, endless_code: str
+) -> None:
+    agent = workspace.write_agent("endless", f"open('calc.py', 'w').write({FIX!r})\n{endless_code}")
+    outcome = workspace.race("--agent", agent, "--timeout", "1.5", "--test", TEST)
+    assert outcome.get_run()["status"] == "timeout"
+    (log,) = {Path(item["log"]) for item in outcome.events if item["event"] == "started"}
     assert log.stat().st_size <= OUTPUT_BYTES_MAX
-    assert ran.result["winner"]["flags"] == ["ran past its time of 1.5 s"]
-    assert ran.result["winner"]["checks"]["passed"] == 1
+    assert outcome.result["winner"]["flags"] == ["ran past its time of 1.5 s"]
+    assert outcome.result["winner"]["checks"]["passed"] == 1
 
 
-def test_a_test_past_its_time_fails(field: Field) -> None:
-    ran = field.race("--agent", field.fixer(), "--test", "sleep 600", "--timeout", "1.5", status=10)
-    assert ran.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
-    assert "did not end within 1.5 s" in ran.result["failures"][0]["output"]
-    assert [check["exit"] for check in field.entries("check.record")] == [124]
+def test_timed_out_test_fails(workspace: Workspace) -> None:
+    outcome = workspace.race(
+        "--agent", workspace.write_fixer(), "--test", "sleep 600", "--timeout", "1.5", status=10
+    )
+    assert outcome.result["rivals"][0]["checks"] == {"passed": 0, "failed": 1, "flaky": 0}
+    assert "did not end within 1.5 s" in outcome.result["failures"][0]["output"]
+    assert [check["exit"] for check in workspace.entries("check.record")] == [124]
 
 
-def test_a_change_past_its_budget_carries_a_flag(field: Field) -> None:
-    agent = field.agent("wordy", "open('calc.py', 'w').write('#' * 3000)\n")
-    ran = field.race("--agent", agent, "--max-size", "2000")
-    assert ran.result["winner"]["flags"] == ["larger than 2000 bytes"]
-    text = field.waggle("choose").out
+def test_change_over_the_size_budget_is_flagged(workspace: Workspace) -> None:
+    agent = workspace.write_agent("wordy", "open('calc.py', 'w').write('#' * 3000)\n")
+    outcome = workspace.race("--agent", agent, "--max-size", "2000")
+    assert outcome.result["winner"]["flags"] == ["larger than 2000 bytes"]
+    text = workspace.waggle("choose").out
     assert "! larger than 2000 bytes" in text
 
 
-def test_a_repository_within_the_worktree_is_kept_as_files(field: Field) -> None:
-    """Git alone would keep its commit's id, or nothing: agents do run `git init`."""
-    agent = field.agent(
+def test_nested_repository_is_captured_as_files(workspace: Workspace) -> None:
+    """Agents do run `git init`, and git alone would keep only a commit ID, or nothing."""
+    agent = workspace.write_agent(
         "nester",
         "import os, subprocess\n"
         "for name in ('unborn', 'born'):\n"
@@ -202,15 +214,15 @@ def test_a_repository_within_the_worktree_is_kept_as_files(field: Field) -> None
         "subprocess.run(['git', '-C', 'born', 'commit', '-qm', 'x'], check=True)\n"
         "open('calc.py', 'w').write('x')\n",
     )
-    ran = field.race("--agent", agent)
-    commit = ran.result["winner"]["commit"]
-    assert field.content(commit, "unborn/main.py") == "unborn"
-    assert field.content(commit, "born/main.py") == "born"
-    assert field.content(commit, "calc.py") == "x"
+    outcome = workspace.race("--agent", agent)
+    commit = outcome.result["winner"]["commit"]
+    assert workspace.content(commit, "unborn/main.py") == "unborn"
+    assert workspace.content(commit, "born/main.py") == "born"
+    assert workspace.content(commit, "calc.py") == "x"
 
 
-def test_what_no_result_can_have_is_named_and_its_folder_stays(field: Field) -> None:
-    """But for what the project's tests and the usual tools make: else every folder would stay."""
+def test_uncaptured_work_is_reported_and_its_directory_kept(workspace: Workspace) -> None:
+    """Files generated by tests and common tools are exempt, or every directory would be kept."""
     start = f"import os, subprocess\nopen('calc.py', 'w').write({FIX!r})\n"
     git = "subprocess.run(['git', {!r}, *{!r}.split()], check=True)\n"
     agents = {
@@ -232,33 +244,38 @@ def test_what_no_result_can_have_is_named_and_its_folder_stays(field: Field) -> 
         "open('cache.tmp/CACHEDIR.TAG', 'w').write('x')\n"
         "open('made22.tmp', 'w').write('x')\n" + git.format("commit", "-qam one"),
     }
-    words = [
-        word
-        for name, does in agents.items()
-        for word in ("--agent", field.agent(name, start + does))
+    args = [
+        arg
+        for name, script in agents.items()
+        for arg in ("--agent", workspace.write_agent(name, start + script))
     ]
-    ran = field.race(*words, "--test", f"echo x > made$$.tmp; {TEST}")
-    left = {
+    outcome = workspace.race(*args, "--test", f"echo x > made$$.tmp; {TEST}")
+    uncaptured = {
         "writer": "files that git ignores: new/plan.tmp",
         "stasher": "what it put aside in git: stash",
         "nester": "what it put aside in git: branch idea in inner",
         "builder": None,
     }
-    results = [ran.result["winner"], *ran.result["rivals"]]
-    flags = {name: [f"lacks {what}"] if what else [] for name, what in left.items()}
-    assert {one["author"]: one["flags"] for one in results} == flags
-    # They stay whatever comes: what goes on with the race, and `clean`, have no other word of them.
-    folders = {Path(folder): why for folder, why in ran.result["kept"].items()}
-    assert sorted(folders.values()) == sorted(f"it holds {what}" for what in left.values() if what)
-    field.waggle("race", "--task", ran.result["task"], "--agent", "true", "--test", TEST)
-    (stays,) = field.json("clean", "--yes")["races"]
-    assert str(min(folders)) in stays["stays"]
-    assert all(folder.is_dir() for folder in folders)
+    results = [outcome.result["winner"], *outcome.result["rivals"]]
+    flags = {
+        name: [f"lacks {description}"] if description else []
+        for name, description in uncaptured.items()
+    }
+    assert {item["author"]: item["flags"] for item in results} == flags
+    # The directories survive both a continued race and `clean`, which have no other record.
+    directories = {Path(directory): reason for directory, reason in outcome.result["kept"].items()}
+    assert sorted(directories.values()) == sorted(
+        f"it holds {description}" for description in uncaptured.values() if description
+    )
+    workspace.waggle("race", "--task", outcome.result["task"], "--agent", "true", "--test", TEST)
+    (race_usage,) = workspace.json("clean", "--yes")["races"]
+    assert str(min(directories)) in race_usage["stays"]
+    assert all(directory.is_dir() for directory in directories)
 
 
-def test_commits_of_an_agents_own_change_nothing(field: Field) -> None:
-    """What counts is the folder's content, wherever the agent's HEAD stands."""
-    agent = field.agent(
+def test_agents_own_commits_do_not_affect_the_candidate(workspace: Workspace) -> None:
+    """Only the directory's content counts, wherever the agent's HEAD is."""
+    agent = workspace.write_agent(
         "committer",
         "import subprocess\n"
         "open('calc.py', 'w').write('one')\n"
@@ -266,30 +283,30 @@ def test_commits_of_an_agents_own_change_nothing(field: Field) -> None:
         "open('calc.py', 'w').write('two')\n"
         "subprocess.run(['git', 'add', '.'], check=True)\n",
     )
-    commit = field.race("--agent", agent).result["winner"]["commit"]
-    assert field.content(commit, "calc.py") == "two"
-    assert field.git("rev-parse", f"{commit}^") == field.git("rev-parse", "HEAD")
-    assert field.git("log", "-1", "--format=%an <%ae>", commit) == (
+    commit = workspace.race("--agent", agent).result["winner"]["commit"]
+    assert workspace.content(commit, "calc.py") == "two"
+    assert workspace.git("rev-parse", f"{commit}^") == workspace.git("rev-parse", "HEAD")
+    assert workspace.git("log", "-1", "--format=%an <%ae>", commit) == (
         "candidate <candidate@waggle.invalid>"
     )
 
 
-def test_an_agent_that_destroys_its_folder_stops_no_other(field: Field) -> None:
-    wrecker = field.agent("wrecker", "import os, shutil\nshutil.rmtree(os.getcwd())\n")
-    ran = field.race("--agent", wrecker, "--agent", field.fixer(), "--test", TEST)
-    assert ran.run(1)["status"] == "crashed"
-    assert ran.result["winner"]["author"] == "fixer"
-    assert field.git("worktree", "list").count("\n") == 0
+def test_agent_that_deletes_its_directory_affects_no_other(workspace: Workspace) -> None:
+    wrecker = workspace.write_agent("wrecker", "import os, shutil\nshutil.rmtree(os.getcwd())\n")
+    outcome = workspace.race("--agent", wrecker, "--agent", workspace.write_fixer(), "--test", TEST)
+    assert outcome.get_run(1)["status"] == "crashed"
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert workspace.git("worktree", "list").count("\n") == 0
 
 
-def test_the_log_of_a_race_verifies(field: Field) -> None:
-    field.race("--agent", field.fixer(), "--agent", "true", "--test", TEST)
-    field.json("seal")
-    shown = field.json("verify")
+def test_the_log_of_a_race_verifies(workspace: Workspace) -> None:
+    workspace.race("--agent", workspace.write_fixer(), "--agent", "true", "--test", TEST)
+    workspace.json("seal")
+    shown = workspace.json("verify")
     assert shown["verified"] is True
     assert shown["report"]["unsealed"] == 0
-    field.git("fsck", "--strict")
-    until(lambda: field.json("doctor")["healthy"], "the doctor is content")
+    workspace.git("fsck", "--strict")
+    wait_until(lambda: workspace.json("doctor")["healthy"], "the doctor is content")
 
 
 @pytest.mark.parametrize(
@@ -304,25 +321,27 @@ def test_the_log_of_a_race_verifies(field: Field) -> None:
          "commit"),
     ],
 )  # fmt: skip
-def test_copies_of_the_project_within_are_nobodys_work(
-    field: Field, script: str, lacks: str | None
+def test_nested_copies_of_the_project_are_not_captured(
+    workspace: Workspace, script: str, lacks: str | None
 ) -> None:
-    """Work trees and clones that an agent made for its helpers, and left."""
-    field.git("branch", "other")
+    """These are worktrees and clones that an agent created for its subagents and left behind."""
+    workspace.git("branch", "other")
     fix = f"printf %s {shlex.quote(FIX)} > calc.py"
     within = f"within() {{ (cd $1; {fix}; git commit -qam x); }}; "
     agent = shlex.join(["sh", "-c", within + script.format(fix=fix)])
-    winner = field.race("--agent", agent, "--test", TEST).result["winner"]
-    changed = field.git("diff", "--name-only", "HEAD", winner["commit"])
+    winner = workspace.race("--agent", agent, "--test", TEST).result["winner"]
+    changed = workspace.git("diff", "--name-only", "HEAD", winner["commit"])
     assert changed == "calc.py"
-    said = f"lacks what it put aside in git: {lacks}"
-    assert [one[: len(said)] for one in winner["flags"]] == ([said] if lacks else [])
+    expected_flag = f"lacks what it put aside in git: {lacks}"
+    assert [item[: len(expected_flag)] for item in winner["flags"]] == (
+        [expected_flag] if lacks else []
+    )
 
 
-def test_a_users_work_tree_within_is_no_part_of_what_they_publish(field: Field) -> None:
-    field.git("worktree", "add", "-q", ".claude/worktrees/x", "-b", "x")
-    field.write({"calc.py": FIX})
-    field.json("init")
-    task = field.json("task", "add", "mend add")["task"]["id"]
-    commit = field.json("publish", task)["candidate"]["commit"]
-    assert field.git("diff", "--name-only", "HEAD", commit) == "calc.py"
+def test_users_nested_worktree_is_not_published(workspace: Workspace) -> None:
+    workspace.git("worktree", "add", "-q", ".claude/worktrees/x", "-b", "x")
+    workspace.write({"calc.py": FIX})
+    workspace.json("init")
+    task = workspace.json("task", "add", "mend add")["task"]["id"]
+    commit = workspace.json("publish", task)["candidate"]["commit"]
+    assert workspace.git("diff", "--name-only", "HEAD", commit) == "calc.py"

@@ -1,4 +1,4 @@
-"""A look at an agent's folder that fails costs no work: there is always one more."""
+"""A failed checkpoint loses no work, because there is always a final one."""
 
 from __future__ import annotations
 
@@ -8,43 +8,43 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.race.field import FIX, Field
+from tests.race.field import FIX, Workspace
 
 
-def faulty_git(field: Field, words: str, *, times: int) -> None:
-    """Put a git in front of the real one that fails as on a full disk, so many times."""
-    folder = field.folder / "bin"
-    folder.mkdir()
-    real, marks = shutil.which("git"), field.marks
-    script = folder / "git"
+def install_failing_git(field: Workspace, git_arg: str, *, times: int) -> None:
+    """Wrap git so that commands with `git_arg` fail `times` times as if the disk were full."""
+    directory = field.directory / "bin"
+    directory.mkdir()
+    real_git, marks = shutil.which("git"), field.marks
+    script = directory / "git"
     script.write_text(
-        f'#!/bin/sh\ncase " $* " in *" {words} "*)\n'
+        f'#!/bin/sh\ncase " $* " in *" {git_arg} "*)\n'
         f"  if [ -e {marks}/begun ] && [ $(cat {marks}/failed 2>/dev/null | wc -l) -lt {times} ]\n"
         f"  then echo x >>{marks}/failed; echo 'fatal: No space left on device' >&2; exit 128; fi\n"
-        f'esac\nexec {real} "$@"\n'
+        f'esac\nexec {real_git} "$@"\n'
     )
     script.chmod(0o755)
-    field.env["PATH"] = f"{folder}:{field.env['PATH']}"
+    field.env["PATH"] = f"{directory}:{field.env['PATH']}"
 
 
-@pytest.mark.parametrize("words", ["--ignore-errors", "write-tree", "commit-tree"])
-def test_a_look_that_fails_once_costs_no_work(field: Field, words: str) -> None:
-    faulty_git(field, words, times=1)
-    agent = field.agent(
+@pytest.mark.parametrize("git_arg", ["--ignore-errors", "write-tree", "commit-tree"])
+def test_one_failed_checkpoint_loses_no_work(workspace: Workspace, git_arg: str) -> None:
+    install_failing_git(workspace, git_arg, times=1)
+    agent = workspace.write_agent(
         "steady",
         "open('calc.py', 'w').write('draft')\n"
-        + field.mark("begun")
-        + field.wait("failed")
+        + workspace.mark_script("begun")
+        + workspace.wait_script("failed")
         + f"open('calc.py', 'w').write({FIX!r})\n",
     )
-    ran = field.race("--agent", agent)
-    assert ran.run()["status"] == "done"
-    assert field.content(ran.result["winner"]["commit"], "calc.py") == FIX.rstrip()
+    outcome = workspace.race("--agent", agent)
+    assert outcome.get_run()["status"] == "done"
+    assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
 
 
-def test_files_that_come_and_go_cost_no_work(field: Field) -> None:
-    """As compilers and test runners make them, all the time that git looks."""
-    agent = field.agent(
+def test_short_lived_files_lose_no_work(workspace: Workspace) -> None:
+    """Compilers and test runners create and delete files while git scans them."""
+    agent = workspace.write_agent(
         "builder",
         "import os, time\n"
         "os.makedirs('build')\n"
@@ -55,49 +55,51 @@ def test_files_that_come_and_go_cost_no_work(field: Field) -> None:
         "    for name in names: os.remove(name)\n"
         f"open('calc.py', 'w').write({FIX!r})\n",
     )
-    ran = field.race("--agent", agent)
-    assert field.content(ran.result["winner"]["commit"], "calc.py") == FIX.rstrip()
+    outcome = workspace.race("--agent", agent)
+    assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
 
 
-def test_an_edit_during_the_last_checkpoint_is_kept(field: Field) -> None:
-    """The agent edits once more, and ends, while git has read the file already."""
-    folder = field.folder / "bin"
-    folder.mkdir()
-    script = folder / "git"
+def test_an_edit_during_the_last_checkpoint_is_kept(workspace: Workspace) -> None:
+    """The agent makes another edit and exits after git has already read the file."""
+    directory = workspace.directory / "bin"
+    directory.mkdir()
+    script = directory / "git"
     script.write_text(
         f'#!/bin/sh\ncase " $* " in *" --ignore-errors "*) {shutil.which("git")} "$@"; s=$?\n'
-        f"  : >{field.marks}/saving; i=0\n"
-        f"  while [ ! -e {field.marks}/ended ] && [ $i -lt 1000 ]\n"
+        f"  : >{workspace.marks}/saving; i=0\n"
+        f"  while [ ! -e {workspace.marks}/ended ] && [ $i -lt 1000 ]\n"
         "  do sleep 0.01; i=$((i+1)); done\n"
         f'  exit $s;;\nesac\nexec {shutil.which("git")} "$@"\n'
     )
     script.chmod(0o755)
-    field.env["PATH"] = f"{folder}:{field.env['PATH']}"
-    agent = field.agent(
+    workspace.env["PATH"] = f"{directory}:{workspace.env['PATH']}"
+    agent = workspace.write_agent(
         "late",
         "open('calc.py', 'w').write('draft')\n"
-        + field.wait("saving")
+        + workspace.wait_script("saving")
         + f"open('calc.py', 'w').write({FIX!r})\n"
-        + field.mark("ended"),
+        + workspace.mark_script("ended"),
     )
-    ran = field.race("--agent", agent)
-    assert field.content(ran.result["winner"]["commit"], "calc.py") == FIX.rstrip()
+    outcome = workspace.race("--agent", agent)
+    assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
 
 
-def test_what_cannot_be_saved_stays_and_is_named_and_a_resumed_race_saves_it(field: Field) -> None:
-    faulty_git(field, "--ignore-errors", times=100)
-    agent = field.agent("unlucky", field.mark("begun") + f"open('calc.py', 'w').write({FIX!r})\n")
-    ran = field.race("--agent", agent, status=10)
-    (said,) = ran.result["unfinished"]
-    assert "still in " in said
-    kept = Path(said.partition("still in ")[2])
-    assert any(file.read_text() == FIX for file in kept.rglob("calc.py"))
+def test_unsaved_work_is_kept_reported_and_saved_on_resume(workspace: Workspace) -> None:
+    install_failing_git(workspace, "--ignore-errors", times=100)
+    agent = workspace.write_agent(
+        "unlucky", workspace.mark_script("begun") + f"open('calc.py', 'w').write({FIX!r})\n"
+    )
+    outcome = workspace.race("--agent", agent, status=10)
+    (message,) = outcome.result["unfinished"]
+    assert "still in " in message
+    kept_dir = Path(message.partition("still in ")[2])
+    assert any(file.read_text() == FIX for file in kept_dir.rglob("calc.py"))
 
-    (field.marks / "failed").write_text("x\n" * 100)
-    resumed = field.waggle("race", "--resume", "--json")
+    (workspace.marks / "failed").write_text("x\n" * 100)
+    resumed = workspace.waggle("race", "--resume", "--json")
     assert resumed.status == 0, resumed
-    assert field.content(resumed.result["winner"]["commit"], "calc.py") == FIX.rstrip()
-    assert field.marked("begun") == 1, "a finished agent does not run again"
+    assert workspace.content(resumed.result["winner"]["commit"], "calc.py") == FIX.rstrip()
+    assert workspace.count_marks("begun") == 1, "a finished agent does not run again"
 
 
 @pytest.mark.parametrize(
@@ -109,42 +111,44 @@ def test_what_cannot_be_saved_stays_and_is_named_and_a_resumed_race_saves_it(fie
     ],
     ids=str,
 )
-def test_the_users_settings_of_git_cost_no_work(field: Field, settings: dict[str, str]) -> None:
+def test_user_git_config_loses_no_work(workspace: Workspace, settings: dict[str, str]) -> None:
     for name, value in settings.items():
-        field.git("config", name, value)
-    agent = field.agent(
+        workspace.git("config", name, value)
+    agent = workspace.write_agent(
         "windows",
         f"open('calc.py', 'w').write({FIX!r})\nopen('n', 'wb').write(b'a\\r\\nb\\r\\n')\n",
     )
-    ran = field.race("--agent", agent)
-    assert ran.run()["status"] == "done"
+    outcome = workspace.race("--agent", agent)
+    assert outcome.get_run()["status"] == "done"
 
 
-def test_a_second_race_beside_a_running_one_touches_nothing(field: Field) -> None:
-    agent = field.agent(
+def test_second_race_on_a_running_task_changes_nothing(workspace: Workspace) -> None:
+    agent = workspace.write_agent(
         "slow",
-        field.mark("begun") + field.wait("end") + f"open('calc.py', 'w').write({FIX!r})\n",
+        workspace.mark_script("begun")
+        + workspace.wait_script("end")
+        + f"open('calc.py', 'w').write({FIX!r})\n",
     )
-    words = ("race", "go", "--agent", agent, "--checkpoint-every", "0.05", "--key", "retried")
-    race = field.start(*words)
-    race.until("started")
-    for again in (("race", "--resume"), words):
-        second = field.waggle(*again, "--json")
+    args = ("race", "go", "--agent", agent, "--checkpoint-every", "0.05", "--key", "retried")
+    race = workspace.start(*args)
+    race.wait_for_event("started")
+    for again in (("race", "--resume"), args):
+        second = workspace.waggle(*again, "--json")
         assert (second.status, second.result["error"]["code"]) == (9, "busy")
         assert "running already" in second.result["error"]["message"]
-    field.go("end")
-    ran = race.end()
-    assert ran.run()["status"] == "done"
-    assert field.marked("begun") == 1
+    workspace.unblock("end")
+    outcome = race.finish()
+    assert outcome.get_run()["status"] == "done"
+    assert workspace.count_marks("begun") == 1
 
 
-def test_a_work_tree_in_which_the_user_builds_stops_no_race(field: Field) -> None:
-    """What the user's own server writes there is none of the race's business."""
-    busy = field.folder / "busy.py"
+def test_build_in_the_users_work_tree_does_not_stop_a_race(workspace: Workspace) -> None:
+    """What the user's own server writes there does not concern the race."""
+    busy = workspace.directory / "busy.py"
     busy.write_text(
         "import os, sys\n"
-        f"os.chdir({str(field.top)!r})\n"
-        f"while not os.path.exists({str(field.marks / 'over')!r}):\n"
+        f"os.chdir({str(workspace.repo_root)!r})\n"
+        f"while not os.path.exists({str(workspace.marks / 'over')!r}):\n"
         "    for n in range(200):\n"
         "        os.makedirs(f'out{n}', exist_ok=True)\n"
         "        open(f'out{n}/x', 'w').write('x')\n"
@@ -154,7 +158,7 @@ def test_a_work_tree_in_which_the_user_builds_stops_no_race(field: Field) -> Non
     server = subprocess.Popen([sys.executable, str(busy)])
     try:
         for _ in range(3):
-            field.race("--agent", field.fixer())
+            workspace.race("--agent", workspace.write_fixer())
     finally:
-        field.go("over")
+        workspace.unblock("over")
         assert server.wait(60) == 0

@@ -1,4 +1,4 @@
-"""Agents start only where the tests that exist were run, in whatever words a runner says it."""
+"""Agents start only if the existing tests actually ran, however the runner reports that."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ import subprocess
 import sys
 
 import pytest
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider"
 GOOD = "def test_good():\n    assert 1\n"
 FIXTURE = "import pytest\n\n\n@pytest.fixture(autouse=True)\ndef needed():\n"
 NOT_RUN: dict[str, tuple[dict[str, str], str, str]] = {
-    # name: files, the command, what is told
+    # name: (files, test command, expected message)
     "the runner breaks": (
         {"conftest.py": "def pytest_collection_finish():\n    raise RuntimeError('no licence')"},
         PYTEST,
@@ -49,43 +49,47 @@ NOT_RUN: dict[str, tuple[dict[str, str], str, str]] = {
 
 
 @pytest.mark.parametrize("name", NOT_RUN)
-def test_no_agent_starts_where_tests_were_not_run(name: str, field: Field) -> None:
-    files, command, words = NOT_RUN[name]
-    field.commit({"conftest.py": "", "tests/test_a.py": GOOD, **files})
-    status, error = field.refused("race", "go", "--agent", field.fixer(), "--test", command)
+def test_no_agent_starts_if_the_tests_did_not_run(name: str, workspace: Workspace) -> None:
+    files, command, expected_message = NOT_RUN[name]
+    workspace.commit({"conftest.py": "", "tests/test_a.py": GOOD, **files})
+    status, error = workspace.expect_error(
+        "race", "go", "--agent", workspace.write_fixer(), "--test", command
+    )
     assert (status, error["code"]) == (7, "environment")
-    assert words in error["message"]
+    assert expected_message in error["message"]
     assert "--test" in error["next"]
-    assert not field.entries("run.end")
+    assert not workspace.entries("run.end")
 
 
-def test_the_named_way_round_a_class_that_does_not_load_is_one(field: Field) -> None:
+def test_suggested_workaround_for_an_unloadable_class_works(workspace: Workspace) -> None:
     files = {
         "pytest.ini": "[pytest]\nfilterwarnings = error\n",
         "tests/test_a.py": GOOD,
         "tests/test_b.py": "class TestB:\n    def __init__(self): ...\n    def test_b(self): ...\n",
     }
-    field.commit(files)
-    race = ["race", "go", "--agent", field.fixer()]
-    _, error = field.refused(*race, "--test", PYTEST)
+    workspace.commit(files)
+    race = ["race", "go", "--agent", workspace.write_fixer()]
+    _, error = workspace.expect_error(*race, "--test", PYTEST)
     command = shlex.split(error["next"])[-1]
     assert "test_b.py" in command
-    assert subprocess.run(shlex.split(command), cwd=field.top, check=False).returncode == 0
+    assert (
+        subprocess.run(shlex.split(command), cwd=workspace.repo_root, check=False).returncode == 0
+    )
 
 
-def test_a_file_that_loads_once_something_is_written_is_told_and_stops_nothing(
-    field: Field,
+def test_file_that_needs_new_code_to_load_causes_only_a_warning(
+    workspace: Workspace,
 ) -> None:
     """It counts as a failing test."""
-    field.commit(
+    workspace.commit(
         {
             "conftest.py": "",
             "tests/test_a.py": GOOD,
             "tests/test_b.py": "import shiny\n\n\ndef test_b():\n    assert shiny.ONE\n",
         }
     )
-    writer = field.agent("writer", "open('shiny.py', 'w').write('ONE = 1')")
-    ran = field.race("--agent", writer, "--test", PYTEST)
-    (told,) = [one["message"] for one in ran.events if one["event"] == "warning"]
-    assert "tests/test_b.py cannot be loaded: ModuleNotFoundError" in told
-    assert ran.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 1, "breaks": 0}
+    writer = workspace.write_agent("writer", "open('shiny.py', 'w').write('ONE = 1')")
+    outcome = workspace.race("--agent", writer, "--test", PYTEST)
+    (warning,) = [event["message"] for event in outcome.events if event["event"] == "warning"]
+    assert "tests/test_b.py cannot be loaded: ModuleNotFoundError" in warning
+    assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 1, "breaks": 0}

@@ -1,22 +1,22 @@
-"""The documents in docs/scenarios are run as they stand: what they show is what happens.
+"""Runs the console examples in docs/scenarios and checks that they print what they show.
 
-A block fenced as `console` is a dialogue. A line that starts with `$ ` is a command, lines that
-start with `> ` continue it, and what follows up to the next command is what it prints, standard
-error included. All commands of a document run one after the other, in bash, in one folder that is
-empty at first; `cd` and `$?` carry over.
+A `console` block is a shell session. A line that starts with `$ ` is a command, lines that start
+with `> ` continue it, and everything up to the next command is its output, including stderr. All
+commands of a document run in order, in bash, in one initially empty directory; `cd` and `$?` carry
+over.
 
-What differs from run to run is compared so:
+Output that varies between runs is matched as follows:
 
-    520cf762            an id (8 or more hex digits, a letter and a digit among them) stands for
-                        whatever id is printed there, and for the same one ever after: commands
-                        that name it are given the real one
-    2026-01-01 00:00:00Z, 0.3 s, 27 ms
-                        a time stands for any time
-    [..]                within a line stands for anything
-    [...]               as a line of its own stands for any lines, or none
+  520cf762            an id (8 or more hex digits, with at least one letter and one digit)
+                      matches any id, and the same one from then on; commands that contain
+                      it receive the real id
+  2026-01-01 00:00:00Z, 0.3 s, 27 ms
+                      a time matches any time
+  [..]                matches anything within a line
+  [...]               on its own line, matches any number of lines
 
-`<!-- capture NAME: PATTERN -->` before a block runs PATTERN, a regular expression with one group,
-over everything that was printed so far; later commands find the last match as `$NAME`.
+`<!-- capture NAME: PATTERN -->` before a block applies PATTERN, a regular expression with one
+group, to all output so far. Later commands get the last match as `$NAME`.
 """
 
 from __future__ import annotations
@@ -42,130 +42,132 @@ PART = re.compile(rf"(?P<any>\[\.\.\])|(?P<time>{TIME})|(?P<id>{ID})")
 COMMAND_S = 120
 
 
-class Dialogue:
-    """A document being run."""
+class ShellSession:
+    """The shell state of a document that is being run."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.cwd = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.cwd = directory
         self.status = 0
-        self.known: dict[str, str] = {}
+        self.real_ids: dict[str, str] = {}
         self.printed = ""
         self._groups: list[int] = []
-        tools = os.path.dirname(sys.executable)
-        kept = {
+        bin_dir = os.path.dirname(sys.executable)
+        inherited = {
             name: text
             for name, text in os.environ.items()
             if not name.startswith(("WAGGLE_", "PYTEST_"))
         }
         self.env = {
-            **kept,
-            "PATH": f"{tools}{os.pathsep}{os.environ['PATH']}",
+            **inherited,
+            "PATH": f"{bin_dir}{os.pathsep}{os.environ['PATH']}",
             "USER": "you",
             "PYTHONDONTWRITEBYTECODE": "1",
             "PS1": "",
         }
 
     def capture(self, name: str, pattern: str) -> None:
-        """Remember what a pattern last matched."""
-        found = re.findall(pattern, self.printed)
-        assert found, f"nothing matches {pattern!r} for {name}"
-        self.env[name] = found[-1]
+        """Store the last match of `pattern` in the environment variable `name`."""
+        matches = re.findall(pattern, self.printed)
+        assert matches, f"nothing matches {pattern!r} for {name}"
+        self.env[name] = matches[-1]
 
     def run(self, command: str) -> list[str]:
-        """Run a command as a shell would that had run all those before it."""
-        for shown, real in self.known.items():
+        """Run a command with the directory and exit status that the previous one left."""
+        for shown, real in self.real_ids.items():
             command = re.sub(rf"\b{shown}\b", real, command)
-        where = self.folder.parent / "where"
-        script = f"cd {str(self.cwd)!r}\n(exit {self.status})\n{command}\nwas=$?\npwd > {str(where)!r}\nexit $was\n"  # noqa: E501 - one script
+        cwd_file = self.directory.parent / "where"
+        script = f"cd {str(self.cwd)!r}\n(exit {self.status})\n{command}\nwas=$?\npwd > {str(cwd_file)!r}\nexit $was\n"  # noqa: E501 - one script
         with subprocess.Popen(
             ["bash", "-c", script], env=self.env, stdin=subprocess.DEVNULL, text=True,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True,
         ) as process:  # fmt: skip
             self._groups.append(process.pid)
             printed, _ = process.communicate(timeout=COMMAND_S)
-        self.status, self.cwd = process.returncode, Path(where.read_text().rstrip("\n"))
+        self.status, self.cwd = process.returncode, Path(cwd_file.read_text().rstrip("\n"))
         self.printed += printed
         return printed.splitlines()
 
-    def end(self) -> None:
-        """Kill what commands have left running in the background."""
+    def kill_background_jobs(self) -> None:
+        """Kill any process that the commands left running."""
         for group in self._groups:
-            with suppress(ProcessLookupError):  # all of it has ended by itself
+            with suppress(ProcessLookupError):  # the whole group has already exited
                 os.killpg(group, signal.SIGKILL)
 
-    def fits(self, expected: list[str], actual: list[str]) -> bool:
-        """Tell whether lines are as expected, and learn the ids they show."""
+    def match_lines(self, expected: list[str], actual: list[str]) -> bool:
+        """Return whether `actual` matches `expected`, recording the ids that it reveals."""
         if not expected:
             return not actual
         if expected[0] == "[...]":
-            return any(self.fits(expected[1:], actual[at:]) for at in range(len(actual) + 1))
+            return any(
+                self.match_lines(expected[1:], actual[index:]) for index in range(len(actual) + 1)
+            )
         if not actual:
             return False
-        learned = self._match(expected[0], actual[0])
+        learned = self._match_line(expected[0], actual[0])
         if learned is None:
             return False
-        before = dict(self.known)
-        self.known.update(learned)
-        if self.fits(expected[1:], actual[1:]):
+        before = dict(self.real_ids)
+        self.real_ids.update(learned)
+        if self.match_lines(expected[1:], actual[1:]):
             return True
-        self.known = before
+        self.real_ids = before
         return False
 
-    def _match(self, expected: str, actual: str) -> dict[str, str] | None:
-        """Give the ids that a line teaches; None where it does not fit."""
-        pattern, ids, at = "", [], 0
+    def _match_line(self, expected: str, actual: str) -> dict[str, str] | None:
+        """Return the new ids in a matching line, or None if the line does not match."""
+        pattern, ids, offset = "", [], 0
         for part in PART.finditer(expected):
-            pattern += re.escape(expected[at : part.start()])
-            at = part.end()
+            pattern += re.escape(expected[offset : part.start()])
+            offset = part.end()
             if part["any"]:
                 pattern += ".*"
             elif part["time"]:
                 pattern += f"(?:{TIME})"
-            elif part["id"] in self.known:
-                pattern += re.escape(self.known[part["id"]])
+            elif part["id"] in self.real_ids:
+                pattern += re.escape(self.real_ids[part["id"]])
             else:
                 pattern += f"([0-9a-f]{{{len(part['id'])}}})"
                 ids.append(part["id"])
-        found = re.fullmatch(pattern + re.escape(expected[at:]), actual)
-        return None if found is None else dict(zip(ids, found.groups(), strict=True))
+        match = re.fullmatch(pattern + re.escape(expected[offset:]), actual)
+        return None if match is None else dict(zip(ids, match.groups(), strict=True))
 
 
-def steps(block: str) -> list[tuple[str, list[str]]]:
-    """Give the commands of a block, each with the lines that it is to print."""
-    found: list[tuple[str, list[str]]] = []
+def parse_steps(block: str) -> list[tuple[str, list[str]]]:
+    """Return the commands of a block, each with its expected output."""
+    steps: list[tuple[str, list[str]]] = []
     for line in block.splitlines():
         if line.startswith("$ "):
-            found.append((line[2:], []))
-        elif line.startswith(">") and found and not found[-1][1]:
-            found[-1] = (f"{found[-1][0]}\n{line[2:]}", [])
+            steps.append((line[2:], []))
+        elif line.startswith(">") and steps and not steps[-1][1]:
+            steps[-1] = (f"{steps[-1][0]}\n{line[2:]}", [])
         else:
-            assert found, f"output before the first command: {line!r}"
-            found[-1][1].append(line)
-    return found
+            assert steps, f"output before the first command: {line!r}"
+            steps[-1][1].append(line)
+    return steps
 
 
 @pytest.fixture
-def dialogue(tmp_path: Path) -> Iterator[Dialogue]:
-    """A dialogue in an empty folder; nothing that it starts outlives the test."""
-    folder = tmp_path / "work"
-    folder.mkdir()
-    made = Dialogue(folder)
-    yield made
-    made.end()
+def shell_session(tmp_path: Path) -> Iterator[ShellSession]:
+    """Yield a session in an empty directory, and kill its processes afterwards."""
+    directory = tmp_path / "work"
+    directory.mkdir()
+    session = ShellSession(directory)
+    yield session
+    session.kill_background_jobs()
 
 
 @pytest.mark.parametrize("name", sorted(path.name for path in DOCUMENTS.glob("*.md")))
-def test_a_document_is_true(name: str, dialogue: Dialogue) -> None:
+def test_document_output_matches(name: str, shell_session: ShellSession) -> None:
     commands = 0
-    for found in BLOCK.finditer((DOCUMENTS / name).read_text()):
-        if found[1]:
-            dialogue.capture(found[1], found[2])
+    for match in BLOCK.finditer((DOCUMENTS / name).read_text()):
+        if match[1]:
+            shell_session.capture(match[1], match[2])
             continue
-        for command, expected in steps(found[3]):
-            actual = dialogue.run(command)
+        for command, expected in parse_steps(match[3]):
+            actual = shell_session.run(command)
             commands += 1
-            if not dialogue.fits(expected, actual):
+            if not shell_session.match_lines(expected, actual):
                 shown = "\n".join(actual)
                 wanted = "\n".join(expected)
                 pytest.fail(
@@ -175,21 +177,21 @@ def test_a_document_is_true(name: str, dialogue: Dialogue) -> None:
     assert commands > 3, "the document shows nothing"
 
 
-def test_the_documents_are_there() -> None:
+def test_expected_documents_exist() -> None:
     names = {path.stem for path in DOCUMENTS.glob("*.md")}
     assert names >= {"first-race", "voting-by-hand", "crash-and-resume", "secrets-are-held"}
     assert names >= {"three-clones", "live", "judged-elsewhere"}
 
 
-def test_a_false_document_fails(tmp_path: Path) -> None:
-    """The control: wrong words, a wrong id where it was seen before, a missing or added line."""
-    dialogue = Dialogue(tmp_path)
-    assert dialogue.fits(["task a1b2c3d4 in 0.1 s", "[...]", "x [..] z"],
+def test_mismatches_are_detected(tmp_path: Path) -> None:
+    """Wrong text, a changed id, and a missing or extra line must all fail."""
+    session = ShellSession(tmp_path)
+    assert session.match_lines(["task a1b2c3d4 in 0.1 s", "[...]", "x [..] z"],
                          ["task 00ff00ff in 7.3 s", "1", "2", "x y z"])  # fmt: skip
-    assert dialogue.known == {"a1b2c3d4": "00ff00ff"}
-    assert dialogue.fits(["again a1b2c3d4"], ["again 00ff00ff"])
-    assert not dialogue.fits(["again a1b2c3d4"], ["again 00ff00fe"])
-    assert not dialogue.fits(["words"], ["word"])
-    assert not dialogue.fits(["one"], ["one", "two"])
-    assert not dialogue.fits(["one", "two"], ["one"])
-    assert not dialogue.fits([], ["more"])
+    assert session.real_ids == {"a1b2c3d4": "00ff00ff"}
+    assert session.match_lines(["again a1b2c3d4"], ["again 00ff00ff"])
+    assert not session.match_lines(["again a1b2c3d4"], ["again 00ff00fe"])
+    assert not session.match_lines(["words"], ["word"])
+    assert not session.match_lines(["one"], ["one", "two"])
+    assert not session.match_lines(["one", "two"], ["one"])
+    assert not session.match_lines([], ["more"])

@@ -1,11 +1,11 @@
-"""A checker of session guarantees that sees only what clients recorded.
+"""A checker of session guarantees that sees only what the clients recorded.
 
-Terry et al. 1994, sections 2 and 3. A record says which session did what, in the order in which the
-session did it: `wrote` one thing, or `read` a set of things. Nothing else is known: no clocks, no
-replicas, no code of what is checked.
+See Terry et al. 1994, sections 2 and 3. A record says which session did what, in that session's
+order: it `wrote` one item or `read` a set of items. The checker knows nothing else: no clocks, no
+replicas and none of the code under test.
 
-    read your writes   a read shows all that its own session wrote before it
-    monotonic reads    a read shows all that an earlier read of its session showed
+    read your writes   a read includes everything that its session wrote before
+    monotonic reads    a read includes everything that an earlier read of its session did
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ class Record:
     """One operation of one session."""
 
     session: str
-    what: Literal["wrote", "read"]
-    things: frozenset[str]
+    kind: Literal["wrote", "read"]
+    items: frozenset[str]
 
 
 @dataclass
@@ -30,18 +30,21 @@ class _Session:
     saw: set[str] = field(default_factory=set)
 
 
-def violations(history: Iterable[Record]) -> list[str]:
-    """Give what a history breaks, in words; none where both guarantees hold."""
+def find_violations(history: Iterable[Record]) -> list[str]:
+    """Describe each violation of the two guarantees in a history."""
     sessions: dict[str, _Session] = {}
-    found = []
+    violations = []
     for number, record in enumerate(history):
         session = sessions.setdefault(record.session, _Session())
-        if record.what == "wrote":
-            session.wrote |= record.things
+        if record.kind == "wrote":
+            session.wrote |= record.items
             continue
-        for name, owed in (("read your writes", session.wrote), ("monotonic reads", session.saw)):
-            if lost := owed - record.things:
-                words = ", ".join(sorted(lost))
-                found.append(f"{name}: operation {number} of {record.session} lacks {words}")
-        session.saw |= record.things
-    return found
+        for name, required in (
+            ("read your writes", session.wrote),
+            ("monotonic reads", session.saw),
+        ):
+            if lost := required - record.items:
+                missing = ", ".join(sorted(lost))
+                violations.append(f"{name}: operation {number} of {record.session} lacks {missing}")
+        session.saw |= record.items
+    return violations

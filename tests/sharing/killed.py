@@ -1,28 +1,28 @@
-"""Looks after the shared files of a clone, and kills itself at a phase: killed.py TOP PHASE NOW."""
+"""Synchronize a clone's shared files and kill this process at a phase: killed.py ROOT PHASE NOW."""
 
 import os
 import signal
 import sys
 
-from waggle.git.locate import find
-from waggle.sharing.watching import sharing
+from waggle.git.locate import find_repository
+from waggle.sharing.watching import open_synchronizer
 from waggle.space import LocalSpace, Runtime
 from waggle.state.folds import FOLDS
 
 top, phase, now = sys.argv[1], sys.argv[2], int(sys.argv[3])
 
 
-def strike(reached: str) -> None:
+def kill_at_phase(reached: str) -> None:
     if reached == f"file {phase}":
         os.kill(os.getpid(), signal.SIGKILL)
 
 
-outside = Runtime(now_ms=lambda: now, entropy=os.urandom, reached=strike)
+runtime = Runtime(now_ms=lambda: now, entropy=os.urandom, on_crash_point=kill_at_phase)
 with (
-    LocalSpace(find(top, {}), "main", FOLDS, outside) as space,
-    sharing(space, stays=True) as sharer,
+    LocalSpace(find_repository(top, {}), "main", FOLDS, runtime) as space,
+    open_synchronizer(space, long_running=True) as sharer,
 ):
     for _ in range(4):
-        sharer.reader.look(sharer.known.items())
-        sharer.tick(now / 1000)
+        sharer.reader.scan(sharer.store.list_shared_paths())
+        sharer.sync_files(now / 1000)
         now += 3000

@@ -1,4 +1,4 @@
-"""A clone whose shared files are looked after, with a clock that moves when told to."""
+"""A clone whose shared files are synchronized, with a clock that advances on demand."""
 
 from __future__ import annotations
 
@@ -8,76 +8,76 @@ from collections.abc import Sequence
 from tests.conftest import World
 
 from waggle.sharing.disk import SharedFiles
-from waggle.sharing.folded import text_of
-from waggle.sharing.known import KnownTexts
-from waggle.sharing.reader import Reader
-from waggle.sharing.sharer import Sharer
+from waggle.sharing.folded import compute_merged_text
+from waggle.sharing.known import VersionStore
+from waggle.sharing.reader import SharedFileReader
+from waggle.sharing.sharer import FileSynchronizer
 
 
-class Place:
-    """One device, as a node looks after it; `look` is a moment of that."""
+class SharingDevice:
+    """One device as the sync daemon would run it. `advance` simulates one pass."""
 
-    def __init__(self, world: World, name: str, *items: str) -> None:
-        self.world, self.space = world, world.space(name)
-        self.top = self.space.repository.work_tree or ""
+    def __init__(self, world: World, name: str, *shared_paths: str) -> None:
+        self.world, self.space = world, world.open_space(name)
+        self.root = self.space.repository.work_tree or ""
         self.start()
-        for item in items or ("MEMORY.md", "notes"):
-            self.known.share(item)
+        for shared_path in shared_paths or ("MEMORY.md", "notes"):
+            self.store.add_shared_path(shared_path)
 
     def start(self) -> None:
-        """Begin to look after the files, for the first time or after an end that nobody saw."""
-        self.known = KnownTexts(self.space.store_dir)
-        seen = {path: one.text for path, one in self.known.files().items()}
+        """Start synchronizing, for the first time or after a crash."""
+        self.store = VersionStore(self.space.store_dir)
+        last_texts = {path: state.text for path, state in self.store.load_file_states().items()}
         now = self.world.clock
-        files = SharedFiles(self.top, self.space.store_dir)
-        self.reader = Reader(files, seen, lambda: now() / 1000, stays=True)
-        self.sharer = Sharer(self.space, self.known, self.reader)
+        files = SharedFiles(self.root, self.space.store_dir)
+        self.reader = SharedFileReader(files, last_texts, lambda: now() / 1000, long_running=True)
+        self.synchronizer = FileSynchronizer(self.space, self.store, self.reader)
 
     def close(self) -> None:
         self.reader.close()
-        self.known.close()
+        self.store.close()
 
-    def path(self, name: str) -> str:
-        return os.path.join(self.top, name)
+    def get_path(self, name: str) -> str:
+        return os.path.join(self.root, name)
 
     def write(self, text: str, name: str = "MEMORY.md") -> None:
-        """Write a file as a program does, and let it be read at once."""
-        os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
-        with open(self.path(name), "w", encoding="utf-8", newline="") as file:
+        """Write a file as a program would, and let the reader see it immediately."""
+        os.makedirs(os.path.dirname(self.get_path(name)), exist_ok=True)
+        with open(self.get_path(name), "w", encoding="utf-8", newline="") as file:
             file.write(text)
-        self.reader.look(self.known.items())
+        self.reader.scan(self.store.list_shared_paths())
 
     def read(self, name: str = "MEMORY.md") -> str | None:
-        """Read a file as a program does; None where there is none."""
+        """Read a file as a program would. Return None if it does not exist."""
         try:
-            with open(self.path(name), encoding="utf-8", newline="") as file:
+            with open(self.get_path(name), encoding="utf-8", newline="") as file:
                 return file.read()
         except FileNotFoundError:
             return None
 
-    def look(self, seconds: float = 3) -> None:
-        """Let time pass, and look."""
-        self.world.clock.pass_ms(int(seconds * 1000))
-        self.reader.look(self.known.items())
-        for _ in range(2):  # what is saved first is written back then
-            self.sharer.tick(self.world.clock() / 1000)
+    def advance(self, seconds: float = 3) -> None:
+        """Advance the clock and synchronize the files."""
+        self.world.clock.advance_ms(int(seconds * 1000))
+        self.reader.scan(self.store.list_shared_paths())
+        for _ in range(2):  # the first pass saves and the second writes back
+            self.synchronizer.sync_files(self.world.clock() / 1000)
 
-    def text(self, name: str = "MEMORY.md") -> str | None:
-        """Give what comes of all saves."""
-        return text_of(self.space, self.known, name)
+    def get_merged_text(self, name: str = "MEMORY.md") -> str | None:
+        """Return the text that results from all saves."""
+        return compute_merged_text(self.space, self.store, name)
 
-    def news(self) -> list[str]:
-        return [one.words for one in self.known.told()]
+    def list_notices(self) -> list[str]:
+        return [notice.message for notice in self.store.list_notices()]
 
 
-def sync(places: Sequence[Place]) -> None:
-    """Let all have what each saved, and write it back."""
-    for one in places:
-        one.look()
-        one.space.seal()
-    for one in places:
-        for other in places:
-            if other is not one:
-                one.world.exchange(one.space, other.space)
-    for one in places:
-        one.look()
+def sync_devices(devices: Sequence[SharingDevice]) -> None:
+    """Exchange the saves of all devices and write them back."""
+    for device in devices:
+        device.advance()
+        device.space.commit_journal()
+    for device in devices:
+        for other in devices:
+            if other is not device:
+                device.world.fetch_logs(device.space, other.space)
+    for device in devices:
+        device.advance()

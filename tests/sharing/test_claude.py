@@ -1,6 +1,6 @@
-"""`share --claude`: Claude Code's own memory of a repository, shared and given back.
+"""`share --claude` shares Claude Code's memory of a repository, and restores it on stop.
 
-That the client follows the setting is tried with the real one (`make hour`, `make clients`).
+The benchmarks `shared-files` and `clients` check that the real client honors the setting.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.conftest import git
-from tests.node.test_up import clones, said
-from tests.sharing.test_commands import refused
+from tests.node.test_up import clones, run_json
+from tests.sharing.test_commands import run_failing
 
 from waggle.onboarding.json import JsonSetting
-from waggle.onboarding.memory import own_folder, project_name
+from waggle.onboarding.memory import derive_project_name, get_default_memory_dir
 
 __all__ = ["clones"]
 FACT = "---\nname: {0}\nmetadata:\n  type: project\n---\n\nThe {0} hums.\n"
@@ -24,83 +24,83 @@ FACT = "---\nname: {0}\nmetadata:\n  type: project\n---\n\nThe {0} hums.\n"
 
 @pytest.fixture
 def memories(clones: list[Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
-    """Give where Claude Code keeps its memory of each clone; the second one has none yet."""
+    """Return Claude Code's memory directory for each clone. The second does not exist yet."""
     git(tmp_path, "init", "-q", "--bare", "hub")
     monkeypatch.setenv("CLAUDE_CONFIG_DIR", str(tmp_path / "settings"))
     for clone in clones:
         git(clone, "remote", "add", "origin", "../hub")
-    found = [
-        Path(own_folder(str(clone), {"CLAUDE_CONFIG_DIR": str(tmp_path / "settings")}))
+    memory_dirs = [
+        Path(get_default_memory_dir(str(clone), {"CLAUDE_CONFIG_DIR": str(tmp_path / "settings")}))
         for clone in clones
     ]
-    found[0].mkdir(parents=True)
-    (found[0] / "hive.md").write_text(FACT.format("hive"))
-    (found[0] / "MEMORY.md").write_text("- [Hive](hive.md)\n")
-    return found
+    memory_dirs[0].mkdir(parents=True)
+    (memory_dirs[0] / "hive.md").write_text(FACT.format("hive"))
+    (memory_dirs[0] / "MEMORY.md").write_text("- [Hive](hive.md)\n")
+    return memory_dirs
 
 
-def facts(folder: Path) -> dict[str, str]:
-    return {path.name: path.read_text() for path in folder.glob("**/*.md")}
+def read_memory_files(directory: Path) -> dict[str, str]:
+    return {path.name: path.read_text() for path in directory.glob("**/*.md")}
 
 
-def test_both_devices_remember_the_same_and_each_has_it_back(
+def test_memory_is_shared_between_devices_and_restored_on_stop(
     clones: list[Path], memories: list[Path]
 ) -> None:
-    one, two = clones
-    mine = facts(memories[0])
+    clone_a, clone_b = clones
+    original = read_memory_files(memories[0])
     for clone in clones:
-        assert said(clone, "share", "--claude")["items"] == ["claude-memory"]
+        assert run_json(clone, "share", "--claude")["items"] == ["claude-memory"]
         assert not git(clone, "status", "--short")
-    assert not facts(memories[0])
-    (two / "claude-memory" / "queen.md").write_text(FACT.format("queen"))
-    (two / "claude-memory" / "MEMORY.md").write_text("- [Queen](queen.md)\n")
-    for clone in (two, one, two, one):
-        said(clone, "share", "--claude")  # once more does no harm
-        said(clone, "sync")
-    both = {*mine, "queen.md"}
+    assert not read_memory_files(memories[0])
+    (clone_b / "claude-memory" / "queen.md").write_text(FACT.format("queen"))
+    (clone_b / "claude-memory" / "MEMORY.md").write_text("- [Queen](queen.md)\n")
+    for clone in (clone_b, clone_a, clone_b, clone_a):
+        run_json(clone, "share", "--claude")  # once more does no harm
+        run_json(clone, "sync")
+    both = {*original, "queen.md"}
     for clone in clones:
-        assert {*facts(clone / "claude-memory")} == both
+        assert {*read_memory_files(clone / "claude-memory")} == both
         index = (clone / "claude-memory" / "MEMORY.md").read_text()
         assert sorted(index.splitlines()) == ["- [Hive](hive.md)", "- [Queen](queen.md)"]
-        named = json.loads((clone / ".claude/settings.local.json").read_text())
-        assert named == {"autoMemoryDirectory": str(clone / "claude-memory")}
-    assert said(one, "share", "--claude", "--stop")["items"] == []
-    assert {*facts(memories[0])} == both
-    assert not (one / "claude-memory").exists()
-    assert not (one / ".claude").exists()
-    said(one, "sync")
-    said(two, "sync")
-    assert {*facts(two / "claude-memory")} == both
+        settings = json.loads((clone / ".claude/settings.local.json").read_text())
+        assert settings == {"autoMemoryDirectory": str(clone / "claude-memory")}
+    assert run_json(clone_a, "share", "--claude", "--stop")["items"] == []
+    assert {*read_memory_files(memories[0])} == both
+    assert not (clone_a / "claude-memory").exists()
+    assert not (clone_a / ".claude").exists()
+    run_json(clone_a, "sync")
+    run_json(clone_b, "sync")
+    assert {*read_memory_files(clone_b / "claude-memory")} == both
 
 
-def test_what_was_written_into_the_old_folder_meanwhile_comes_along(
+def test_later_writes_to_the_old_directory_are_merged(
     clones: list[Path], memories: list[Path]
 ) -> None:
-    said(clones[0], "share", "--claude")
+    run_json(clones[0], "share", "--claude")
     memories[0].mkdir(parents=True, exist_ok=True)
     (memories[0] / "MEMORY.md").write_text("- [Late](late.md)\n")
-    said(clones[0], "share", "--claude")
+    run_json(clones[0], "share", "--claude")
     index = (clones[0] / "claude-memory/MEMORY.md").read_text()
     assert index == "- [Hive](hive.md)\n- [Late](late.md)\n"
 
 
-def test_settings_of_the_users_own_are_left_alone(clones: list[Path], memories: list[Path]) -> None:
+def test_users_own_settings_are_left_alone(clones: list[Path], memories: list[Path]) -> None:
     settings = clones[0] / ".claude/settings.local.json"
     settings.parent.mkdir()
     settings.write_text('{"autoMemoryDirectory": "/elsewhere"}')
-    assert "/elsewhere" in refused(clones[0], "share", "--claude")
+    assert "/elsewhere" in run_failing(clones[0], "share", "--claude")
     settings.write_text("{}")
     git(clones[0], "add", "-f", ".claude")
-    assert "git tracks" in refused(clones[0], "share", "--claude")
-    assert said(clones[0], "files")["items"] == []
-    assert facts(memories[0])
+    assert "git tracks" in run_failing(clones[0], "share", "--claude")
+    assert run_json(clones[0], "files")["items"] == []
+    assert read_memory_files(memories[0])
 
 
-def test_projects_are_named_as_the_client_names_them() -> None:
-    """Seen with Claude Code 2.1.349."""
-    assert project_name("/tmp/mem/t/my.proj_é x") == "-tmp-mem-t-my-proj---x"  # noqa: S108
+def test_project_names_match_claude_code() -> None:
+    """Observed with Claude Code 2.1.349."""
+    assert derive_project_name("/tmp/mem/t/my.proj_é x") == "-tmp-mem-t-my-proj---x"  # noqa: S108
     long = f"/tmp/mem/v/{'l' * 100}/{'m' * 120}"  # noqa: S108
-    assert project_name(long) == f"-tmp-mem-v-{'l' * 100}-{'m' * 88}-vte6p7"
+    assert derive_project_name(long) == f"-tmp-mem-v-{'l' * 100}-{'m' * 88}-vte6p7"
 
 
 @given(
@@ -109,11 +109,11 @@ def test_projects_are_named_as_the_client_names_them() -> None:
     ),
     st.text(max_size=5),
 )
-def test_a_setting_is_put_in_and_taken_out_to_the_byte(text: str, value: str) -> None:
+def test_adding_and_removing_a_setting_restores_the_exact_text(text: str, value: str) -> None:
     setting = JsonSetting(name="b", value=value)
-    once = setting.add(text).text or ""
-    assert setting.found(once) == value
-    assert setting.add(once).text == once
-    assert setting.remove(once).text == text
-    assert JsonSetting(name="b", value="other").add(once).text != once
+    added = setting.add(text).text or ""
+    assert setting.read_value(added) == value
+    assert setting.add(added).text == added
+    assert setting.remove(added).text == text
+    assert JsonSetting(name="b", value="other").add(added).text != added
     assert setting.remove(setting.add(None).text or "").text is None

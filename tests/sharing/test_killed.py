@@ -1,4 +1,4 @@
-"""SIGKILL at each step of a look: every text that was read is saved, and no line is gone."""
+"""After SIGKILL at any phase, every text that was read is saved and no line is lost."""
 
 import subprocess
 import sys
@@ -6,42 +6,42 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.sharing.place import Place, sync
+from tests.sharing.place import SharingDevice, sync_devices
 
-from waggle.sharing.folded import read_text
+from waggle.sharing.folded import read_blob_text
 from waggle.sharing.sharer import PHASES
-from waggle.state.shared_texts import saves
+from waggle.state.shared_texts import list_file_saves
 
 SCRIPT = Path(__file__).parent / "killed.py"
 
 
 @pytest.mark.parametrize("phase", PHASES)
 def test_nothing_is_lost_when_killed(phase: str, world: World) -> None:
-    one, two = Place(world, "one"), Place(world, "two")
-    one.write("- a\n- b\n")
-    sync([one, two])
-    two.write("- a\n- b\n- two\n")
-    two.look()
-    two.space.seal()
-    world.exchange(one.space, two.space)
-    one.close()
+    device_a, device_b = SharingDevice(world, "one"), SharingDevice(world, "two")
+    device_a.write("- a\n- b\n")
+    sync_devices([device_a, device_b])
+    device_b.write("- a\n- b\n- two\n")
+    device_b.advance()
+    device_b.space.commit_journal()
+    world.fetch_logs(device_a.space, device_b.space)
+    device_a.close()
     written = "- a\n- one\n"
-    Path(one.path("MEMORY.md")).write_text(written, "utf-8")
-    words = [sys.executable, str(SCRIPT), one.top, phase, str(world.clock())]
-    killed = subprocess.run(words, capture_output=True, text=True, check=False)
+    Path(device_a.get_path("MEMORY.md")).write_text(written, "utf-8")
+    argv = [sys.executable, str(SCRIPT), device_a.root, phase, str(world.clock())]
+    killed = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert killed.returncode == -9, killed.stderr
-    world.clock.pass_ms(60_000)
-    one.start()
+    world.clock.advance_ms(60_000)
+    device_a.start()
     for _ in range(3):
-        one.look()
-    assert one.read() == one.text()
-    assert {*(one.read() or "").splitlines()} == {"- a", "- one", "- two"}
-    found = saves(one.space.fresh(), "MEMORY.md")
-    assert written in [read_text(one.space, save.text) for save in found]
-    sync([one, two])
-    assert two.read() == one.read()
-    assert [save.id for save in found] == [
-        save.id for save in saves(one.space.fresh(), "MEMORY.md")
+        device_a.advance()
+    assert device_a.read() == device_a.get_merged_text()
+    assert {*(device_a.read() or "").splitlines()} == {"- a", "- one", "- two"}
+    file_saves = list_file_saves(device_a.space.refresh_view(), "MEMORY.md")
+    assert written in [read_blob_text(device_a.space, save.text) for save in file_saves]
+    sync_devices([device_a, device_b])
+    assert device_b.read() == device_a.read()
+    assert [save.id for save in file_saves] == [
+        save.id for save in list_file_saves(device_a.space.refresh_view(), "MEMORY.md")
     ], "nothing is saved twice"
-    one.close()
-    two.close()
+    device_a.close()
+    device_b.close()

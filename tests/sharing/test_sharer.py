@@ -1,4 +1,4 @@
-"""Shared files on real disks: what each writer changed stands everywhere, whatever goes wrong."""
+"""Shared files on real disks: every writer's changes reach all devices, whatever goes wrong."""
 
 from __future__ import annotations
 
@@ -9,263 +9,277 @@ from random import Random
 
 import pytest
 from tests.conftest import World
-from tests.sharing.place import Place, sync
+from tests.sharing.place import SharingDevice, sync_devices
 
 from waggle.log.entry import Agent
 from waggle.sharing import native
-from waggle.sharing.folded import text_after
-from waggle.sharing.sharer import ASIDE_S, GONE_S
+from waggle.sharing.folded import replay_saves
+from waggle.sharing.sharer import DELETION_DELAY_S, REPLACED_FILE_RETENTION_S
 from waggle.space import Draft
-from waggle.state.shared_texts import FileSave, saves
+from waggle.state.shared_texts import FileSave, list_file_saves
 
 EVE = Agent(name="eve")
 
 
 @pytest.fixture
-def one(world: World) -> Iterator[Place]:
-    place = Place(world, "one")
-    yield place
-    place.close()
+def device_a(world: World) -> Iterator[SharingDevice]:
+    device = SharingDevice(world, "one")
+    yield device
+    device.close()
 
 
 @pytest.fixture
-def two(world: World) -> Iterator[Place]:
-    place = Place(world, "two")
-    yield place
-    place.close()
+def device_b(world: World) -> Iterator[SharingDevice]:
+    device = SharingDevice(world, "two")
+    yield device
+    device.close()
 
 
-def test_what_two_devices_write_stands_on_both(one: Place, two: Place) -> None:
-    one.write("- a\n- b\n")
-    sync([one, two])
-    assert two.read() == "- a\n- b\n"
-    one.write("- a\n- b\n- one\n")
-    two.write("- a\n- two\n")
-    sync([one, two])
-    assert one.read() == two.read()
-    assert {*(one.read() or "").split()} == {"-", "a", "one", "two"}
+def test_writes_of_two_devices_appear_on_both(
+    device_a: SharingDevice, device_b: SharingDevice
+) -> None:
+    device_a.write("- a\n- b\n")
+    sync_devices([device_a, device_b])
+    assert device_b.read() == "- a\n- b\n"
+    device_a.write("- a\n- b\n- one\n")
+    device_b.write("- a\n- two\n")
+    sync_devices([device_a, device_b])
+    assert device_a.read() == device_b.read()
+    assert {*(device_a.read() or "").split()} == {"-", "a", "one", "two"}
 
 
-def test_any_order_of_arrival_gives_one_text(world: World) -> None:
-    random, places = Random(5), [Place(world, name) for name in ("a", "b", "c")]
-    places[0].write("".join(f"- {n}\n" for n in range(6)))
-    sync(places)
+def test_any_arrival_order_gives_the_same_text(world: World) -> None:
+    random, devices = Random(5), [SharingDevice(world, name) for name in ("a", "b", "c")]
+    devices[0].write("".join(f"- {n}\n" for n in range(6)))
+    sync_devices(devices)
     for n in range(30):
-        place = random.choice(places)
-        lines = (place.read() or "").splitlines(keepends=True)
+        device = random.choice(devices)
+        lines = (device.read() or "").splitlines(keepends=True)
         if lines and random.random() < 0.4:
             lines.remove(random.choice(lines))
-        lines.insert(random.randint(0, len(lines)), f"- {n} of {place.top[-1]}\n")
-        place.write("".join(lines))
-        place.look()
-        into, source = random.sample(places, 2)
-        source.space.seal()
-        world.exchange(into.space, source.space)
-    sync(places)
-    sync(places)
-    whole = text_after(places[0].space, saves(places[0].space.fresh(), "MEMORY.md"))
-    assert {place.read() for place in places} == {whole}
-    for place in places:
-        place.close()
+        lines.insert(random.randint(0, len(lines)), f"- {n} of {device.root[-1]}\n")
+        device.write("".join(lines))
+        device.advance()
+        target, source = random.sample(devices, 2)
+        source.space.commit_journal()
+        world.fetch_logs(target.space, source.space)
+    sync_devices(devices)
+    sync_devices(devices)
+    expected = replay_saves(
+        devices[0].space, list_file_saves(devices[0].space.refresh_view(), "MEMORY.md")
+    )
+    assert {device.read() for device in devices} == {expected}
+    for device in devices:
+        device.close()
 
 
-def test_an_old_copy_deletes_nothing(one: Place) -> None:
-    one.write("- a\n")
-    one.look()
-    one.write("- a\n- b\n")
-    one.look(200)
-    one.write("- a\n- c\n")  # by who had read the first text
-    one.look()
-    assert one.read() == "- a\n- b\n- c\n"
-    one.world.clock.pass_ms(200_000)
-    one.write("- a\n")
-    one.look()
-    assert one.read() == "- a\n- b\n- c\n"
-    assert one.news() == [
+def test_stale_copy_deletes_nothing(device_a: SharingDevice) -> None:
+    device_a.write("- a\n")
+    device_a.advance()
+    device_a.write("- a\n- b\n")
+    device_a.advance(200)
+    device_a.write("- a\n- c\n")  # by a writer that had read the first text
+    device_a.advance()
+    assert device_a.read() == "- a\n- b\n- c\n"
+    device_a.world.clock.advance_ms(200_000)
+    device_a.write("- a\n")
+    device_a.advance()
+    assert device_a.read() == "- a\n- b\n- c\n"
+    assert device_a.list_notices() == [
         "2 lines brought back after an old copy was written. Really gone? Delete them again."
     ]
 
 
-def test_every_text_of_two_quick_writers_is_saved(one: Place) -> None:
-    one.write("- a\n")
-    one.look()
-    one.write("- a\n- b\n")
-    one.write("- a\n- c\n")
-    one.look()
-    assert one.read() == "- a\n- b\n- c\n"
+def test_both_of_two_quick_writes_are_saved(device_a: SharingDevice) -> None:
+    device_a.write("- a\n")
+    device_a.advance()
+    device_a.write("- a\n- b\n")
+    device_a.write("- a\n- c\n")
+    device_a.advance()
+    assert device_a.read() == "- a\n- b\n- c\n"
 
 
-def test_a_writer_that_dies_half_way_deletes_nothing(one: Place) -> None:
+def test_truncated_write_deletes_nothing(device_a: SharingDevice) -> None:
     text = "- the first line\n- the second line\n- the third line\n"
-    one.write(text)
-    one.look()
+    device_a.write(text)
+    device_a.advance()
     for broken in ("", "- the first line\n- the sec"):
-        one.write(broken)
-        one.look()
-        assert one.read() == text
+        device_a.write(broken)
+        device_a.advance()
+        assert device_a.read() == text
 
 
-def test_a_deleted_file_is_deleted_everywhere_unless_somebody_changed_it(
-    one: Place, two: Place
+def test_deletion_propagates_unless_the_file_was_changed(
+    device_a: SharingDevice, device_b: SharingDevice
 ) -> None:
-    one.write("- a\n")
-    one.write("- b\n", "notes/b.md")
-    sync([one, two])
-    os.remove(one.path("MEMORY.md"))
-    os.remove(one.path("notes/b.md"))
-    one.look(0)
-    two.write("- b\n- c\n", "notes/b.md")
-    one.look(GONE_S)
-    sync([one, two])
-    assert one.read() == two.read() is None
-    assert one.read("notes/b.md") == two.read("notes/b.md") == "- b\n- c\n"
+    device_a.write("- a\n")
+    device_a.write("- b\n", "notes/b.md")
+    sync_devices([device_a, device_b])
+    os.remove(device_a.get_path("MEMORY.md"))
+    os.remove(device_a.get_path("notes/b.md"))
+    device_a.advance(0)
+    device_b.write("- b\n- c\n", "notes/b.md")
+    device_a.advance(DELETION_DELAY_S)
+    sync_devices([device_a, device_b])
+    assert device_a.read() == device_b.read() is None
+    assert device_a.read("notes/b.md") == device_b.read("notes/b.md") == "- b\n- c\n"
 
 
-def test_a_renamed_file_is_renamed_everywhere(one: Place, two: Place) -> None:
-    one.write("- a\n", "notes/old.md")
-    sync([one, two])
-    os.rename(one.path("notes/old.md"), one.path("notes/new.md"))
-    one.look(0)
-    one.look(GONE_S)
-    sync([one, two])
-    assert (two.read("notes/old.md"), two.read("notes/new.md")) == (None, "- a\n")
+def test_a_renamed_file_is_renamed_everywhere(
+    device_a: SharingDevice, device_b: SharingDevice
+) -> None:
+    device_a.write("- a\n", "notes/old.md")
+    sync_devices([device_a, device_b])
+    os.rename(device_a.get_path("notes/old.md"), device_a.get_path("notes/new.md"))
+    device_a.advance(0)
+    device_a.advance(DELETION_DELAY_S)
+    sync_devices([device_a, device_b])
+    assert (device_b.read("notes/old.md"), device_b.read("notes/new.md")) == (None, "- a\n")
 
 
-def test_files_that_vanish_together_come_back(one: Place) -> None:
+def test_files_that_vanish_together_are_restored(device_a: SharingDevice) -> None:
     names = [f"notes/{n}.md" for n in range(4)]
     for name in names:
-        one.write(f"{name}\n", name)
-    one.look()
+        device_a.write(f"{name}\n", name)
+    device_a.advance()
     for name in names[:3]:
-        os.remove(one.path(name))
-    one.look(0)
-    one.look(GONE_S - 1)
-    assert one.read(names[0]) is None
-    one.look(1)
-    one.look()
-    assert [one.read(name) for name in names] == [f"{name}\n" for name in names]
-    shutil.move(one.path("notes"), one.path("elsewhere"))
-    one.look(0)
-    one.look(GONE_S)
-    one.look()
-    assert not os.path.exists(one.path("notes"))
-    assert one.text(names[0]) == f"{names[0]}\n"
-    shutil.move(one.path("elsewhere"), one.path("notes"))
-    one.look()
-    one.look()
-    assert one.read(names[0]) == one.text(names[0]) == f"{names[0]}\n"
+        os.remove(device_a.get_path(name))
+    device_a.advance(0)
+    device_a.advance(DELETION_DELAY_S - 1)
+    assert device_a.read(names[0]) is None
+    device_a.advance(1)
+    device_a.advance()
+    assert [device_a.read(name) for name in names] == [f"{name}\n" for name in names]
+    shutil.move(device_a.get_path("notes"), device_a.get_path("elsewhere"))
+    device_a.advance(0)
+    device_a.advance(DELETION_DELAY_S)
+    device_a.advance()
+    assert not os.path.exists(device_a.get_path("notes"))
+    assert device_a.get_merged_text(names[0]) == f"{names[0]}\n"
+    shutil.move(device_a.get_path("elsewhere"), device_a.get_path("notes"))
+    device_a.advance()
+    device_a.advance()
+    assert device_a.read(names[0]) == device_a.get_merged_text(names[0]) == f"{names[0]}\n"
 
 
-def test_who_has_the_file_open_writes_into_the_copy_that_is_read_again(
-    one: Place, two: Place
+def test_late_write_to_a_swapped_out_file_is_merged(
+    device_a: SharingDevice, device_b: SharingDevice
 ) -> None:
-    one.write("- a\n")
-    sync([one, two])
-    with open(one.path("MEMORY.md"), "a", encoding="utf-8") as log:
-        two.write("- a\n- two\n")
-        sync([one, two])
-        assert one.read() == "- a\n- two\n"
+    device_a.write("- a\n")
+    sync_devices([device_a, device_b])
+    with open(device_a.get_path("MEMORY.md"), "a", encoding="utf-8") as log:
+        device_b.write("- a\n- two\n")
+        sync_devices([device_a, device_b])
+        assert device_a.read() == "- a\n- two\n"
         log.write("- late\n")
         log.flush()
-        one.look(60)
-        one.look()
-        assert {*(one.read() or "").splitlines()} == {"- a", "- two", "- late"}
-    one.look(ASIDE_S + 1)
-    one.look(ASIDE_S + 1)
-    assert os.listdir(one.reader.files.folder) == []
+        device_a.advance(60)
+        device_a.advance()
+        assert {*(device_a.read() or "").splitlines()} == {"- a", "- two", "- late"}
+    device_a.advance(REPLACED_FILE_RETENTION_S + 1)
+    device_a.advance(REPLACED_FILE_RETENTION_S + 1)
+    assert os.listdir(device_a.reader.files.staging_dir) == []
 
 
-def test_a_device_that_never_saw_the_file_deletes_nothing(one: Place, two: Place) -> None:
-    one.write("- a\n- one\n")
-    two.write("- a\n- two\n")
-    sync([one, two])
-    assert one.read() == two.read()
-    assert {*(one.read() or "").splitlines()} == {"- a", "- one", "- two"}
+def test_a_device_that_never_saw_the_file_deletes_nothing(
+    device_a: SharingDevice, device_b: SharingDevice
+) -> None:
+    device_a.write("- a\n- one\n")
+    device_b.write("- a\n- two\n")
+    sync_devices([device_a, device_b])
+    assert device_a.read() == device_b.read()
+    assert {*(device_a.read() or "").splitlines()} == {"- a", "- one", "- two"}
 
 
-def test_a_secret_stays_on_its_device_and_the_rest_goes_out(one: Place, two: Place) -> None:
+def test_secret_stays_local_and_the_rest_is_shared(
+    device_a: SharingDevice, device_b: SharingDevice
+) -> None:
     secret = "ghp_" + "a1B2c3D4e5F6g7H8i9J0" + "k1L2m3N4o5P6q7R8"
-    one.write("- a\n")
-    sync([one, two])
-    one.write(f"- a\n- token: {secret}\n- b\n")
-    sync([one, two])
-    assert two.read() == "- a\n- b\n"
-    two.write("- a\n- b\n- c\n")
-    sync([one, two])
-    assert one.read() == f"- a\n- token: {secret}\n- b\n- c\n"
-    assert secret not in (one.text() or "")
+    device_a.write("- a\n")
+    sync_devices([device_a, device_b])
+    device_a.write(f"- a\n- token: {secret}\n- b\n")
+    sync_devices([device_a, device_b])
+    assert device_b.read() == "- a\n- b\n"
+    device_b.write("- a\n- b\n- c\n")
+    sync_devices([device_a, device_b])
+    assert device_a.read() == f"- a\n- token: {secret}\n- b\n- c\n"
+    assert secret not in (device_a.get_merged_text() or "")
 
 
-def test_others_write_only_what_is_shared_here(one: Place, two: Place, tmp_path: str) -> None:
-    two.known.share("other.md")
-    two.write("- x\n", "other.md")
-    two.write("- x\n", "notes/link.md")
-    os.makedirs(one.path("notes"))
-    os.symlink(os.path.join(tmp_path, "target.md"), one.path("notes/link.md"))
-    sync([one, two])
-    assert one.read("other.md") is None
+def test_other_devices_can_write_only_locally_shared_paths(
+    device_a: SharingDevice, device_b: SharingDevice, tmp_path: str
+) -> None:
+    device_b.store.add_shared_path("other.md")
+    device_b.write("- x\n", "other.md")
+    device_b.write("- x\n", "notes/link.md")
+    os.makedirs(device_a.get_path("notes"))
+    os.symlink(os.path.join(tmp_path, "target.md"), device_a.get_path("notes/link.md"))
+    sync_devices([device_a, device_b])
+    assert device_a.read("other.md") is None
     assert os.listdir(tmp_path) == []
 
 
 @pytest.mark.parametrize("data", [b"\xff\xfe", b"x" * 300_000, None])
-def test_what_is_no_text_counts_for_nothing(one: Place, data: bytes | None) -> None:
-    one.write("- a\n")
-    one.look()
-    oid = "12" * 20 if data is None else one.space.objects.blob(data)
-    one.space.append(Draft(body=FileSave(path="MEMORY.md", text=oid)), EVE)
-    one.write("- a\n- b\n")
-    one.look()
-    assert one.text() == one.read() == "- a\n- b\n"
+def test_save_that_is_not_text_is_ignored(device_a: SharingDevice, data: bytes | None) -> None:
+    device_a.write("- a\n")
+    device_a.advance()
+    oid = "12" * 20 if data is None else device_a.space.objects.write_blob(data)
+    device_a.space.append(Draft(body=FileSave(path="MEMORY.md", text=oid)), EVE)
+    device_a.write("- a\n- b\n")
+    device_a.advance()
+    assert device_a.get_merged_text() == device_a.read() == "- a\n- b\n"
 
 
-def test_where_files_cannot_be_exchanged_they_are_renamed(
-    one: Place, two: Place, monkeypatch: pytest.MonkeyPatch
+def test_files_are_renamed_if_atomic_exchange_is_unsupported(
+    device_a: SharingDevice, device_b: SharingDevice, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(native, "_libc", object)  # of an old C library
-    test_what_two_devices_write_stands_on_both(one, two)
+    monkeypatch.setattr(native, "_load_libc", object)  # simulates an old C library
+    test_writes_of_two_devices_appear_on_both(device_a, device_b)
 
 
-def test_a_file_that_cannot_be_written_is_left_and_says_so(one: Place, two: Place) -> None:
-    one.write("- a\n")
-    sync([one, two])
-    shutil.rmtree(one.reader.files.folder, ignore_errors=True)
-    with open(one.reader.files.folder, "wb"):  # where new texts are written first
+def test_unwritable_file_is_left_unchanged_and_reported(
+    device_a: SharingDevice, device_b: SharingDevice
+) -> None:
+    device_a.write("- a\n")
+    sync_devices([device_a, device_b])
+    shutil.rmtree(device_a.reader.files.staging_dir, ignore_errors=True)
+    with open(device_a.reader.files.staging_dir, "wb"):  # blocks the staging directory
         pass
-    two.write("- a\n- b\n")
-    sync([one, two])
-    assert one.read() == "- a\n"
-    assert "cannot be written" in one.known.files()["MEMORY.md"].waits
-    os.remove(one.reader.files.folder)
-    one.look()
-    assert one.read() == "- a\n- b\n"
-    assert one.known.files()["MEMORY.md"].waits == ""
+    device_b.write("- a\n- b\n")
+    sync_devices([device_a, device_b])
+    assert device_a.read() == "- a\n"
+    assert "cannot be written" in device_a.store.load_file_states()["MEMORY.md"].blocked_reason
+    os.remove(device_a.reader.files.staging_dir)
+    device_a.advance()
+    assert device_a.read() == "- a\n- b\n"
+    assert device_a.store.load_file_states()["MEMORY.md"].blocked_reason == ""
 
 
-def test_an_undo_by_who_read_the_text_is_believed(one: Place) -> None:
-    one.write("- a\n")
-    one.look()
-    one.write("- a\n- wrong\n")
-    one.look(5)
-    one.read()
-    one.write("- a\n")
-    one.look()
-    assert one.read() == "- a\n"
+def test_undo_by_a_writer_that_read_the_text_is_accepted(device_a: SharingDevice) -> None:
+    device_a.write("- a\n")
+    device_a.advance()
+    device_a.write("- a\n- wrong\n")
+    device_a.advance(5)
+    device_a.read()
+    device_a.write("- a\n")
+    device_a.advance()
+    assert device_a.read() == "- a\n"
 
 
 @pytest.mark.parametrize("reads", [False, True])
-def test_two_who_tidy_up_at_once_keep_each_others_new_lines(
-    one: Place, two: Place, *, reads: bool
+def test_concurrent_cleanups_keep_each_others_new_lines(
+    device_a: SharingDevice, device_b: SharingDevice, *, reads: bool
 ) -> None:
-    """What the other made of it is nearer than what both began with, but nobody here read it."""
-    one.write("".join(f"- old {n}\n" for n in range(9)))
-    sync([one, two])
-    assert one.read() == two.read()
-    two.write("- old 8\n- theirs\n")
-    sync([one, two])
-    assert one.text() == "- old 8\n- theirs\n"
+    """The other device's text is closer than the common base, but nobody here has read it."""
+    device_a.write("".join(f"- old {n}\n" for n in range(9)))
+    sync_devices([device_a, device_b])
+    assert device_a.read() == device_b.read()
+    device_b.write("- old 8\n- theirs\n")
+    sync_devices([device_a, device_b])
+    assert device_a.get_merged_text() == "- old 8\n- theirs\n"
     if reads:
-        one.read()
-    one.write("- old 8\n- mine\n")
-    sync([one, two])
-    assert two.read() == ("- old 8\n- mine\n" if reads else "- old 8\n- theirs\n- mine\n")
-    assert one.read() == two.read()
+        device_a.read()
+    device_a.write("- old 8\n- mine\n")
+    sync_devices([device_a, device_b])
+    assert device_b.read() == ("- old 8\n- mine\n" if reads else "- old 8\n- theirs\n- mine\n")
+    assert device_a.read() == device_b.read()

@@ -1,4 +1,4 @@
-"""Writes a shared file as agents do: read it, think, write all of it: writer.py FILE NAME SEED."""
+"""Edit a shared file as agents do, by reading, waiting and rewriting: writer.py FILE NAME SEED."""
 
 import os
 import random
@@ -6,17 +6,17 @@ import sys
 import time
 
 file, name, seed = sys.argv[1], sys.argv[2], int(sys.argv[3])
-chance = random.Random(seed)
+rng = random.Random(seed)
 for n in range(8):
     with open(file, encoding="utf-8") as source:
         text = source.read()
-    time.sleep(chance.uniform(0.1, 1.5))
+    time.sleep(rng.uniform(0.1, 1.5))
     lines = text.splitlines()
-    lines.insert(chance.randint(1, len(lines)), f"- {name} {n}")
+    lines.insert(rng.randint(1, len(lines)), f"- {name} {n}")
     new = f"{file}.{name}"
     with open(new, "w", encoding="utf-8") as target:
         target.write("\n".join(lines) + "\n")
-    if chance.random() < 0.5:
+    if rng.random() < 0.5:
         os.replace(new, file)
     else:
         os.remove(new)

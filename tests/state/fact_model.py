@@ -1,6 +1,6 @@
-"""What is known, recounted from raw entries in plain Python: slow, obvious, made for comparing.
+"""A slow, obvious oracle that computes the facts from raw entries in plain Python.
 
-Written from the definitions (state/facts.py), not from the code that it is held against.
+It is written from the definitions in state/facts.py, not from the implementation that it checks.
 """
 
 from __future__ import annotations
@@ -16,78 +16,90 @@ from waggle.state.registers import ALWAYS
 Pair = tuple[str, str]
 
 
-def body_of(entry: Entry) -> FactBody:
+def get_body(entry: Entry) -> FactBody:
     assert isinstance(entry.body, FactAssert | FactRetract)
     return entry.body
 
 
-def pair_of(entry: Entry) -> Pair:
-    return body_of(entry).entity, body_of(entry).attribute
+def get_register_key(entry: Entry) -> Pair:
+    return get_body(entry).entity, get_body(entry).attribute
 
 
-def value_of(entry: Entry) -> str | None:
+def get_value(entry: Entry) -> str | None:
     return entry.body.value if isinstance(entry.body, FactAssert) else None
 
 
-def rank(entry: Entry) -> tuple[int, str, str]:
+def get_sort_key(entry: Entry) -> tuple[int, str, str]:
     return entry.at, entry.replica, entry.id
 
 
-def tokens(text: str) -> list[str]:
-    """Give the words of a text without case and accents."""
-    bare = "".join(
+def tokenize(text: str) -> list[str]:
+    """Split `text` into tokens, without case or accents."""
+    unaccented = "".join(
         char for char in unicodedata.normalize("NFD", text) if not unicodedata.combining(char)
     )
-    return re.findall(r"[^\W_]+", bare.lower())
+    return re.findall(r"[^\W_]+", unaccented.lower())
 
 
-def occurs(word: str, text: str) -> bool:
-    """Tell whether the parts of a word stand in a text one after another, the last one begun."""
-    *whole, begun = tokens(word)
-    found = tokens(text)
+def contains_phrase(word: str, text: str) -> bool:
+    """Return whether `word`'s tokens are consecutive in `text`, the last one as a prefix."""
+    *leading, last_prefix = tokenize(word)
+    text_tokens = tokenize(text)
     return any(
-        found[n : n + len(whole)] == whole and found[n + len(whole)].startswith(begun)
-        for n in range(len(found) - len(whole))
+        text_tokens[n : n + len(leading)] == leading
+        and text_tokens[n + len(leading)].startswith(last_prefix)
+        for n in range(len(text_tokens) - len(leading))
     )
 
 
-class Model:
-    """Everything there is to know about a set of entries."""
+class FactOracle:
+    """Answers queries about the facts in a set of entries."""
 
     def __init__(self, entries: Iterable[Entry]) -> None:
         self.entries = {entry.id: entry for entry in entries}
 
-    def pairs(self) -> list[Pair]:
-        """Give every entity and attribute of which there is a fact."""
-        return sorted({pair_of(entry) for entry in self.entries.values()})
+    def list_registers(self) -> list[Pair]:
+        """Return every (entity, attribute) pair that has a fact."""
+        return sorted({get_register_key(entry) for entry in self.entries.values()})
 
-    def history(self, pair: Pair, as_of: int = 2**63) -> list[Entry]:
-        """Give the facts of a register up to a time, the latest first."""
-        every = self.entries.values()
-        found = [entry for entry in every if pair_of(entry) == pair and entry.at <= as_of]
-        return sorted(found, key=rank, reverse=True)
+    def get_history(self, pair: Pair, as_of: int = 2**63) -> list[Entry]:
+        """Return a register's facts up to `as_of`, newest first."""
+        all_entries = self.entries.values()
+        matching = [
+            entry for entry in all_entries if get_register_key(entry) == pair and entry.at <= as_of
+        ]
+        return sorted(matching, key=get_sort_key, reverse=True)
 
-    def heads(self, pair: Pair, as_of: int = 2**63) -> list[Entry]:
-        """Give the facts of a register that none of the others names."""
-        facts = self.history(pair, as_of)
-        named = {one for entry in facts for one in body_of(entry).supersedes}
-        return [entry for entry in facts if entry.id not in named]
+    def get_heads(self, pair: Pair, as_of: int = 2**63) -> list[Entry]:
+        """Return a register's facts that no other fact supersedes."""
+        facts = self.get_history(pair, as_of)
+        superseded = {other for entry in facts for other in get_body(entry).supersedes}
+        return [entry for entry in facts if entry.id not in superseded]
 
-    def until(self, entry: Entry) -> int:
-        """Give the first stamp at which a fact of the register names this one."""
-        facts = self.history(pair_of(entry))
-        return min((one.at for one in facts if entry.id in body_of(one).supersedes), default=ALWAYS)
+    def get_superseded_at(self, entry: Entry) -> int:
+        """Return the first timestamp at which another fact supersedes `entry`."""
+        facts = self.get_history(get_register_key(entry))
+        return min(
+            (other.at for other in facts if entry.id in get_body(other).supersedes), default=ALWAYS
+        )
 
-    def conflicts(self) -> list[Pair]:
-        """Give the registers whose heads have differing values."""
-        return [pair for pair in self.pairs() if len(set(map(value_of, self.heads(pair)))) > 1]
+    def list_conflicts(self) -> list[Pair]:
+        """Return the registers whose heads have different values."""
+        return [
+            pair
+            for pair in self.list_registers()
+            if len(set(map(get_value, self.get_heads(pair)))) > 1
+        ]
 
-    def found(self, words: str) -> set[str]:
-        """Give the ids of the heads that hold every word."""
+    def search(self, query: str) -> set[str]:
+        """Return the ids of the heads that contain every word."""
         return {
             head.id
-            for pair in self.pairs()
-            for head in self.heads(pair)
-            if (value := value_of(head)) is not None
-            and all(any(occurs(word, text) for text in (*pair, value)) for word in words.split())
+            for pair in self.list_registers()
+            for head in self.get_heads(pair)
+            if (value := get_value(head)) is not None
+            and all(
+                any(contains_phrase(word, text) for text in (*pair, value))
+                for word in query.split()
+            )
         }

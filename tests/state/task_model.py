@@ -1,7 +1,7 @@
-"""The task set, recounted from raw entries in plain Python: slow, obvious, made for comparing.
+"""A slow, obvious oracle that computes the task set from raw entries in plain Python.
 
-Written from the definitions (docstrings of registers.py, claims.py, tasks.py), not
-from the code that it is held against.
+It is written from the definitions in the docstrings of the state package, not from the
+implementation that it checks.
 """
 
 from __future__ import annotations
@@ -10,14 +10,14 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
-from waggle.base.clock import millis
+from waggle.base.clock import timestamp_to_millis
 from waggle.log.entry import Entry
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.task_kinds import FIELDS, TaskAdd, TaskEdit, TaskRemove
 
 
-def said(entry: Entry, field: str) -> object:
-    """Give what an entry says of a field; UNSET where it says nothing."""
+def get_field_value(entry: Entry, field: str) -> object:
+    """Return the value that `entry` writes to `field`, or UNSET."""
     body = entry.body
     if field == "state":
         if isinstance(body, TaskAdd):
@@ -30,8 +30,8 @@ def said(entry: Entry, field: str) -> object:
     return frozenset(value) if isinstance(value, tuple) else value
 
 
-class Model:
-    """Everything there is to know about the tasks of a set of entries."""
+class TaskOracle:
+    """Answers queries about the tasks in a set of entries."""
 
     def __init__(self, entries: Iterable[Entry]) -> None:
         unique = {entry.id: entry for entry in entries}.values()
@@ -43,99 +43,112 @@ class Model:
 
     # --- fields ----------------------------------------------------------------------------
 
-    def writes(self, task: str, field: str) -> list[Entry]:
-        """Give every entry that ever wrote a field of a task."""
-        edits = [e for e in self.edits if e.body.task == task and said(e, field) is not UNSET]  # type: ignore[attr-defined]
+    def list_writes(self, task: str, field: str) -> list[Entry]:
+        """Return every entry that wrote `field` of `task`."""
+        edits = [
+            e for e in self.edits if e.body.task == task and get_field_value(e, field) is not UNSET
+        ]  # type: ignore[attr-defined]
         return [self.adds[task], *edits]
 
-    def heads(self, task: str, field: str) -> list[Entry]:
-        """Give the writes that no other names, the latest first."""
-        writes = self.writes(task, field)
-        named = {one for e in writes if isinstance(e.body, TaskEdit) for one in e.body.over}
-        left = [e for e in writes if e.id not in named]
-        return sorted(left, key=lambda e: (e.at, e.writer, e.id), reverse=True)
+    def get_heads(self, task: str, field: str) -> list[Entry]:
+        """Return the writes that no other write supersedes, newest first."""
+        writes = self.list_writes(task, field)
+        superseded = {
+            other for e in writes if isinstance(e.body, TaskEdit) for other in e.body.over
+        }
+        remaining = [e for e in writes if e.id not in superseded]
+        return sorted(remaining, key=lambda e: (e.at, e.writer, e.id), reverse=True)
 
-    def shown(self, task: str, field: str) -> object:
-        return said(self.heads(task, field)[0], field)
+    def get_current_value(self, task: str, field: str) -> object:
+        return get_field_value(self.get_heads(task, field)[0], field)
 
-    def conflicts(self, task: str) -> list[str]:
-        """Give the fields whose heads differ."""
-        return [f for f in FIELDS if len({said(e, f) for e in self.heads(task, f)}) > 1]
+    def list_conflicts(self, task: str) -> list[str]:
+        """Return the fields whose heads differ."""
+        return [
+            f for f in FIELDS if len({get_field_value(e, f) for e in self.get_heads(task, f)}) > 1
+        ]
 
-    def visible(self, task: str) -> bool:
-        """Tell whether nobody removed it, or an edit stands that no removal saw."""
-        mine = [e.body for e in self.removals if e.body.task == task]  # type: ignore[attr-defined]
-        saw = {one for body in mine for one in (body.task, *body.over)}  # type: ignore[attr-defined]
-        heads = {e.id for field in FIELDS for e in self.heads(task, field)}
-        return not mine or not heads - {task} <= saw
+    def is_visible(self, task: str) -> bool:
+        """Return whether `task` was never removed, or has an edit that no removal covers."""
+        task_removals = [e.body for e in self.removals if e.body.task == task]  # type: ignore[attr-defined]
+        covered = {other for body in task_removals for other in (body.task, *body.over)}  # type: ignore[attr-defined]
+        heads = {e.id for field in FIELDS for e in self.get_heads(task, field)}
+        return not task_removals or not heads - {task} <= covered
 
-    def state(self, task: str) -> str:
-        shown = self.shown(task, "state")
-        assert isinstance(shown, tuple)
-        return str(shown[0])
+    def get_state(self, task: str) -> str:
+        value = self.get_current_value(task, "state")
+        assert isinstance(value, tuple)
+        return str(value[0])
 
     # --- ready -----------------------------------------------------------------------------
 
-    def open(self, task: str) -> bool:
-        return task in self.adds and self.visible(task) and self.state(task) == "open"
+    def is_open(self, task: str) -> bool:
+        return task in self.adds and self.is_visible(task) and self.get_state(task) == "open"
 
-    def depends(self, task: str) -> frozenset[str]:
-        shown = self.shown(task, "depends")
-        assert isinstance(shown, frozenset)
-        return shown
+    def get_dependencies(self, task: str) -> frozenset[str]:
+        value = self.get_current_value(task, "depends")
+        assert isinstance(value, frozenset)
+        return value
 
-    def blockers(self, task: str) -> set[str]:
-        """Give all it depends on that was not done, whatever else became of it."""
+    def get_blockers(self, task: str) -> set[str]:
+        """Return all dependencies of `task` that are not done, whatever their state."""
         return {
-            one for one in self.depends(task) if one not in self.adds or self.state(one) != "done"
+            other
+            for other in self.get_dependencies(task)
+            if other not in self.adds or self.get_state(other) != "done"
         }
 
-    def gone(self, task: str) -> set[str]:
-        """Give those that nobody can be at work on."""
-        return {one for one in self.blockers(task) if not self.open(one)}
+    def get_stuck_blockers(self, task: str) -> set[str]:
+        """Return the blockers that are not open, and so can never finish."""
+        return {other for other in self.get_blockers(task) if not self.is_open(other)}
 
-    def ready(self, now_ms: int) -> list[str]:
-        """Give the tasks to work on, in order."""
-        found = [
+    def list_ready(self, now_ms: int) -> list[str]:
+        """Return the ready tasks in order."""
+        ready_tasks = [
             task
             for task in self.adds
-            if self.open(task) and not self.blockers(task) and not self.holding(task, now_ms)
+            if self.is_open(task)
+            and not self.get_blockers(task)
+            and not self.list_active_claims(task, now_ms)
         ]
         return sorted(
-            found, key=lambda task: (self.shown(task, "priority"), self.adds[task].at, task)
+            ready_tasks,
+            key=lambda task: (self.get_current_value(task, "priority"), self.adds[task].at, task),
         )
 
-    def circular(self, task: str) -> bool:
-        """Tell whether an open task waits for itself."""
+    def is_in_cycle(self, task: str) -> bool:
+        """Return whether an open task depends on itself."""
         seen: set[str] = set()
-        left = [task] if self.open(task) else []
-        while left:
-            for one in self.depends(left.pop()):
-                if one == task:
+        stack = [task] if self.is_open(task) else []
+        while stack:
+            for other in self.get_dependencies(stack.pop()):
+                if other == task:
                     return True
-                if self.open(one) and one not in seen:
-                    seen.add(one)
-                    left.append(one)
+                if self.is_open(other) and other not in seen:
+                    seen.add(other)
+                    stack.append(other)
         return False
 
     # --- claims ----------------------------------------------------------------------------
 
-    def ends_ms(self, claim: Entry) -> int:
-        """Give when a claim's lease ends; 0 where its writer gave it up."""
+    def get_expiry_ms(self, claim: Entry) -> int:
+        """Return when a claim's lease expires, or 0 if its writer released it."""
         assert isinstance(claim.body, TaskClaim)
-        ends = [millis(claim.at) + claim.body.lease_s * 1000]
+        ends = [timestamp_to_millis(claim.at) + claim.body.lease_s * 1000]
         for entry in self.leases:
             if entry.writer == claim.writer:
                 body = entry.body
                 if isinstance(body, TaskRelease) and claim.id in body.claims:
                     return 0
                 if isinstance(body, TaskRenew) and body.claim == claim.id:
-                    ends.append(millis(entry.at) + body.lease_s * 1000)
+                    ends.append(timestamp_to_millis(entry.at) + body.lease_s * 1000)
         return max(ends)
 
-    def holding(self, task: str, now_ms: int) -> list[Entry]:
-        """Give the claims on a task that hold, the winner first."""
-        mine = [e for e in self.claims if e.body.task == task]  # type: ignore[attr-defined]
-        over = {one for e in mine for one in e.body.over}  # type: ignore[attr-defined]
-        held = [e for e in mine if e.id not in over and self.ends_ms(e) > now_ms]
-        return sorted(held, key=lambda e: (e.at, e.writer, e.id))
+    def list_active_claims(self, task: str, now_ms: int) -> list[Entry]:
+        """Return the active claims on `task`, the winner first."""
+        task_claims = [e for e in self.claims if e.body.task == task]  # type: ignore[attr-defined]
+        superseded = {other for e in task_claims for other in e.body.over}  # type: ignore[attr-defined]
+        active = [
+            e for e in task_claims if e.id not in superseded and self.get_expiry_ms(e) > now_ms
+        ]
+        return sorted(active, key=lambda e: (e.at, e.writer, e.id))

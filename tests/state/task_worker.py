@@ -1,7 +1,7 @@
-"""An agent that works on the task set at random, as a process of its own.
+"""An agent process that performs random operations on the task set.
 
-Started as `python task_worker.py JSON`. It says `ready`, waits for a line on standard input, runs
-the operations that agents run, and says each as a line of JSON once it was acknowledged.
+Start it with `python task_worker.py JSON`. It prints `ready`, waits for a line on stdin, runs the
+commands that agents run, and prints one line of JSON for each acknowledged command.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 from waggle.base.errors import WaggleError
 from waggle.faces import machine
 from waggle.ops import operation as registry
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.task.claims import Released, Taken
 from waggle.ops.task.lists import TaskRows
 from waggle.ops.task.shapes import TaskRow
@@ -28,7 +28,7 @@ TITLES = ("name the bees", "name all bees", "count the bees", "feed the bees")
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
-    """Who works where, and how much."""
+    """The agent's name and directory, and how many operations it performs."""
 
     folder: str
     name: str
@@ -36,7 +36,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     operations: int
 
 
-def say(line: str) -> None:
+def print_line(line: str) -> None:
     os.write(1, f"{line}\n".encode())
 
 
@@ -46,58 +46,58 @@ class Worker:
     def __init__(self, job: Job) -> None:
         self.random = Random(job.seed)
         environ = {**os.environ, "WAGGLE_AGENT": job.name}
-        self.context = Call(cwd=job.folder, environ=environ, outside=machine.outside())
+        self.context = Context(cwd=job.folder, environ=environ, runtime=machine.create_runtime())
 
-    def run(self, name: str, **fields: object) -> msgspec.Struct:
-        operation = registry.find(f"task {name}")
-        found: msgspec.Struct = operation.run(self.context, operation.request(**fields))
-        return found
+    def run_command(self, name: str, **fields: object) -> msgspec.Struct:
+        operation = registry.load_command(f"task {name}")
+        result: msgspec.Struct = operation.run(self.context, operation.request_type(**fields))
+        return result
 
-    def rows(self, **fields: object) -> list[TaskRow]:
-        rows = self.run("list", limit=0, **fields)
+    def list_tasks(self, **fields: object) -> list[TaskRow]:
+        rows = self.run_command("list", limit=0, **fields)
         assert isinstance(rows, TaskRows)
         return rows.tasks
 
-    def a_task(self) -> str:
-        """Give one of a few tasks, so that agents meet."""
-        return self.random.choice(sorted(task.id for task in self.rows(all=True))[:12])
+    def pick_task(self) -> str:
+        """Pick one of a few tasks, so that agents contend for them."""
+        return self.random.choice(sorted(task.id for task in self.list_tasks(all=True))[:12])
 
-    def step(self) -> dict[str, object]:
-        """Do something and say what came of it; what was refused was not written."""
+    def run_random_step(self) -> dict[str, object]:
+        """Perform a random operation and return its outcome. A refused one wrote nothing."""
         name = self.random.choice(OPERATIONS)
         try:
-            return {"op": name, **self.act(name)}
+            return {"op": name, **self.perform_operation(name)}
         except WaggleError as error:
             if error.code not in {"invalid", "not_found"}:
                 raise
             return {"op": f"{name}: refused"}
 
-    def act(self, name: str) -> dict[str, object]:
-        draw = self.random
+    def perform_operation(self, name: str) -> dict[str, object]:
+        rng = self.random
         if name == "add":
-            added = self.run(name, title=draw.choice(TITLES), depends=(self.a_task(),))
+            added = self.run_command(name, title=rng.choice(TITLES), depends=(self.pick_task(),))
             assert isinstance(added, TaskAdded)
             return {"entry": added.task.id}
         if name == "release":
-            mine = [task.id for task in self.rows(mine=True)]
-            released = self.run(name, task=draw.choice(mine or [self.a_task()]))
+            claimed = [task.id for task in self.list_tasks(mine=True)]
+            released = self.run_command(name, task=rng.choice(claimed or [self.pick_task()]))
             assert isinstance(released, Released)
             return {}
-        task, over = self.a_task(), draw.choice(((), ("all",)))
+        task, supersedes = self.pick_task(), rng.choice(((), ("all",)))
         if name == "take":
-            taken = self.run(name, task=task, anyway=draw.random() < 0.2)
+            taken = self.run_command(name, task=task, anyway=rng.random() < 0.2)
             assert isinstance(taken, Taken)
             return {"entry": taken.claim}
         values: Mapping[str, object] = {}
         if name == "edit":
             edits: tuple[Mapping[str, object], ...] = (
-                {"title": draw.choice(TITLES)},
-                {"priority": draw.randrange(3)},
-                {"state": draw.choice(("open", "open", "dropped"))},
-                {"note": draw.choice(TITLES)},
+                {"title": rng.choice(TITLES)},
+                {"priority": rng.randrange(3)},
+                {"state": rng.choice(("open", "open", "dropped"))},
+                {"note": rng.choice(TITLES)},
             )
-            values = draw.choice(edits)
-        written = self.run(name, task=task, supersedes=over, **values)
+            values = rng.choice(edits)
+        written = self.run_command(name, task=task, supersedes=supersedes, **values)
         assert isinstance(written, TaskWritten)
         return {"entry": written.entry}
 
@@ -105,11 +105,11 @@ class Worker:
 def main() -> None:
     job = msgspec.json.decode(sys.argv[1], type=Job)
     worker = Worker(job)
-    worker.context.space.fresh()
-    say("ready")
+    worker.context.space.refresh_view()
+    print_line("ready")
     sys.stdin.readline()
     for _ in range(job.operations):
-        say(json.dumps(worker.step()))
+        print_line(json.dumps(worker.run_random_step()))
     worker.context.close()
 
 

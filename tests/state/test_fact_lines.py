@@ -1,4 +1,4 @@
-"""Facts as lines of JSON: what is written reads back, and bad lines say why."""
+"""Facts as JSON Lines: exported lines parse back, and invalid lines report why."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.ops.fact.files import BadLine, FactLine, read_lines, write_line
+from waggle.ops.fact.files import BadLine, FactLine, format_fact_line, parse_fact_lines
 
 TEXTS = st.text(st.characters(codec="utf-8"), max_size=40)
 _ONE_LINE = st.characters(codec="utf-8", exclude_categories=["Cc", "Zl", "Zp"])
@@ -24,16 +24,19 @@ LINES = st.builds(
 
 
 @given(st.lists(LINES, max_size=5))
-def test_what_is_written_reads_back(lines: list[FactLine]) -> None:
-    written = [write_line(line) for line in lines]
+def test_fact_lines_round_trip(lines: list[FactLine]) -> None:
+    written = [format_fact_line(line) for line in lines]
     assert all(text.isascii() and text.isprintable() for text in written)
-    assert [line for _, line in read_lines(text.encode() for text in written)] == lines
+    assert [line for _, line in parse_fact_lines(text.encode() for text in written)] == lines
 
 
 @given(LINES)
-def test_a_line_is_known_again_by_what_it_says(line: FactLine) -> None:
-    (_, again), (_, moved) = read_lines(
-        [write_line(line).encode(), b'{"by":"x","extra":[],' + write_line(line).encode()[1:]]
+def test_line_key_depends_only_on_content(line: FactLine) -> None:
+    (_, again), (_, moved) = parse_fact_lines(
+        [
+            format_fact_line(line).encode(),
+            b'{"by":"x","extra":[],' + format_fact_line(line).encode()[1:],
+        ]
     )
     assert isinstance(again, FactLine)
     assert isinstance(moved, FactLine)
@@ -56,12 +59,12 @@ def test_a_line_is_known_again_by_what_it_says(line: FactLine) -> None:
         (b'{"entity":"' + b"x" * ENTRY_BYTES_MAX + b'"}', "bytes"),
     ],
 )
-def test_a_bad_line_is_told_with_its_number(raw: bytes, reason: str) -> None:
+def test_invalid_line_is_reported_with_its_number(raw: bytes, reason: str) -> None:
     good = b'{"entity":"a","attribute":"b","value":"c"}\n'
-    found = list(read_lines([b"\n", raw + b"\n", b" \r\n", good]))
-    assert [number for number, _ in found] == [2, 4]
-    bad = found[0][1]
+    parsed = list(parse_fact_lines([b"\n", raw + b"\n", b" \r\n", good]))
+    assert [number for number, _ in parsed] == [2, 4]
+    bad = parsed[0][1]
     assert isinstance(bad, BadLine)
     assert bad.line == 2
     assert reason in bad.reason
-    assert found[1][1] == FactLine(entity="a", attribute="b", value="c")
+    assert parsed[1][1] == FactLine(entity="a", attribute="b", value="c")

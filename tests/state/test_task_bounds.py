@@ -1,4 +1,4 @@
-"""What is work in a task's exams: the owner's latest word counts, in every order of arrival."""
+"""A task's `--work` and `--protect` globs: the owner's latest entry wins in any arrival order."""
 
 from __future__ import annotations
 
@@ -10,53 +10,58 @@ from tests.state.test_task_laws import AGENTS, Replica
 
 from waggle.log.entry import Body, Entry
 from waggle.state.task_kinds import TaskAdd, TaskBound
-from waggle.state.tasks import Task, WorkPaths, bounds_of, find_task
+from waggle.state.tasks import Task, WorkPaths, find_task, read_work_paths
 
 A_TASK = "aa" * 32
 IDS = (A_TASK, *(f"{n:064x}" for n in range(1, 9)))
-OWNER, STRANGER = "0" * 32, "1" * 32
+OWNER, OTHER_DEVICE = "0" * 32, "1" * 32
 
 
-def told(
-    *rows: tuple[str, Body], of: Callable[[sqlite3.Connection, Task], object] = bounds_of
+def fold_every_permutation(
+    *rows: tuple[str, Body], read: Callable[[sqlite3.Connection, Task], object] = read_work_paths
 ) -> set[object]:
-    """Give what holds after these entries, `(replica, body)`, in all orders of arrival."""
+    """Return the outcomes of folding these `(replica, body)` entries in every order."""
     entries = [
         Entry(id=entry, replica=by, seq=at, at=at, by=AGENTS[0], body=body)
         for at, (entry, (by, body)) in enumerate(zip(IDS, rows, strict=False), 1)
     ]
-    found: set[object] = set()
+    outcomes: set[object] = set()
     for order in permutations(entries):
         replica = Replica(0)
         for entry in order:
-            replica.take([entry])
-        found.add(of(replica.view.db, find_task(replica.view.db, A_TASK)))
+            replica.receive([entry])
+        outcomes.add(read(replica.view.db, find_task(replica.view.db, A_TASK)))
         replica.close()
-    return found
+    return outcomes
 
 
-def test_the_owner_alone_says_what_is_work() -> None:
+def test_only_the_owner_can_set_the_globs() -> None:
     add = OWNER, TaskAdd(title="t", work=("a",), closed=("b",))
-    theirs = STRANGER, TaskBound(task=A_TASK, work=("**",))
-    assert told(add, theirs) == {WorkPaths(opened=("a",), closed=("b",))}
+    foreign_bound = OTHER_DEVICE, TaskBound(task=A_TASK, work=("**",))
+    assert fold_every_permutation(add, foreign_bound) == {WorkPaths(opened=("a",), closed=("b",))}
     first, last = ((OWNER, TaskBound(task=A_TASK, work=(glob,))) for glob in "cd")
-    assert told(add, first, last, theirs) == {WorkPaths(opened=("d",))}
+    assert fold_every_permutation(add, first, last, foreign_bound) == {WorkPaths(opened=("d",))}
 
 
-def test_a_task_of_an_earlier_version_keeps_its_word() -> None:
-    """There, what was protected took the place of the default: all else was work."""
+def test_task_from_an_earlier_version_keeps_its_meaning() -> None:
+    """In those versions, `protect` replaced the default, so all other files could be changed."""
     old = OWNER, TaskAdd(title="t", protect=("*.txt",))
-    assert told(old) == {WorkPaths(opened=("**",), closed=("*.txt",))}
+    assert fold_every_permutation(old) == {WorkPaths(opened=("**",), closed=("*.txt",))}
 
 
-def test_what_a_task_left_open_is_said_by_its_owner_alone_and_no_more() -> None:
+def test_only_the_owner_can_fill_in_unset_fields_and_not_change_others() -> None:
     add = OWNER, TaskAdd(title="t", setup="make")
-    theirs = STRANGER, TaskBound(task=A_TASK, tests=("evil",))
-    mine = OWNER, TaskBound(task=A_TASK, tests=("pytest",), setup="other", results=("*.tap",))
-    assert told(add, theirs, of=completed) == {((), "make", ())}
-    assert told(add, mine, theirs, of=completed) == {(("pytest",), "make", ("*.tap",))}
+    foreign_bound = OTHER_DEVICE, TaskBound(task=A_TASK, tests=("evil",))
+    owner_bound = (
+        OWNER,
+        TaskBound(task=A_TASK, tests=("pytest",), setup="other", results=("*.tap",)),
+    )
+    assert fold_every_permutation(add, foreign_bound, read=get_task_commands) == {((), "make", ())}
+    assert fold_every_permutation(add, owner_bound, foreign_bound, read=get_task_commands) == {
+        (("pytest",), "make", ("*.tap",))
+    }
 
 
-def completed(_db: sqlite3.Connection, task: Task) -> tuple[object, ...]:
-    """Give the commands of a task."""
+def get_task_commands(_db: sqlite3.Connection, task: Task) -> tuple[object, ...]:
+    """Return a task's tests, setup command and report globs."""
     return task.body.tests, task.body.setup, task.body.results

@@ -1,4 +1,4 @@
-"""Similar titles: found among the few that share a rare word, as a look at all of them would."""
+"""Similar titles are found through rare words, with the same result as a full scan."""
 
 from __future__ import annotations
 
@@ -11,7 +11,14 @@ from hypothesis import strategies as st
 
 from waggle.log.entry import Agent, Body, Entry
 from waggle.state.folds import FOLDS
-from waggle.state.similar import ALIKE_PERCENT, ROWS_MAX, likeness, similar, stems, trigrams
+from waggle.state.similar import (
+    ROWS_MAX,
+    SIMILARITY_PERCENT_MIN,
+    compute_jaccard_percent,
+    extract_trigrams,
+    find_similar_tasks,
+    hash_title_stems,
+)
 from waggle.state.task_kinds import TaskAdd, TaskEdit
 from waggle.view.view import View
 
@@ -26,65 +33,69 @@ def view(tmp_path: Path) -> Iterator[View]:
     opened.close()
 
 
-def fold(view: View, *bodies: Body) -> list[str]:
-    """Fold entries at stamps 0, 1, 2, ...; give their ids."""
+def fold_entries(view: View, *bodies: Body) -> list[str]:
+    """Fold entries at timestamps 0, 1, 2, ... and return their ids."""
     entries = [
         Entry(id=f"{at:064x}", replica="0" * 32, seq=at + 1, at=at, by=Agent(name="ann"), body=body)
         for at, body in enumerate(bodies)
     ]
     with view.transaction():
-        view.fold(entries)
+        view.fold_entries(entries)
     return [entry.id for entry in entries]
 
 
 @given(TITLES, TITLES)
-def test_likeness_is_a_percentage_of_what_is_common(one: str, other: str) -> None:
-    first, second = trigrams(one), trigrams(other)
-    assert likeness(first, second) == likeness(second, first)
-    assert 0 <= likeness(first, second) <= 100
+def test_similarity_is_a_symmetric_percentage(title: str, other_title: str) -> None:
+    first, second = extract_trigrams(title), extract_trigrams(other_title)
+    assert compute_jaccard_percent(first, second) == compute_jaccard_percent(second, first)
+    assert 0 <= compute_jaccard_percent(first, second) <= 100
     if first:
-        assert likeness(first, first) == 100
+        assert compute_jaccard_percent(first, first) == 100
 
 
 @given(TITLES)
-def test_the_order_of_words_and_what_stands_between_them_is_nothing(title: str) -> None:
-    turned = " - ".join(reversed(title.split()))
-    assert trigrams(f"{title}!") == trigrams(title)
-    assert stems(turned) == stems(title)
+def test_word_order_and_punctuation_are_ignored(title: str) -> None:
+    reordered = " - ".join(reversed(title.split()))
+    assert extract_trigrams(f"{title}!") == extract_trigrams(title)
+    assert hash_title_stems(reordered) == hash_title_stems(title)
 
 
-def test_a_look_at_all_finds_no_more(view: View) -> None:
-    words = ("parser", "parsing", "comment", "comments", "accept", "shed")
-    titles = [f"{a} {b}" for a in words for b in words if a != b]
-    ids = dict(zip(fold(view, *(TaskAdd(title=title) for title in titles)), titles, strict=True))
+def test_search_matches_a_full_scan(view: View) -> None:
+    vocabulary = ("parser", "parsing", "comment", "comments", "accept", "shed")
+    titles = [f"{a} {b}" for a in vocabulary for b in vocabulary if a != b]
+    ids = dict(
+        zip(fold_entries(view, *(TaskAdd(title=title) for title in titles)), titles, strict=True)
+    )
     for title in ("parser comments", "accept the parsing", "shed"):
         expected = sorted(
-            (-likeness(trigrams(title), trigrams(other)), entry)
+            (-compute_jaccard_percent(extract_trigrams(title), extract_trigrams(other)), entry)
             for entry, other in ids.items()
-            if stems(title) & stems(other)
+            if hash_title_stems(title) & hash_title_stems(other)
         )
-        expected = [one for one in expected if -one[0] >= ALIKE_PERCENT]
-        found = similar(view.db, title, NOW)
-        assert [(-one.percent, one.id) for one in found] == expected[: len(found)]
-        assert len(found) == min(3, len(expected))
+        expected = [item for item in expected if -item[0] >= SIMILARITY_PERCENT_MIN]
+        matches = find_similar_tasks(view.db, title, NOW)
+        assert [(-item.percent, item.id) for item in matches] == expected[: len(matches)]
+        assert len(matches) == min(3, len(expected))
 
 
-def test_a_word_that_all_titles_have_hides_nothing(view: View) -> None:
+def test_common_word_does_not_hide_matches(view: View) -> None:
     crowd = [TaskAdd(title=f"fix bug {number}") for number in range(ROWS_MAX * 2)]
-    first, *_ = fold(view, TaskAdd(title="fix the flux capacitor"), *crowd)
-    assert [one.id for one in similar(view.db, "flux capacitor: fix", NOW)] == [first]
+    first, *_ = fold_entries(view, TaskAdd(title="fix the flux capacitor"), *crowd)
+    assert [item.id for item in find_similar_tasks(view.db, "flux capacitor: fix", NOW)] == [first]
 
 
-def test_edited_titles_count_and_tasks_that_are_not_open_do_not(view: View) -> None:
-    (task,) = fold(view, TaskAdd(title="paint the shed"))
+def test_search_uses_edited_titles_and_only_open_tasks(view: View) -> None:
+    (task,) = fold_entries(view, TaskAdd(title="paint the shed"))
     edit = TaskEdit(task=task, over=(task,), title="write the parser")
-    fold(view, TaskAdd(title="paint the shed"), edit)
-    assert similar(view.db, "paint the shed", NOW) == []
-    assert [one.id for one in similar(view.db, "write a parser", NOW)] == [task]
-    fold(view, TaskAdd(title="paint the shed"), edit, TaskEdit(task=task, state="done"))
-    assert similar(view.db, "write a parser", NOW) == []
+    fold_entries(view, TaskAdd(title="paint the shed"), edit)
+    assert find_similar_tasks(view.db, "paint the shed", NOW) == []
+    assert [item.id for item in find_similar_tasks(view.db, "write a parser", NOW)] == [task]
+    fold_entries(view, TaskAdd(title="paint the shed"), edit, TaskEdit(task=task, state="done"))
+    assert find_similar_tasks(view.db, "write a parser", NOW) == []
 
 
-def test_a_task_is_like_those_alone_that_were_there_before(view: View) -> None:
-    first, second, _later = fold(view, *[TaskAdd(title="paint the shed")] * 3)
-    assert [one.id for one in similar(view.db, "paint the shed", (1, second))] == [first]
+def test_task_is_similar_only_to_earlier_tasks(view: View) -> None:
+    first, second, _later = fold_entries(view, *[TaskAdd(title="paint the shed")] * 3)
+    assert [item.id for item in find_similar_tasks(view.db, "paint the shed", (1, second))] == [
+        first
+    ]

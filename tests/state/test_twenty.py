@@ -1,4 +1,4 @@
-"""Twenty processes of one repository work on the task set while two clones do, and all sync."""
+"""Twenty processes in one repository and two other clones edit tasks while all of them sync."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ from pathlib import Path
 import msgspec
 import pytest
 from tests.conftest import git
-from tests.state.task_model import Model
+from tests.state.task_model import TaskOracle
 from tests.state.task_worker import Job
 
 from waggle.faces import machine
 from waggle.git.host import Transport
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
 from waggle.log.entry import Agent, Entry
-from waggle.ops.device.setup import initialise
+from waggle.ops.device.setup import initialize_store
 from waggle.space import Draft, LocalSpace
 from waggle.state import claims, tasks
 from waggle.state.folds import FOLDS
 from waggle.state.task_kinds import FIELDS, KINDS, TaskAdd, TaskEdit
-from waggle.sync.exchange import Exchange
+from waggle.sync.exchange import GitSync
 
 PROCESSES, OPERATIONS = 20, 20
 WORKER = Path(__file__).parent / "task_worker.py"
@@ -37,42 +37,44 @@ KIND_OF = {"add": "task.add", "edit": "task.edit", "done": "task.edit", "remove"
 
 @pytest.fixture
 def tally(request: pytest.FixtureRequest) -> Iterator[Counter[str]]:
-    """Counts for the summary at the end of the run (tests/conftest.py)."""
+    """Collect counts for the summary at the end of the test session (tests/conftest.py)."""
     counts: Counter[str] = Counter()
     yield counts
     request.node.user_properties.append(("tally: the task set", dict(counts)))
 
 
 class Clones:
-    """A repository and two clones of one bare remote, each with a store, open here too."""
+    """Three repositories with open stores that share one bare remote."""
 
-    def __init__(self, folder: Path) -> None:
-        hub = folder / "hub.git"
-        git(folder, "init", "-q", "--bare", str(hub))
-        self.remote = Remote(name="hub", where=str(hub), track="hub", prefix="refs/waggle")
+    def __init__(self, directory: Path) -> None:
+        hub = directory / "hub.git"
+        git(directory, "init", "-q", "--bare", str(hub))
+        self.remote = Remote(name="hub", location=str(hub), cache_key="hub", prefix="refs/waggle")
         self.spaces = []
         for name in ("many", "left", "right"):
-            git(folder, "init", "-q", name)
-            repository = find(str(folder / name), {})
-            initialise(repository, machine.outside())
-            self.spaces.append(LocalSpace(repository, "main", FOLDS, machine.outside()))
+            git(directory, "init", "-q", name)
+            repository = find_repository(str(directory / name), {})
+            initialize_store(repository, machine.create_runtime())
+            self.spaces.append(LocalSpace(repository, "main", FOLDS, machine.create_runtime()))
 
     def sync(self) -> None:
-        """Let each sync once with the remote."""
+        """Sync each store with the remote once."""
         for space in self.spaces:
-            self._sync(space)
+            self._sync_space(space)
 
-    def _sync(self, space: LocalSpace) -> None:
+    def _sync_space(self, space: LocalSpace) -> None:
         transport = Transport(space.repository.common_dir, os.environ, 60)
-        (done,) = Exchange(space, transport).sync([self.remote]).remotes
-        assert not done.trouble, done
+        (exchanged,) = GitSync(space, transport).sync([self.remote]).remotes
+        assert not exchanged.trouble, exchanged
 
-    def keep_syncing(self, number: int, over: threading.Event) -> int:
-        """Sync one store again and again, in a thread of its own; give how often."""
-        with LocalSpace(self.spaces[number].repository, "main", FOLDS, machine.outside()) as space:
+    def keep_syncing(self, number: int, stop: threading.Event) -> int:
+        """Sync one store repeatedly until `stop` is set; return the number of rounds."""
+        with LocalSpace(
+            self.spaces[number].repository, "main", FOLDS, machine.create_runtime()
+        ) as space:
             rounds = 0
-            while not over.wait(0.05):
-                self._sync(space)
+            while not stop.wait(0.05):
+                self._sync_space(space)
                 rounds += 1
         return rounds
 
@@ -83,23 +85,23 @@ class Clones:
 
 @pytest.fixture
 def clones(tmp_path: Path) -> Iterator[Clones]:
-    made = Clones(tmp_path)
-    yield made
-    made.close()
+    repositories = Clones(tmp_path)
+    yield repositories
+    repositories.close()
 
 
-def started(jobs: list[Job]) -> Iterator[subprocess.Popen[str]]:
-    """Start workers; they begin when all are ready."""
+def start_workers(jobs: list[Job]) -> Iterator[subprocess.Popen[str]]:
+    """Start the worker processes, which wait until all of them are ready."""
     for job in jobs:
-        words = [sys.executable, str(WORKER), msgspec.json.encode(job).decode()]
+        argv = [sys.executable, str(WORKER), msgspec.json.encode(job).decode()]
         yield subprocess.Popen(
-            words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+            argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
 
 
-def worked(jobs: list[Job], clones: Clones, tally: Counter[str]) -> list[dict[str, str]]:
-    """Let workers do their work while the stores sync; give what was acknowledged."""
-    workers = list(started(jobs))
+def run_workers(jobs: list[Job], clones: Clones, tally: Counter[str]) -> list[dict[str, str]]:
+    """Run the workers while the stores sync; return the acknowledged operations."""
+    workers = list(start_workers(jobs))
     try:
         for worker in workers:
             assert worker.stdout is not None
@@ -108,68 +110,76 @@ def worked(jobs: list[Job], clones: Clones, tally: Counter[str]) -> list[dict[st
             assert worker.stdin is not None
             worker.stdin.write("go\n")
             worker.stdin.flush()
-        over = threading.Event()
+        stop = threading.Event()
         with ThreadPoolExecutor() as pool:
-            syncing = [pool.submit(clones.keep_syncing, n, over) for n in range(3)]
+            syncing = [pool.submit(clones.keep_syncing, n, stop) for n in range(3)]
             try:
-                said = [worker.communicate() for worker in workers]
+                outputs = [worker.communicate() for worker in workers]
             finally:
-                over.set()
-        tally["syncs meanwhile"] += sum(one.result() for one in syncing)
-        assert [worker.returncode for worker in workers] == [0] * len(workers), said
+                stop.set()
+        tally["syncs meanwhile"] += sum(item.result() for item in syncing)
+        assert [worker.returncode for worker in workers] == [0] * len(workers), outputs
     finally:
         for worker in workers:
             if worker.poll() is None:
                 worker.kill()
             worker.communicate()
-    return [json.loads(line) for out, _ in said for line in out.splitlines()]
+    return [json.loads(line) for out, _ in outputs for line in out.splitlines()]
 
 
-def entries(space: LocalSpace) -> list[Entry]:
-    """Give everything that counts here."""
-    return space.counted().fresh({})
+def list_entries(space: LocalSpace) -> list[Entry]:
+    """Return all accepted entries of `space`."""
+    return space.get_accepted_entries().read_new_entries({})
 
 
 @pytest.mark.long
-def test_no_edit_is_lost_and_all_show_the_same(clones: Clones, tally: Counter[str]) -> None:
+def test_no_edit_is_lost_and_all_replicas_agree(clones: Clones, tally: Counter[str]) -> None:
     many, left, right = clones.spaces
     for number in range(6):
         many.append(Draft(body=TaskAdd(title=f"task {number}")), Agent(name="ann"))
     clones.sync()
     clones.sync()
-    places = [many] * PROCESSES + [left, right]
+    spaces = [many] * PROCESSES + [left, right]
     jobs = [
-        Job(folder=str(place.repository.work_tree), name=f"agent {n}", seed=n,
+        Job(folder=str(job_space.repository.work_tree), name=f"agent {n}", seed=n,
             operations=OPERATIONS)
-        for n, place in enumerate(places)
+        for n, job_space in enumerate(spaces)
     ]  # fmt: skip
-    said = worked(jobs, clones, tally)
-    assert len(said) == OPERATIONS * len(jobs), "every operation was answered"
-    tally.update(f"operations: {one['op']}" for one in said)
+    acknowledgements = run_workers(jobs, clones, tally)
+    assert len(acknowledgements) == OPERATIONS * len(jobs), "every operation was answered"
+    tally.update(f"operations: {item['op']}" for item in acknowledgements)
     clones.sync()
     clones.sync()
 
-    assert len({space.digest()[2] for space in clones.spaces}) == 1
-    found = {entry.id: entry for entry in entries(many)}
-    assert {one["entry"] for one in said if one.get("entry")} <= found.keys()
+    assert len({space.compute_digest()[2] for space in clones.spaces}) == 1
+    entries_by_id = {entry.id: entry for entry in list_entries(many)}
+    assert {item["entry"] for item in acknowledgements if item.get("entry")} <= entries_by_id.keys()
     for kind in set(KIND_OF.values()):
-        acknowledged = sum(KIND_OF.get(one["op"]) == kind for one in said)
+        acknowledged = sum(KIND_OF.get(item["op"]) == kind for item in acknowledgements)
         extra = 6 if kind == TaskAdd.KIND else 0
-        assert len([e for e in found.values() if kind == e.body.KIND]) == acknowledged + extra, kind
-    tally["entries"] += sum(isinstance(entry.body, KINDS) for entry in found.values())
+        assert (
+            len([e for e in entries_by_id.values() if kind == e.body.KIND]) == acknowledged + extra
+        ), kind
+    tally["entries"] += sum(isinstance(entry.body, KINDS) for entry in entries_by_id.values())
 
-    model, now_ms = Model(found.values()), machine.now_ms()
-    ignored = {one for e in found.values() if isinstance(e.body, TaskEdit) for one in e.body.over}
+    model, now_ms = TaskOracle(entries_by_id.values()), machine.now_ms()
+    ignored = {
+        item for e in entries_by_id.values() if isinstance(e.body, TaskEdit) for item in e.body.over
+    }
     for space in clones.spaces:
-        shown = [tasks.fields_of(space.fresh(), task) for task in model.adds]
-        heads = {head.id for fields in shown for name in FIELDS for head in fields[name].heads}
-        edits = {entry.id for entry in found.values() if isinstance(entry.body, TaskEdit)}
+        task_fields = [tasks.read_task_fields(space.refresh_view(), task) for task in model.adds]
+        heads = {
+            head.id for fields in task_fields for name in FIELDS for head in fields[name].heads
+        }
+        edits = {entry.id for entry in entries_by_id.values() if isinstance(entry.body, TaskEdit)}
         assert edits <= heads | ignored, "an edit stands, or another one names it"
         for task in model.adds:
-            fields = tasks.fields_of(space.fresh(), task)
-            conflicts = [name for name in FIELDS if fields[name].conflict]
-            assert conflicts == model.conflicts(task)
-            held = [claim.id for claim in claims.claims(space.fresh(), task, now_ms)]
-            assert held == [entry.id for entry in model.holding(task, now_ms)]
-    tally["conflicts shown"] += sum(len(model.conflicts(task)) for task in model.adds)
-    assert any(model.conflicts(task) for task in model.adds), "agents that see nothing collide"
+            fields = tasks.read_task_fields(space.refresh_view(), task)
+            conflicts = [name for name in FIELDS if fields[name].has_conflict]
+            assert conflicts == model.list_conflicts(task)
+            active_claims = [
+                claim.id for claim in claims.list_active_claims(space.refresh_view(), task, now_ms)
+            ]
+            assert active_claims == [entry.id for entry in model.list_active_claims(task, now_ms)]
+    tally["conflicts shown"] += sum(len(model.list_conflicts(task)) for task in model.adds)
+    assert any(model.list_conflicts(task) for task in model.adds), "agents that see nothing collide"

@@ -1,4 +1,4 @@
-"""A wrong wall clock: far ahead, far behind, jumping. Entries stay in order; nobody is fooled."""
+"""With a wall clock that is far ahead, far behind or jumping, entries still stay in order."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.clock import DRIFT_MS_MAX, from_the_future, millis
+from waggle.base.clock import DRIFT_MS_MAX, is_in_future, timestamp_to_millis
 from waggle.base.errors import WaggleError
-from waggle.ops.log.verify import verify
+from waggle.ops.log.verify import verify_logs
 from waggle.space import LocalSpace
-from waggle.state.tasks import tasks
+from waggle.state.tasks import list_visible_tasks
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -21,127 +21,134 @@ if TYPE_CHECKING:
 YEAR_MS = 365 * 86_400_000
 
 
-def test_a_clock_that_was_far_ahead_is_left_with_its_replica(
-    world: World, space: LocalSpace
-) -> None:
-    was = space.replica
-    world.clock.pass_ms(YEAR_MS)
-    world.task(space, "from next year")
-    world.clock.pass_ms(-YEAR_MS)
-    now = world.task(space, "from now")
-    assert space.replica != was
-    # What the wrong clock dated is said again, so that it does not wait for its time elsewhere.
-    assert (now.seq, millis(now.at)) == (2, world.clock.now)
-    assert space.objects.refs.get(f"refs/waggle/main/{was}"), "what the old replica wrote is sealed"
-    assert {task.body.title for task in tasks(space.fresh())} == {"from next year", "from now"}
-    assert verify(space).sound
-    world.clock.pass_ms(YEAR_MS)
-    assert len(tasks(space.fresh())) == 2, "its time has come, and it is no second task"
+def test_log_far_in_future_is_abandoned_for_new_replica(world: World, space: LocalSpace) -> None:
+    old_replica = space.replica
+    world.clock.advance_ms(YEAR_MS)
+    world.add_task(space, "from next year")
+    world.clock.advance_ms(-YEAR_MS)
+    now = world.add_task(space, "from now")
+    assert space.replica != old_replica
+    # The post-dated entry is appended again, so that other devices need not wait for its time.
+    assert (now.seq, timestamp_to_millis(now.at)) == (2, world.clock.now)
+    assert space.objects.refs.get(f"refs/waggle/main/{old_replica}"), (
+        "what the old replica wrote is sealed"
+    )
+    assert {task.body.title for task in list_visible_tasks(space.refresh_view())} == {
+        "from next year",
+        "from now",
+    }
+    assert verify_logs(space).sound
+    world.clock.advance_ms(YEAR_MS)
+    assert len(list_visible_tasks(space.refresh_view())) == 2, (
+        "its time has come, and it is no second task"
+    )
 
 
-def test_no_replica_is_left_while_git_may_remove_what_it_wrote(
-    world: World, space: LocalSpace
-) -> None:
-    was = space.replica
-    world.clock.pass_ms(YEAR_MS)
-    world.task(space, "from next year")
-    world.clock.pass_ms(-YEAR_MS)
-    at_work = Path(space.objects.common_dir, "gc.pid")
-    at_work.write_text(f"{os.getpid()} {socket.gethostname()}")
+def test_replica_is_not_abandoned_while_gc_is_running(world: World, space: LocalSpace) -> None:
+    old_replica = space.replica
+    world.clock.advance_ms(YEAR_MS)
+    world.add_task(space, "from next year")
+    world.clock.advance_ms(-YEAR_MS)
+    gc_pid_file = Path(space.objects.common_dir, "gc.pid")
+    gc_pid_file.write_text(f"{os.getpid()} {socket.gethostname()}")
     with pytest.raises(WaggleError) as caught:
-        world.task(space, "from now")
+        world.add_task(space, "from now")
     assert caught.value.code == "busy"
-    assert space.replica == was
-    at_work.unlink()
-    world.task(space, "from now")
-    assert space.replica != was
-    assert verify(space).sound
+    assert space.replica == old_replica
+    gc_pid_file.unlink()
+    world.add_task(space, "from now")
+    assert space.replica != old_replica
+    assert verify_logs(space).sound
 
 
-def test_what_git_loses_while_a_replica_is_left_is_written_again(
+def test_objects_lost_while_switching_replica_are_rewritten(
     world: World, space: LocalSpace
 ) -> None:
-    """`git gc --prune=now` may have looked at the refs before the last frame had one."""
-    world.clock.pass_ms(YEAR_MS)
-    world.task(space, "from next year")
-    world.clock.pass_ms(-YEAR_MS)
+    """`git gc --prune=now` may have read the refs before the last segment had one."""
+    world.clock.advance_ms(YEAR_MS)
+    world.add_task(space, "from next year")
+    world.clock.advance_ms(-YEAR_MS)
 
-    def lose(phase: str) -> None:
+    def delete_loose_objects(phase: str) -> None:
         if phase == "sealed":
             for loose in Path(space.objects.common_dir, "objects").glob("??/*"):
                 loose.unlink()
 
-    space.outside.reached = lose
-    world.task(space, "from now")
-    assert verify(space).sound
-    assert len(tasks(space.fresh())) == 2
+    space.runtime.on_crash_point = delete_loose_objects
+    world.add_task(space, "from now")
+    assert verify_logs(space).sound
+    assert len(list_visible_tasks(space.refresh_view())) == 2
 
 
-def test_leaving_the_future_once_is_enough(world: World, space: LocalSpace) -> None:
-    world.clock.pass_ms(YEAR_MS)
-    world.task(space)
-    world.clock.pass_ms(-YEAR_MS)
-    world.task(space)
+def test_future_log_is_abandoned_only_once(world: World, space: LocalSpace) -> None:
+    world.clock.advance_ms(YEAR_MS)
+    world.add_task(space)
+    world.clock.advance_ms(-YEAR_MS)
+    world.add_task(space)
     replica = space.replica
     for n in range(3):
-        world.task(space, str(n))
+        world.add_task(space, str(n))
     assert space.replica == replica
 
 
-def test_what_a_minting_kept_of_the_clock_may_be_ahead_too(world: World, space: LocalSpace) -> None:
-    """A copy starts after its original's clock; if that was ahead, not for ever."""
-    world.clock.pass_ms(YEAR_MS)
-    world.task(space)
-    space.seal()
-    copy = world.space(world.copy(space, "copy"))
-    first = world.task(copy)
+def test_clock_inherited_by_new_replica_may_also_be_in_future(
+    world: World, space: LocalSpace
+) -> None:
+    """A copy continues from the original's clock, but not indefinitely if that was ahead."""
+    world.clock.advance_ms(YEAR_MS)
+    world.add_task(space)
+    space.commit_journal()
+    copy = world.open_space(world.copy_repository(space, "copy"))
+    first = world.add_task(copy)
     assert first.at > 0
-    world.clock.pass_ms(-YEAR_MS)
+    world.clock.advance_ms(-YEAR_MS)
     replicas = set()
     for n in range(4):
-        written = world.task(copy, str(n))
+        written = world.add_task(copy, str(n))
         replicas.add(copy.replica)
     assert len(replicas) == 1
-    assert not from_the_future(written.at, world.clock.now)
+    assert not is_in_future(written.at, world.clock.now)
 
 
-def test_a_clock_within_the_drift_goes_on_in_order(world: World, space: LocalSpace) -> None:
-    was = space.replica
-    first = world.task(space)
-    world.clock.pass_ms(-DRIFT_MS_MAX)
-    second = world.task(space)
+def test_clock_set_back_within_drift_keeps_replica_and_order(
+    world: World, space: LocalSpace
+) -> None:
+    old_replica = space.replica
+    first = world.add_task(space)
+    world.clock.advance_ms(-DRIFT_MS_MAX)
+    second = world.add_task(space)
     assert second.at == first.at + 1
-    assert space.replica == was
-    assert len(tasks(space.fresh())) == 2
+    assert space.replica == old_replica
+    assert len(list_visible_tasks(space.refresh_view())) == 2
 
 
-def test_a_clock_just_beyond_the_drift_is_left(world: World, space: LocalSpace) -> None:
-    was = space.replica
-    world.task(space)
-    world.clock.pass_ms(-DRIFT_MS_MAX - 1)
-    world.task(space)
-    assert space.replica != was
+def test_clock_set_back_beyond_drift_switches_replica(world: World, space: LocalSpace) -> None:
+    old_replica = space.replica
+    world.add_task(space)
+    world.clock.advance_ms(-DRIFT_MS_MAX - 1)
+    world.add_task(space)
+    assert space.replica != old_replica
 
 
-def test_a_clock_far_behind_writes_and_is_read(world: World, space: LocalSpace) -> None:
+def test_entries_from_clock_far_behind_are_accepted(world: World, space: LocalSpace) -> None:
     world.clock.now = 1000
-    written = world.task(space)
-    assert millis(written.at) == 1000
+    written = world.add_task(space)
+    assert timestamp_to_millis(written.at) == 1000
     world.clock.now = world.START_MS
-    world.task(space)
-    assert len(tasks(space.fresh())) == 2
-    assert verify(space).sound
+    world.add_task(space)
+    assert len(list_visible_tasks(space.refresh_view())) == 2
+    assert verify_logs(space).sound
 
 
-def test_a_whole_space_of_replicas_with_odd_clocks_converges(world: World) -> None:
-    spaces = [world.space(name) for name in ("one", "two", "three")]
+def test_replicas_with_skewed_clocks_converge(world: World) -> None:
+    spaces = [world.open_space(name) for name in ("one", "two", "three")]
     for n, space in enumerate(spaces):
         world.clock.now = world.START_MS + (n - 1) * DRIFT_MS_MAX
-        world.task(space, str(n))
-        space.seal()
+        world.add_task(space, str(n))
+        space.commit_journal()
     world.clock.now = world.START_MS + DRIFT_MS_MAX
     for into in spaces:
         for source in spaces:
             if into is not source:
-                world.exchange(into, source)
-    assert len({str(space.digest()) for space in spaces}) == 1
+                world.fetch_logs(into, source)
+    assert len({str(space.compute_digest()) for space in spaces}) == 1

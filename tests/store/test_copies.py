@@ -1,7 +1,7 @@
-"""A copied, restored or overtaken store never writes as its original, and nothing is lost.
+"""A copied, restored or rolled-back store never writes as the original, and loses nothing.
 
-Two writers of one log would equivocate. So a new replica is minted before the first append, and
-what only the copy had is appended again under it; merged later, everything counts once.
+Two writers would fork a log. A new replica is therefore created before the first append, and
+entries that only the copy has are appended again under it. After merging, each entry applies once.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ import pytest
 
 from waggle.choice.candidates import Candidate
 from waggle.choice.votes import Vote
-from waggle.git.locate import Repository, find
-from waggle.history.frames import Logs
-from waggle.history.tips import advance
+from waggle.git.locate import Repository, find_repository
+from waggle.history.frames import SegmentReader
+from waggle.history.tips import advance_tip
 from waggle.log.entry import Agent
-from waggle.ops.device.setup import initialise
-from waggle.ops.log.verify import verify
+from waggle.ops.device.setup import initialize_store
+from waggle.ops.log.verify import verify_logs
 from waggle.space import Draft, LocalSpace
-from waggle.state.tasks import tasks
-from waggle.store.identity import KEY_FILE, NEXT_KEY
+from waggle.state.tasks import list_visible_tasks
+from waggle.store.identity import KEY_FILE, NEXT_KEY_FILE
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -32,183 +32,185 @@ if TYPE_CHECKING:
 ANN = Agent(name="ann")
 
 
-def vote(space: LocalSpace, task: str) -> str:
+def add_voted_candidate(space: LocalSpace, task: str) -> str:
     body = Candidate(task=task, result="ab" * 16, text="c")
     candidate = space.append(Draft(body=body, content={"f": b"data"}), ANN)
     space.append(Draft(body=Vote(candidate=candidate.id, score=80)), Agent(name="bob"))
     return candidate.id
 
 
-def with_work(world: World) -> tuple[LocalSpace, str, str]:
-    """Make a store with one sealed task, and a candidate and a vote that are not sealed."""
-    space = world.space("original")
-    sealed = world.task(space, "sealed").id
-    space.seal()
-    return space, sealed, vote(space, sealed)
+def create_store_with_work(world: World) -> tuple[LocalSpace, str, str]:
+    """Create a store with a committed task and an uncommitted candidate and vote."""
+    space = world.open_space("original")
+    committed_task = world.add_task(space, "sealed").id
+    space.commit_journal()
+    return space, committed_task, add_voted_candidate(space, committed_task)
 
 
-def tarred(world: World, repository: Repository) -> Repository:
+def copy_with_tar(world: World, repository: Repository) -> Repository:
     world.close()
-    (world.folder / "tarred").mkdir()
-    archive = str(world.folder / "it.tar")
+    (world.directory / "tarred").mkdir()
+    archive = str(world.directory / "it.tar")
     subprocess.run(["tar", "-cf", archive, "-C", repository.work_tree or "", "."], check=True)
-    subprocess.run(["tar", "-xf", archive, "-C", world.folder / "tarred"], check=True)
-    return find(str(world.folder / "tarred"), {})
+    subprocess.run(["tar", "-xf", archive, "-C", world.directory / "tarred"], check=True)
+    return find_repository(str(world.directory / "tarred"), {})
 
 
-def restored(world: World, repository: Repository) -> Repository:
-    """Back up, lose the folder, and bring the backup to the very same place."""
+def restore_from_backup(world: World, repository: Repository) -> Repository:
+    """Back up the repository, delete it, and restore it to the same path."""
     world.close()
     path = repository.work_tree or ""
-    shutil.copytree(path, world.folder / "backup", symlinks=True)
+    shutil.copytree(path, world.directory / "backup", symlinks=True)
     shutil.rmtree(path)
-    shutil.copytree(world.folder / "backup", path, symlinks=True)
-    return find(path, {})
+    shutil.copytree(world.directory / "backup", path, symlinks=True)
+    return find_repository(path, {})
 
 
-def copied(world: World, repository: Repository) -> Repository:
-    return world.copy(world.space(repository), "copied")
+def copy_with_cp(world: World, repository: Repository) -> Repository:
+    return world.copy_repository(world.open_space(repository), "copied")
 
 
-@pytest.mark.parametrize("make", [copied, tarred, restored])
-def test_a_copy_writes_as_a_new_replica_and_keeps_what_it_had(world: World, make) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
-    original, sealed, candidate = with_work(world)
-    was = original.replica
-    copy = world.space(make(world, original.repository))
-    new = world.task(copy, "new")
-    assert copy.replica != was
+@pytest.mark.parametrize("make", [copy_with_cp, copy_with_tar, restore_from_backup])
+def test_copy_writes_as_new_replica_and_keeps_its_entries(world: World, make) -> None:  # type: ignore[no-untyped-def] # noqa: ANN001
+    original, committed_task, candidate = create_store_with_work(world)
+    old_replica = original.replica
+    copy = world.open_space(make(world, original.repository))
+    new = world.add_task(copy, "new")
+    assert copy.replica != old_replica
     assert copy.journal.replica == copy.replica
     assert new.seq == 3, "the candidate and the vote were appended again before it"
-    ours = [link.envelope.was for link in copy.counted().every(copy.replica)]
-    assert ours[0] == candidate
-    assert ours[2] is None
-    assert {task.id for task in tasks(copy.fresh())} == {sealed, new.id}
-    row = copy.fresh().execute(
+    original_ids = [
+        link.envelope.was for link in copy.get_accepted_entries().iter_links(copy.replica)
+    ]
+    assert original_ids[0] == candidate
+    assert original_ids[2] is None
+    assert {task.id for task in list_visible_tasks(copy.refresh_view())} == {committed_task, new.id}
+    row = copy.refresh_view().execute(
         "SELECT c.id, v.score FROM candidate c JOIN vote v ON v.candidate = c.n"
     )
     assert row.fetchall() == [(candidate, 80)], "the vote's reference resolves to the first id"
-    copy.seal()
-    report = verify(copy)
+    copy.commit_journal()
+    report = verify_logs(copy)
     assert report.sound, report.problems
     assert report.logs == 2
 
 
-def test_reading_a_copy_mints_nothing(world: World) -> None:
-    original, sealed, _ = with_work(world)
-    was = original.replica
-    before = original.digest()
-    copy = world.space(world.copy(original, "copy"))
-    assert [task.id for task in tasks(copy.fresh())] == [sealed]
-    assert copy.digest() == before
-    assert copy.journal.replica == was
+def test_reading_copy_creates_no_new_replica(world: World) -> None:
+    original, committed_task, _ = create_store_with_work(world)
+    old_replica = original.replica
+    before = original.compute_digest()
+    copy = world.open_space(world.copy_repository(original, "copy"))
+    assert [task.id for task in list_visible_tasks(copy.refresh_view())] == [committed_task]
+    assert copy.compute_digest() == before
+    assert copy.journal.replica == old_replica
 
 
-@pytest.mark.parametrize("original_seals", [True, False])
+@pytest.mark.parametrize("original_commits", [True, False])
 @pytest.mark.parametrize("copy_first", [True, False])
-def test_original_and_copy_merge_to_one_effect(
-    world: World, *, original_seals: bool, copy_first: bool
+def test_entries_apply_once_after_merging_original_and_copy(
+    world: World, *, original_commits: bool, copy_first: bool
 ) -> None:
-    original, _, _ = with_work(world)
-    copy = world.space(world.copy(original, "copy"))
-    world.clock.pass_ms(1000)
-    world.task(copy, "in the copy")
-    copy.seal()
-    original = world.space(original.repository)
-    if original_seals:
-        original.seal()
-    world.clock.pass_ms(1000)
-    world.task(original, "in the original")
-    original.seal()
+    original, _, _ = create_store_with_work(world)
+    copy = world.open_space(world.copy_repository(original, "copy"))
+    world.clock.advance_ms(1000)
+    world.add_task(copy, "in the copy")
+    copy.commit_journal()
+    original = world.open_space(original.repository)
+    if original_commits:
+        original.commit_journal()
+    world.clock.advance_ms(1000)
+    world.add_task(original, "in the original")
+    original.commit_journal()
     pairs = [(original, copy), (copy, original)]
     for into, source in pairs if copy_first else pairs[::-1]:
-        world.exchange(into, source)
-        into.digest()
-    digests = {str(space.digest()) for space in (original, copy)}
+        world.fetch_logs(into, source)
+        into.compute_digest()
+    digests = {str(space.compute_digest()) for space in (original, copy)}
     for space in (original, copy):
-        space.rebuild()
-        digests.add(str(space.digest()))
-        assert len(tasks(space.fresh())) == 3
-        assert space.fresh().execute("SELECT count(*) FROM candidate").fetchone() == (1,)
-        assert space.fresh().execute("SELECT count(*) FROM vote").fetchone() == (1,)
-        assert verify(space).sound
+        space.rebuild_view()
+        digests.add(str(space.compute_digest()))
+        assert len(list_visible_tasks(space.refresh_view())) == 3
+        assert space.refresh_view().execute("SELECT count(*) FROM candidate").fetchone() == (1,)
+        assert space.refresh_view().execute("SELECT count(*) FROM vote").fetchone() == (1,)
+        assert verify_logs(space).sound
     assert len(digests) == 1
 
 
-def test_a_copy_of_a_copy_merges_too(world: World) -> None:
-    original, _, candidate = with_work(world)
-    one = world.space(world.copy(original, "first copy"))
-    world.task(one, "one")
-    two = world.space(world.copy(one, "second copy"))
-    world.task(two, "two")
-    original, one = world.space(original.repository), world.space(one.repository)
-    spaces = (original, one, two)
+def test_copy_of_copy_also_merges(world: World) -> None:
+    original, _, candidate = create_store_with_work(world)
+    first = world.open_space(world.copy_repository(original, "first copy"))
+    world.add_task(first, "one")
+    second = world.open_space(world.copy_repository(first, "second copy"))
+    world.add_task(second, "two")
+    original, first = world.open_space(original.repository), world.open_space(first.repository)
+    spaces = (original, first, second)
     for space in spaces:
-        space.seal()
+        space.commit_journal()
     for into in spaces:
         for source in spaces:
             if into is not source:
-                world.exchange(into, source)
+                world.fetch_logs(into, source)
     assert len({space.replica for space in spaces}) == 3
-    assert len({str(space.digest()) for space in spaces}) == 1
-    assert two.fresh().execute("SELECT id FROM candidate").fetchall() == [(candidate,)]
+    assert len({str(space.compute_digest()) for space in spaces}) == 1
+    assert second.refresh_view().execute("SELECT id FROM candidate").fetchall() == [(candidate,)]
 
 
-def test_a_key_given_before_the_copy_still_gives_its_first_result(world: World) -> None:
-    original = world.space("original")
-    first = world.task(original, key="k")
-    copy = world.space(world.copy(original, "copy"))
-    world.task(copy, "y")
-    again = world.task(copy, key="k")
+def test_key_used_before_copy_still_returns_first_entry(world: World) -> None:
+    original = world.open_space("original")
+    first = world.add_task(original, key="k")
+    copy = world.open_space(world.copy_repository(original, "copy"))
+    world.add_task(copy, "y")
+    again = world.add_task(copy, key="k")
     assert (again.fresh, again.id) == (False, first.id)
-    assert len(tasks(copy.fresh())) == 2
+    assert len(list_visible_tasks(copy.refresh_view())) == 2
 
 
-def test_a_frame_that_was_under_way_when_it_was_copied(world: World) -> None:
-    """Copied between the ref's move and the journal's note of it: still one effect."""
-    original, _, _ = with_work(world)
+def test_copy_during_commit_applies_entries_once(world: World) -> None:
+    """The copy is made after the ref update but before the journal records it."""
+    original, _, _ = create_store_with_work(world)
 
     class Killed(Exception):  # noqa: N818
         pass
 
-    def strike(phase: str) -> None:
+    def crash_at_phase(phase: str) -> None:
         if phase == "ref":
             raise Killed
 
-    original.outside.reached = strike
+    original.runtime.on_crash_point = crash_at_phase
     with pytest.raises(Killed):
-        original.seal()
-    original.outside.reached = lambda _phase: None
-    copy = world.space(world.copy(original, "copy"))
-    world.task(copy, "new")
-    copy.seal()
-    assert copy.find_logs() == []
-    assert len(tasks(copy.fresh())) == 2
-    assert copy.fresh().execute("SELECT count(*) FROM candidate").fetchone() == (1,)
-    assert verify(copy).sound
+        original.commit_journal()
+    original.runtime.on_crash_point = lambda _phase: None
+    copy = world.open_space(world.copy_repository(original, "copy"))
+    world.add_task(copy, "new")
+    copy.commit_journal()
+    assert copy.discover_logs() == []
+    assert len(list_visible_tasks(copy.refresh_view())) == 2
+    assert copy.refresh_view().execute("SELECT count(*) FROM candidate").fetchone() == (1,)
+    assert verify_logs(copy).sound
 
 
-# --- the same place, another past --------------------------------------------------------------
+# --- rolled-back stores --------------------------------------------------------------------------
 
 
-def back_in_time(world: World, *, unsealed: bool) -> tuple[LocalSpace, LocalSpace]:
-    """Give a store whose disk went back, and the remote that knows what it wrote meanwhile.
+def create_rolled_back_store(world: World, *, uncommitted: bool) -> tuple[LocalSpace, LocalSpace]:
+    """Return a rolled-back store and a remote that has the entries it wrote before the rollback.
 
-    Inode and birth of the journal stay, as when a virtual machine is set back to a snapshot.
+    The journal keeps its inode and birth time, as when a virtual machine is reverted to a snapshot.
     """
-    space = world.space("here")
-    remote = world.space("remote")
-    world.task(space, "before")
-    space.seal()
+    space = world.open_space("here")
+    remote = world.open_space("remote")
+    world.add_task(space, "before")
+    space.commit_journal()
     world.close()
     source = space.journal.path
-    shutil.copyfile(source, world.folder / "snapshot.db")
-    later = world.space(space.repository)
-    world.task(later, "lost here")
-    later_task = world.task(later, "lost too")
-    later.seal()
-    remote = world.space(remote.repository)
-    world.exchange(remote, later)
-    assert later_task.id in {task.id for task in tasks(remote.fresh())}
+    shutil.copyfile(source, world.directory / "snapshot.db")
+    later = world.open_space(space.repository)
+    world.add_task(later, "lost here")
+    later_task = world.add_task(later, "lost too")
+    later.commit_journal()
+    remote = world.open_space(remote.repository)
+    world.fetch_logs(remote, later)
+    assert later_task.id in {task.id for task in list_visible_tasks(remote.refresh_view())}
     name = f"refs/waggle/main/{later.replica}"
     tip = later.objects.refs.get(name)
     first = world.git(space.repository, "rev-parse", f"{tip}^")
@@ -216,159 +218,173 @@ def back_in_time(world: World, *, unsealed: bool) -> tuple[LocalSpace, LocalSpac
     for suffix in ("-wal", "-shm"):
         if os.path.exists(source + suffix):
             os.remove(source + suffix)
-    with open(world.folder / "snapshot.db", "rb") as file, open(source, "r+b") as into:
+    with open(world.directory / "snapshot.db", "rb") as file, open(source, "r+b") as into:
         into.truncate()
         shutil.copyfileobj(file, into)
     world.git(space.repository, "update-ref", name, first)
     shutil.rmtree(f"{space.store_dir}/view")
-    again = world.space(space.repository)
-    if unsealed:
-        world.clock.pass_ms(5000)
-        world.task(again, "after")
-    return again, world.space(remote.repository)
+    again = world.open_space(space.repository)
+    if uncommitted:
+        world.clock.advance_ms(5000)
+        world.add_task(again, "after")
+    return again, world.open_space(remote.repository)
 
 
-def test_a_store_that_went_back_goes_on_as_a_new_replica(world: World) -> None:
-    space, remote = back_in_time(world, unsealed=False)
-    was = space.journal.replica
-    world.exchange(space, remote)
-    world.task(space, "after")
-    assert space.replica != was
-    space.seal()
-    assert {task.body.title for task in tasks(space.fresh())} == {
+def test_rolled_back_store_continues_as_new_replica(world: World) -> None:
+    space, remote = create_rolled_back_store(world, uncommitted=False)
+    old_replica = space.journal.replica
+    world.fetch_logs(space, remote)
+    world.add_task(space, "after")
+    assert space.replica != old_replica
+    space.commit_journal()
+    assert {task.body.title for task in list_visible_tasks(space.refresh_view())} == {
         "before",
         "lost here",
         "lost too",
         "after",
     }
-    assert verify(space).sound
-    world.exchange(remote, space)
-    assert remote.digest() == space.digest()
+    assert verify_logs(space).sound
+    world.fetch_logs(remote, space)
+    assert remote.compute_digest() == space.compute_digest()
 
 
-def test_what_it_wrote_since_it_went_back_is_appended_again(world: World) -> None:
-    space, remote = back_in_time(world, unsealed=True)
-    was = space.journal.replica
-    assert {task.body.title for task in tasks(space.fresh())} == {"before", "after"}
-    world.exchange(space, remote)
-    world.task(space, "and more")
-    assert space.replica != was
-    space.seal()
+def test_uncommitted_entries_after_rollback_are_appended_again(world: World) -> None:
+    space, remote = create_rolled_back_store(world, uncommitted=True)
+    old_replica = space.journal.replica
+    assert {task.body.title for task in list_visible_tasks(space.refresh_view())} == {
+        "before",
+        "after",
+    }
+    world.fetch_logs(space, remote)
+    world.add_task(space, "and more")
+    assert space.replica != old_replica
+    space.commit_journal()
     expected = {"before", "lost here", "lost too", "after", "and more"}
-    assert {task.body.title for task in tasks(space.fresh())} == expected
-    world.exchange(remote, space)
-    assert remote.digest() == space.digest()
-    assert verify(space).sound
+    assert {task.body.title for task in list_visible_tasks(space.refresh_view())} == expected
+    world.fetch_logs(remote, space)
+    assert remote.compute_digest() == space.compute_digest()
+    assert verify_logs(space).sound
 
 
-def test_what_it_sealed_since_it_went_back_is_appended_again_too(world: World) -> None:
-    """Its log has two histories then, so that nothing after the fork counts by itself."""
-    space, remote = back_in_time(world, unsealed=True)
-    space.seal()
-    was = space.replica
-    world.exchange_objects(space, remote)
-    tip = remote.objects.refs.get(f"refs/waggle/main/{was}") or ""
-    assert advance(space.journal, Logs(space.objects), ("main", was), tip).how == "forked"
-    space.doubt_owner()
-    world.task(space, "and more")
-    assert space.replica != was
-    assert {task.body.title for task in tasks(space.fresh())} == {"before", "after", "and more"}
+def test_committed_entries_after_rollback_are_appended_again(world: World) -> None:
+    """The log is then forked, so nothing after the fork is accepted by itself."""
+    space, remote = create_rolled_back_store(world, uncommitted=True)
+    space.commit_journal()
+    old_replica = space.replica
+    world.fetch_objects(space, remote)
+    tip = remote.objects.refs.get(f"refs/waggle/main/{old_replica}") or ""
+    assert (
+        advance_tip(space.journal, SegmentReader(space.objects), ("main", old_replica), tip).status
+        == "forked"
+    )
+    space.invalidate_owner()
+    world.add_task(space, "and more")
+    assert space.replica != old_replica
+    assert {task.body.title for task in list_visible_tasks(space.refresh_view())} == {
+        "before",
+        "after",
+        "and more",
+    }
 
 
 # --- the key file ------------------------------------------------------------------------------
 
 
-def test_a_lost_key_makes_a_new_replica_and_loses_nothing(world: World) -> None:
-    space, sealed, candidate = with_work(world)
-    was = space.replica
+def test_lost_key_creates_new_replica_and_loses_nothing(world: World) -> None:
+    space, committed_task, candidate = create_store_with_work(world)
+    old_replica = space.replica
     world.close()
     os.remove(f"{space.store_dir}/{KEY_FILE}")
-    space = world.space(space.repository)
-    world.task(space, "new")
-    assert space.replica != was
-    assert sealed in {task.id for task in tasks(space.fresh())}
-    assert space.fresh().execute("SELECT id FROM candidate").fetchall() == [(candidate,)]
+    space = world.open_space(space.repository)
+    world.add_task(space, "new")
+    assert space.replica != old_replica
+    assert committed_task in {task.id for task in list_visible_tasks(space.refresh_view())}
+    assert space.refresh_view().execute("SELECT id FROM candidate").fetchall() == [(candidate,)]
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", "null", '{"replica": 7}', "\x00"])
-def test_a_garbled_key_is_an_error_and_nothing_is_written(world: World, text: str) -> None:
+def test_corrupt_key_raises_and_nothing_is_written(world: World, text: str) -> None:
     from waggle.base.errors import WaggleError
 
-    space = world.space()
+    space = world.open_space()
     world.close()
     with open(f"{space.store_dir}/{KEY_FILE}", "w", encoding="utf-8") as file:
         file.write(text)
-    space = world.space(space.repository)
+    space = world.open_space(space.repository)
     with pytest.raises(WaggleError) as caught:
-        world.task(space)
+        world.add_task(space)
     assert caught.value.code == "damaged"
-    assert space.journal.head("main")[0] == 0
+    assert space.journal.get_head("main")[0] == 0
 
 
-def test_only_its_owner_may_read_the_key(world: World) -> None:
+def test_key_file_is_readable_only_by_owner(world: World) -> None:
     old = os.umask(0)
     try:
-        repository = world.store()
+        repository = world.create_store()
     finally:
         os.umask(old)
     assert os.stat(f"{repository.store_dir}/{KEY_FILE}").st_mode & 0o777 == 0o600
 
 
-def test_a_key_is_bound_to_its_journal_and_to_nothing_that_changes(world: World) -> None:
-    space = world.space()
-    was = space.replica
+def test_key_survives_moving_and_touching_journal(world: World) -> None:
+    space = world.open_space()
+    old_replica = space.replica
     world.close()
-    moved = world.folder / "moved"
+    moved = world.directory / "moved"
     shutil.move(space.repository.work_tree or "", moved)
     subprocess.run(["touch", moved / ".git/waggle/journal.db"], check=True)
-    again = world.space(find(str(moved), {}))
-    world.task(again)
-    assert again.replica == was
+    again = world.open_space(find_repository(str(moved), {}))
+    world.add_task(again)
+    assert again.replica == old_replica
 
 
-def test_a_minting_that_was_cut_off_is_completed(world: World) -> None:
-    space = world.space()
+def test_interrupted_key_rotation_is_completed(world: World) -> None:
+    space = world.open_space()
     new = space.replica
     key = f"{space.store_dir}/{KEY_FILE}"
     world.close()
-    os.rename(key, f"{space.store_dir}/{NEXT_KEY}")
-    again = world.space(space.repository)
-    world.task(again)
+    os.rename(key, f"{space.store_dir}/{NEXT_KEY_FILE}")
+    again = world.open_space(space.repository)
+    world.add_task(again)
     assert again.replica == new
-    assert os.listdir(space.store_dir).count(NEXT_KEY) == 0
+    assert os.listdir(space.store_dir).count(NEXT_KEY_FILE) == 0
 
 
-def test_a_minting_that_never_reached_the_journal_counts_for_nothing(world: World) -> None:
-    space = world.space()
-    was = space.replica
-    with open(f"{space.store_dir}/{NEXT_KEY}", "w", encoding="utf-8") as file:
+def test_pending_key_that_journal_never_adopted_is_ignored(world: World) -> None:
+    space = world.open_space()
+    old_replica = space.replica
+    with open(f"{space.store_dir}/{NEXT_KEY_FILE}", "w", encoding="utf-8") as file:
         json.dump({"replica": "ab" * 16, "seed": "cd" * 32, "inode": 1, "born": 1}, file)
     world.close()
-    again = world.space(space.repository)
-    world.task(again)
-    assert again.replica == was
+    again = world.open_space(space.repository)
+    world.add_task(again)
+    assert again.replica == old_replica
 
 
-def test_init_in_a_copy_mints_as_well(world: World) -> None:
-    space = world.space()
-    was = space.replica
-    owner, fresh = initialise(world.copy(space, "copy"), world.outside)
+def test_init_in_copy_creates_new_replica(world: World) -> None:
+    space = world.open_space()
+    old_replica = space.replica
+    owner, fresh = initialize_store(world.copy_repository(space, "copy"), world.runtime)
     assert fresh
-    assert owner.replica != was
+    assert owner.replica != old_replica
 
 
-def test_a_process_that_was_open_when_another_minted_goes_on(world: World) -> None:
-    """Two processes on a copy: the first that writes mints, the other follows."""
-    original = world.space("original")
-    world.task(original, "before")
-    repository = world.copy(original, "copy")
-    one, two, reader = (world.space(repository) for _ in range(3))
-    assert len(tasks(two.fresh())) == len(tasks(reader.fresh())) == 1
-    world.task(one, "one")
-    world.task(two, "two")
-    two.seal()
-    assert len(tasks(two.fresh())) == 3
-    assert len(tasks(one.fresh())) == 3
-    assert len(tasks(reader.fresh())) == 3
-    assert one.replica == two.replica
-    assert verify(one).sound
+def test_open_process_follows_replica_created_by_another(world: World) -> None:
+    """Of two processes in a copy, the first to write creates the replica and the other follows."""
+    original = world.open_space("original")
+    world.add_task(original, "before")
+    repository = world.copy_repository(original, "copy")
+    first, second, reader = (world.open_space(repository) for _ in range(3))
+    assert (
+        len(list_visible_tasks(second.refresh_view()))
+        == len(list_visible_tasks(reader.refresh_view()))
+        == 1
+    )
+    world.add_task(first, "one")
+    world.add_task(second, "two")
+    second.commit_journal()
+    assert len(list_visible_tasks(second.refresh_view())) == 3
+    assert len(list_visible_tasks(first.refresh_view())) == 3
+    assert len(list_visible_tasks(reader.refresh_view())) == 3
+    assert first.replica == second.replica
+    assert verify_logs(first).sound

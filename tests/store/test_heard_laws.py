@@ -1,6 +1,7 @@
-"""The laws of hearing: whatever is lost, repeated, reordered or mangled, what is held is a prefix.
+"""However messages are lost, repeated, reordered or corrupted, the buffer holds a valid prefix.
 
-An honest writer is never accused; one with two histories is, once both have arrived.
+An honest writer is never reported as forked. A writer with two histories is, once both have
+arrived.
 """
 
 from __future__ import annotations
@@ -14,12 +15,12 @@ import msgspec
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from tests.store.voices import Voice, logs
+from tests.store.voices import LiveWriter, make_segment_reader
 
 from waggle.history import proofs
-from waggle.history.frames import Logs
-from waggle.history.listening import Listener
-from waggle.history.live_lines import HeardLines
+from waggle.history.frames import SegmentReader
+from waggle.history.listening import LiveIngester
+from waggle.history.live_lines import LiveBuffer
 from waggle.log.chain import Head
 from waggle.log.signed_lines import SignedLines
 from waggle.space import LocalSpace
@@ -29,63 +30,70 @@ if TYPE_CHECKING:
 
 LINES = 12
 SEEDS = itertools.count(1000)
-"""Every example has a writer of its own, so that all can share one store."""
+"""Each example uses its own writer, so that all examples can share one store."""
 shared_store = settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
-Part = tuple[int, int]
+SeqRange = tuple[int, int]
 
 
 @pytest.fixture
-def node(space: LocalSpace) -> Iterator[Listener]:
-    listener = Listener(space.store_dir, "main", space.journal, logs(space))
+def ingester(space: LocalSpace) -> Iterator[LiveIngester]:
+    listener = LiveIngester(space.store_dir, "main", space.journal, make_segment_reader(space))
     yield listener
     listener.close()
 
 
-def parts(last: int = LINES) -> st.SearchStrategy[Part]:
-    """Messages: from one seq to another."""
+def draw_seq_range(last: int = LINES) -> st.SearchStrategy[SeqRange]:
+    """Return a strategy for the first and last seq of a message."""
     return st.tuples(st.integers(1, last), st.integers(1, last)).map(
-        lambda two: (min(two), max(two))
+        lambda pair: (min(pair), max(pair))
     )
 
 
 @st.composite
-def cuts(draw: st.DrawFn, last: int) -> list[Part]:
-    """One log cut into messages that overlap at will and lack nothing."""
-    found, end = [], 0
+def draw_covering_ranges(draw: st.DrawFn, last: int) -> list[SeqRange]:
+    """Split a log into possibly overlapping messages that cover all of it."""
+    ranges, end = [], 0
     while end < last:
         first = draw(st.integers(max(1, end - 2), end + 1))
         end = draw(st.integers(end + 1, last))
-        found.append((first, end))
-    return found
+        ranges.append((first, end))
+    return ranges
 
 
-def mangle(said: SignedLines, how: str) -> SignedLines:
-    """What somebody on the way may make of a message."""
+def corrupt_message(message: SignedLines, corruption: str) -> SignedLines:
+    """Return `message` as a relay might have corrupted it."""
     change = msgspec.structs.replace
-    if how == "lines":
-        return change(said, lines=tuple(line[:-1] + b" }" for line in said.lines))
-    if how == "last line":
-        return change(said, lines=(*said.lines[:-1], b'{"at":9}'))
-    if how == "first":
-        return change(said, first=1, lines=said.lines[:1] * said.head.seq)
-    if how == "hash":
-        return change(said, head=change(said.head, hash="ab" * 32))
-    return said
+    if corruption == "lines":
+        return change(message, lines=tuple(line[:-1] + b" }" for line in message.lines))
+    if corruption == "last line":
+        return change(message, lines=(*message.lines[:-1], b'{"at":9}'))
+    if corruption == "first":
+        return change(message, first=1, lines=message.lines[:1] * message.head.seq)
+    if corruption == "hash":
+        return change(message, head=change(message.head, hash="ab" * 32))
+    return message
 
 
-def holds(heard: HeardLines, voice: Voice, base: int) -> int:
-    """Give how far a log is held after a seq; all of it must be the writer's own."""
-    lines = [one.line for one in heard.read(voice.replica, Head(base, voice.ids()[base], 0))]
+def get_buffered_end(live_buffer: LiveBuffer, writer: LiveWriter, base: int) -> int:
+    """Return the end of the buffered lines after `base`, asserting that they are authentic."""
+    lines = [
+        link.line
+        for link in live_buffer.read_links(
+            writer.replica, Head(base, writer.compute_ids()[base], 0)
+        )
+    ]
     end = base + len(lines)
-    assert lines == voice.lines[base:end]
-    reach = heard.ends().get(voice.replica)
-    assert (reach.seq, reach.id) == (end, voice.ids()[end]) if reach else not lines
+    assert lines == writer.lines[base:end]
+    head = live_buffer.get_heads().get(writer.replica)
+    assert (head.seq, head.id) == (end, writer.compute_ids()[end]) if head else not lines
     return end
 
 
 STEPS = st.lists(
     st.one_of(
-        st.tuples(parts(), st.sampled_from(["", "", "", "lines", "last line", "first", "hash"])),
+        st.tuples(
+            draw_seq_range(), st.sampled_from(["", "", "", "lines", "last line", "first", "hash"])
+        ),
         st.tuples(st.tuples(st.just(0), st.integers(1, LINES)), st.sampled_from(["git", "trim"])),
     ),
     max_size=16,
@@ -94,125 +102,149 @@ STEPS = st.lists(
 
 @shared_store
 @given(steps=STEPS)
-def test_an_honest_writer_is_held_as_a_prefix_and_never_accused(
-    world: World, space: LocalSpace, node: Listener, steps: list[tuple[Part, str]]
+def test_honest_writer_yields_prefix_and_no_fork_proof(
+    world: World, space: LocalSpace, ingester: LiveIngester, steps: list[tuple[SeqRange, str]]
 ) -> None:
-    voice, other = Voice(next(SEEDS)).write(LINES), HeardLines(space.store_dir, "main")
-    sealed = end = 0
-    for (first, last), how in steps:
-        if how == "git" and last > sealed:
-            voice.seal(world, space, last)
-            sealed = last
-        elif how in {"git", "trim"}:
-            assert node.trim(voice.replica) is None
+    writer, other = LiveWriter(next(SEEDS)).append_lines(LINES), LiveBuffer(space.store_dir, "main")
+    committed = end = 0
+    for (first, last), action in steps:
+        if action == "git" and last > committed:
+            writer.commit_through(world, space, last)
+            committed = last
+        elif action in {"git", "trim"}:
+            assert ingester.trim_buffer(writer.replica) is None
         else:
-            outcome = node.take(mangle(voice.say(first, last), how))
-            before, end = max(end, sealed), max(holds(node, voice, sealed), sealed)
-            assert outcome.how in {"appended", "duplicate", "gap", "refused"}
-            if not how:
+            outcome = ingester.ingest_message(
+                corrupt_message(writer.make_message(first, last), action)
+            )
+            before, end = (
+                max(end, committed),
+                max(get_buffered_end(ingester, writer, committed), committed),
+            )
+            assert outcome.status in {"appended", "duplicate", "gap", "refused"}
+            if not action:
                 gap = first > before + 1
-                assert outcome.how == (
+                assert outcome.status == (
                     "gap" if gap else "appended" if last > before else "duplicate"
                 )
                 assert end == (before if gap else max(before, last))
-                assert outcome.ask == (before if gap else None)
+                assert outcome.request_after == (before if gap else None)
                 assert outcome.count == end - before
             assert end >= before
-            assert holds(other, voice, sealed) in {end, sealed}
-    node.take(voice.say(1, LINES))
-    assert node.trim(voice.replica) is None
-    assert max(holds(other, voice, sealed), sealed) == LINES
-    assert proofs.proved(space.journal, "main") == {}
+            assert get_buffered_end(other, writer, committed) in {end, committed}
+    ingester.ingest_message(writer.make_message(1, LINES))
+    assert ingester.trim_buffer(writer.replica) is None
+    assert max(get_buffered_end(other, writer, committed), committed) == LINES
+    assert proofs.list_proven_forks(space.journal, "main") == {}
     other.close()
 
 
 @st.composite
-def equivocations(draw: st.DrawFn) -> tuple[int, int, int, list[tuple[bool, Part]]]:
-    """Where a log forks, how long both histories are, and messages of both, all in some order."""
+def draw_equivocation(draw: st.DrawFn) -> tuple[int, int, int, list[tuple[bool, SeqRange]]]:
+    """Draw a fork point, the lengths of both histories, and their messages in random order."""
     fork = draw(st.integers(0, LINES - 1))
     lengths = [draw(st.integers(fork + 1, LINES + 3)) for _ in range(2)]
-    said = [(which, part) for which in (False, True) for part in draw(cuts(lengths[which]))]
-    return fork, lengths[0], lengths[1], draw(st.permutations(said))
+    messages = [
+        (which, part)
+        for which in (False, True)
+        for part in draw(draw_covering_ranges(lengths[which]))
+    ]
+    return fork, lengths[0], lengths[1], draw(st.permutations(messages))
 
 
-def listen(node: Listener, voice: Voice, part: Part) -> bool:
-    """Let one of two histories say something, and answer what is asked; tell if it is caught."""
-    outcome = node.take(voice.say(*part))
+def deliver_and_answer(node: LiveIngester, writer: LiveWriter, part: SeqRange) -> bool:
+    """Deliver a message and answer any requests. Return whether a fork was detected."""
+    outcome = node.ingest_message(writer.make_message(*part))
     for _ in range(2):
-        if outcome.ask is None or outcome.ask >= len(voice.lines):
+        if outcome.request_after is None or outcome.request_after >= len(writer.lines):
             break
-        outcome = node.take(voice.say(outcome.ask + 1, len(voice.lines)))
-    return outcome.how == "forked"
+        outcome = node.ingest_message(
+            writer.make_message(outcome.request_after + 1, len(writer.lines))
+        )
+    return outcome.status == "forked"
 
 
 @shared_store
-@given(made=equivocations(), sealed=st.none() | st.tuples(st.booleans(), st.integers(1, LINES)))
-def test_a_writer_with_two_histories_is_caught_once_both_have_arrived(
+@given(
+    equivocation=draw_equivocation(),
+    committed=st.none() | st.tuples(st.booleans(), st.integers(1, LINES)),
+)
+def test_fork_is_detected_once_both_histories_arrive(
     world: World,
     space: LocalSpace,
-    node: Listener,
-    made: tuple[int, int, int, list[tuple[bool, Part]]],
-    sealed: tuple[bool, int] | None,
+    ingester: LiveIngester,
+    equivocation: tuple[int, int, int, list[tuple[bool, SeqRange]]],
+    committed: tuple[bool, int] | None,
 ) -> None:
-    fork, one, other, said = made
-    voice = Voice(next(SEEDS)).write(one)
-    voices = (voice, voice.fork(fork, other - fork))
-    if sealed is not None:
-        sealing = voices[sealed[0]]
-        sealing.seal(world, space, min(sealed[1], len(sealing.lines)))
-    caught = [listen(node, voices[which], part) for which, part in said]
+    fork, first_length, second_length, messages = equivocation
+    writer = LiveWriter(next(SEEDS)).append_lines(first_length)
+    writers = (writer, writer.fork(fork, second_length - fork))
+    if committed is not None:
+        committing_writer = writers[committed[0]]
+        committing_writer.commit_through(
+            world, space, min(committed[1], len(committing_writer.lines))
+        )
+    caught = [deliver_and_answer(ingester, writers[which], part) for which, part in messages]
     assert caught[-1]
     assert caught == sorted(caught), "once caught, it stays so"
-    assert voice.replica not in node.ends()
-    assert_proof_stands(space, voices)
+    assert writer.replica not in ingester.get_heads()
+    assert_proof_is_valid(space, writers)
 
 
-def assert_proof_stands(space: LocalSpace, voices: tuple[Voice, Voice]) -> None:
-    """Hold a proof against both histories, and against what git has."""
-    log = ("main", voices[0].replica)
-    proof = proofs.load(space.journal, log)
+def assert_proof_is_valid(space: LocalSpace, writers: tuple[LiveWriter, LiveWriter]) -> None:
+    """Check the stored proof against both histories and against git."""
+    log = ("main", writers[0].replica)
+    proof = proofs.load_proof(space.journal, log)
     assert proof is not None
-    proofs.check(log, proof)
-    found = {voice.ids()[proof.seq] for voice in voices if len(voice.lines) >= proof.seq}
-    assert {side.id for side in proof.sides} == found
-    assert len(found) == 2
+    proofs.verify_proof(log, proof)
+    expected_ids = {
+        writer.compute_ids()[proof.seq] for writer in writers if len(writer.lines) >= proof.seq
+    }
+    assert {side.id for side in proof.sides} == expected_ids
+    assert len(expected_ids) == 2
     for side in proof.sides:
         if side.frame is not None:
-            frame = Logs(space.objects).frame(side.frame, *log)
-            stated = frame.statement
-            assert stated.first <= proof.seq <= stated.last
+            segment = SegmentReader(space.objects).read_segment(side.frame, *log)
+            statement = segment.statement
+            assert statement.first <= proof.seq <= statement.last
             assert any(
-                one.ids()[stated.last :][:1] == [stated.hash] and one.ids()[proof.seq] == side.id
-                for one in voices
+                history.compute_ids()[statement.last :][:1] == [statement.hash]
+                and history.compute_ids()[proof.seq] == side.id
+                for history in writers
             )
 
 
 @shared_store
 @given(
-    said=cuts(LINES),
+    ranges=draw_covering_ranges(LINES),
     flips=st.lists(st.tuples(st.floats(0, 1, exclude_max=True), st.integers(1, 255)), max_size=6),
 )
-def test_a_file_with_wrong_bytes_gives_a_prefix_and_accuses_nobody(
-    space: LocalSpace, node: Listener, said: list[Part], flips: list[tuple[float, int]]
+def test_corrupt_file_yields_prefix_and_no_fork_proof(
+    space: LocalSpace,
+    ingester: LiveIngester,
+    ranges: list[SeqRange],
+    flips: list[tuple[float, int]],
 ) -> None:
-    voice = Voice(next(SEEDS)).write(LINES)
-    for part in said[: len(said) // 2 + 1]:
-        node.take(voice.say(*part))
-    node.close()  # which leaves the file alone, without its write-ahead log
-    with open(node.path, "r+b") as file:
-        size = os.path.getsize(node.path)
-        for place, bits in flips:
-            file.seek(int(place * size))
+    writer = LiveWriter(next(SEEDS)).append_lines(LINES)
+    for part in ranges[: len(ranges) // 2 + 1]:
+        ingester.ingest_message(writer.make_message(*part))
+    ingester.close()  # closing merges and removes the write-ahead log
+    with open(ingester.path, "r+b") as file:
+        size = os.path.getsize(ingester.path)
+        for position, bits in flips:
+            file.seek(int(position * size))
             byte = file.read(1)[0]
             file.seek(-1, os.SEEK_CUR)
             file.write(bytes([byte ^ bits]))
-    reader = HeardLines(space.store_dir, "main")
-    lines = [one.line for one in reader.read(voice.replica, Head(0, voice.ids()[0], 0))]
-    assert lines == voice.lines[: len(lines)]
-    assert isinstance(reader.ends(), dict)
+    reader = LiveBuffer(space.store_dir, "main")
+    lines = [
+        link.line for link in reader.read_links(writer.replica, Head(0, writer.compute_ids()[0], 0))
+    ]
+    assert lines == writer.lines[: len(lines)]
+    assert isinstance(reader.get_heads(), dict)
     reader.close()
-    for part in [*said, *said]:
-        assert node.take(voice.say(*part)).how != "forked"
-    assert proofs.proved(space.journal, "main") == {}
-    node.close()
-    os.remove(node.path)
+    for part in [*ranges, *ranges]:
+        assert ingester.ingest_message(writer.make_message(*part)).status != "forked"
+    assert proofs.list_proven_forks(space.journal, "main") == {}
+    ingester.close()
+    os.remove(ingester.path)

@@ -1,4 +1,4 @@
-"""Every kind of place that git calls a repository."""
+"""Every repository layout that git supports is found."""
 
 from __future__ import annotations
 
@@ -10,140 +10,140 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.git.locate import Repository, find, tip_of_head
-from waggle.ops.device.setup import initialise
+from waggle.git.locate import Repository, find_repository, read_head_commit
+from waggle.ops.device.setup import initialize_store
 
 if TYPE_CHECKING:
     from tests.conftest import World
 
 
-def commit(world: World, where: Repository | Path) -> None:
-    world.git(where, "commit", "-q", "--allow-empty", "-m", "one")
+def make_commit(world: World, location: Repository | Path) -> None:
+    world.git(location, "commit", "-q", "--allow-empty", "-m", "one")
 
 
-def works(world: World, repository: Repository) -> None:
-    """Append, seal and read here."""
-    initialise(repository, world.outside)
-    space = world.space(repository)
-    task = world.task(space)
-    assert len(space.seal()) == 1
-    assert space.rebuild() == 1
-    assert space.view.admitted()[space.replica].id == task.id
+def assert_store_works(world: World, repository: Repository) -> None:
+    """Check that appending, committing and reading work in `repository`."""
+    initialize_store(repository, world.runtime)
+    space = world.open_space(repository)
+    task = world.add_task(space)
+    assert len(space.commit_journal()) == 1
+    assert space.rebuild_view() == 1
+    assert space.view.get_accepted_heads()[space.replica].id == task.id
 
 
-def as_git_says(path: str | Path, environ: dict[str, str]) -> tuple[str, str]:
-    """Ask git itself for the git folder and the common one."""
-    done = subprocess.run(
+def query_git_dirs(path: str | Path, environ: dict[str, str]) -> tuple[str, str]:
+    """Ask git for the git directory and the common directory."""
+    completed = subprocess.run(
         ["git", "rev-parse", "--absolute-git-dir", "--git-common-dir"],
         cwd=path, env={**os.environ, **environ}, check=True, capture_output=True, text=True,
     )  # fmt: skip
-    own, common = done.stdout.splitlines()
-    return os.path.realpath(own), os.path.realpath(os.path.join(path, common))
+    git_dir, common = completed.stdout.splitlines()
+    return os.path.realpath(git_dir), os.path.realpath(os.path.join(path, common))
 
 
-def agrees(path: str | Path, environ: dict[str, str] | None = None) -> Repository:
-    """Find, and check that git finds the same."""
-    found = find(str(path), environ or {})
-    told = as_git_says(path, environ or {})
-    assert (os.path.realpath(found.git_dir), os.path.realpath(found.common_dir)) == told
-    return found
+def find_and_compare(path: str | Path, environ: dict[str, str] | None = None) -> Repository:
+    """Find the repository and assert that git agrees."""
+    located = find_repository(str(path), environ or {})
+    expected = query_git_dirs(path, environ or {})
+    assert (os.path.realpath(located.git_dir), os.path.realpath(located.common_dir)) == expected
+    return located
 
 
-def test_a_subfolder(world: World) -> None:
-    repository = world.repository()
+def test_repository_is_found_from_subdirectory(world: World) -> None:
+    repository = world.create_repository()
     below = Path(repository.work_tree or "") / "a" / "b"
     below.mkdir(parents=True)
-    assert agrees(below).work_tree == repository.work_tree
+    assert find_and_compare(below).work_tree == repository.work_tree
 
 
 def test_a_repository_without_commits_works(world: World) -> None:
-    works(world, world.repository())
+    assert_store_works(world, world.create_repository())
 
 
 def test_a_linked_worktree_shares_the_store(world: World) -> None:
-    repository = world.repository()
-    commit(world, repository)
-    tree = world.folder / "linked tree"
+    repository = world.create_repository()
+    make_commit(world, repository)
+    tree = world.directory / "linked tree"
     world.git(repository, "worktree", "add", "-q", "-b", "linked", str(tree))
-    found = agrees(tree)
-    assert found.store_dir == repository.store_dir
-    assert found.work_tree == str(tree)
-    works(world, found)
-    assert [s.replica for s in (world.space(found), world.space(repository))] == [
-        world.space(repository).replica
+    located = find_and_compare(tree)
+    assert located.store_dir == repository.store_dir
+    assert located.work_tree == str(tree)
+    assert_store_works(world, located)
+    assert [s.replica for s in (world.open_space(located), world.open_space(repository))] == [
+        world.open_space(repository).replica
     ] * 2
 
 
-def test_a_bare_repository(world: World) -> None:
-    found = agrees(world.repository("bare", "--bare").git_dir)
-    assert found.work_tree is None
-    works(world, found)
+def test_bare_repository_works(world: World) -> None:
+    located = find_and_compare(world.create_repository("bare", "--bare").git_dir)
+    assert located.work_tree is None
+    assert_store_works(world, located)
 
 
-def test_a_submodule(world: World) -> None:
-    inner, outer = world.repository("inner"), world.repository("outer")
-    commit(world, inner)
+def test_submodule_works(world: World) -> None:
+    inner, outer = world.create_repository("inner"), world.create_repository("outer")
+    make_commit(world, inner)
     world.git(
         outer, "-c", "protocol.file.allow=always", "submodule", "--quiet", "add",
         inner.work_tree or "", "sub",
     )  # fmt: skip
-    found = agrees(Path(outer.work_tree or "") / "sub")
-    assert found.common_dir == os.path.join(outer.git_dir, "modules", "sub")
-    works(world, found)
+    located = find_and_compare(Path(outer.work_tree or "") / "sub")
+    assert located.common_dir == os.path.join(outer.git_dir, "modules", "sub")
+    assert_store_works(world, located)
 
 
 @pytest.mark.parametrize("name", ["with space", "ünï-çødé 蜂", 'quo\'te "and" %41?x=#y', "-dash"])
-def test_odd_names_of_folders(world: World, name: str) -> None:
-    works(world, agrees(world.repository(name).work_tree or ""))
+def test_unusual_directory_names_work(world: World, name: str) -> None:
+    assert_store_works(world, find_and_compare(world.create_repository(name).work_tree or ""))
 
 
-def test_git_dir_as_git_reads_it(world: World) -> None:
-    repository, elsewhere = world.repository(), world.folder / "elsewhere"
+def test_git_dir_variable_is_resolved_like_git(world: World) -> None:
+    repository, elsewhere = world.create_repository(), world.directory / "elsewhere"
     elsewhere.mkdir()
-    found = agrees(elsewhere, {"GIT_DIR": "../one/.git"})
-    assert found.work_tree == str(elsewhere)
-    found = agrees(elsewhere, {"GIT_DIR": repository.git_dir, "GIT_WORK_TREE": "../one"})
-    assert found.work_tree == repository.work_tree
-    works(world, found)
+    located = find_and_compare(elsewhere, {"GIT_DIR": "../one/.git"})
+    assert located.work_tree == str(elsewhere)
+    located = find_and_compare(
+        elsewhere, {"GIT_DIR": repository.git_dir, "GIT_WORK_TREE": "../one"}
+    )
+    assert located.work_tree == repository.work_tree
+    assert_store_works(world, located)
 
 
 def test_git_dir_of_a_bare_repository_has_no_work_tree(world: World) -> None:
-    bare = world.repository("bare", "--bare")
-    assert agrees(world.folder, {"GIT_DIR": bare.git_dir}).work_tree is None
+    bare = world.create_repository("bare", "--bare")
+    assert find_and_compare(world.directory, {"GIT_DIR": bare.git_dir}).work_tree is None
 
 
-def test_a_git_dir_that_is_none_is_an_error_and_not_another_repository(world: World) -> None:
-    repository = world.repository()
+def test_invalid_git_dir_is_an_error_without_fallback(world: World) -> None:
+    repository = world.create_repository()
     with pytest.raises(WaggleError) as caught:
-        find(repository.work_tree or "", {"GIT_DIR": "nowhere"})
+        find_repository(repository.work_tree or "", {"GIT_DIR": "nowhere"})
     assert caught.value.code == "no_repository"
     assert "nowhere" in caught.value.message
 
 
-def test_no_repository(tmp_path: Path) -> None:
+def test_missing_repository_raises_no_repository(tmp_path: Path) -> None:
     (tmp_path / "x").mkdir()
     with pytest.raises(WaggleError) as caught:
-        find(str(tmp_path / "x"), {})
+        find_repository(str(tmp_path / "x"), {})
     assert caught.value.code == "no_repository"
 
 
-def test_sha256_objects_are_refused_before_a_store_is_made(world: World) -> None:
-    repository = world.repository("sha256", "--object-format=sha256")
+def test_sha256_repository_is_rejected_before_store_is_created(world: World) -> None:
+    repository = world.create_repository("sha256", "--object-format=sha256")
     with pytest.raises(WaggleError) as caught:
-        initialise(repository, world.outside)
+        initialize_store(repository, world.runtime)
     assert caught.value.code == "environment"
     assert "SHA-1" in caught.value.next_step
     assert not os.path.exists(repository.store_dir)
 
 
-def test_a_folder_that_cannot_be_written_is_refused(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unsafe_file_system_is_rejected(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     from waggle.ops.device import setup
 
-    monkeypatch.setattr(setup, "medium", lambda _path: "nfs4")
+    monkeypatch.setattr(setup, "get_filesystem_type", lambda _path: "nfs4")
     with pytest.raises(WaggleError) as caught:
-        initialise(world.repository(), world.outside)
+        initialize_store(world.create_repository(), world.runtime)
     assert caught.value.code == "environment"
     assert "nfs4" in caught.value.message
 
@@ -163,13 +163,15 @@ HEADS = {
 
 
 @pytest.mark.parametrize("name", HEADS)
-def test_git_agrees_where_the_user_stands(world: World, tmp_path: Path, name: str) -> None:
+def test_read_head_commit_agrees_with_git(world: World, tmp_path: Path, name: str) -> None:
     world.git(tmp_path, "init", "-q", "here")
-    here = tmp_path / "here"
-    for words in HEADS[name]:
-        world.git(here, *words)
-    asked = ["git", "rev-parse", "--verify", "--quiet", "HEAD^{commit}"]
-    said = subprocess.run(asked, cwd=here, check=False, capture_output=True, text=True).stdout
-    told = tip_of_head(find(str(here), {}))
-    assert told in {said.strip(), None}
-    assert (told is None) == (name in {"a commit", "a name for a branch"})
+    work_tree = tmp_path / "here"
+    for args in HEADS[name]:
+        world.git(work_tree, *args)
+    argv = ["git", "rev-parse", "--verify", "--quiet", "HEAD^{commit}"]
+    git_output = subprocess.run(
+        argv, cwd=work_tree, check=False, capture_output=True, text=True
+    ).stdout
+    head_commit = read_head_commit(find_repository(str(work_tree), {}))
+    assert head_commit in {git_output.strip(), None}
+    assert (head_commit is None) == (name in {"a commit", "a name for a branch"})

@@ -1,4 +1,4 @@
-"""Objects as libgit2 and git give them: of every type, packed, loose or torn, within limits."""
+"""Reading objects of every type, whether packed, loose or corrupt, within size limits."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.git.program import FOLDER_BYTES_MAX, MissingObjectError, TooLargeError
+from waggle.git.program import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
 from waggle.git.real import Objects
 
 if TYPE_CHECKING:
@@ -18,79 +18,83 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture
-def made(world: World, space: LocalSpace) -> dict[str, str]:
-    """One object of each type git has, by the name of the type."""
-    here = space.repository.work_tree or ""
+def object_ids(world: World, space: LocalSpace) -> dict[str, str]:
+    """Create one object of each git type and return their ids by type name."""
+    work_tree = space.repository.work_tree or ""
 
-    def git(*words: str, data: bytes = b"") -> str:
-        done = subprocess.run(
-            ("git", *words), cwd=here, input=data, capture_output=True, check=True
+    def git(*args: str, data: bytes = b"") -> str:
+        completed = subprocess.run(
+            ("git", *args), cwd=work_tree, input=data, capture_output=True, check=True
         )
-        return done.stdout.decode().strip()
+        return completed.stdout.decode().strip()
 
-    world.git(here, "commit", "-q", "--allow-empty", "-m", "base")
-    world.git(here, "tag", "-a", "-m", "the first", "v1")
+    world.git(work_tree, "commit", "-q", "--allow-empty", "-m", "base")
+    world.git(work_tree, "tag", "-a", "-m", "the first", "v1")
     return {
         "commit": git("rev-parse", "HEAD"),
         "tag": git("rev-parse", "v1"),
         "tree": git("rev-parse", "HEAD^{tree}"),
         "blob": git("hash-object", "-w", "--stdin", data=b"content"),
-        "large": git("hash-object", "-w", "--stdin", data=b"x" * (FOLDER_BYTES_MAX + 1)),
+        "large": git("hash-object", "-w", "--stdin", data=b"x" * (SEGMENT_OBJECT_BYTES_MAX + 1)),
     }
 
 
 @pytest.mark.parametrize("packed", [False, True])
-def test_only_a_commit_is_one(space: LocalSpace, made: dict[str, str], *, packed: bool) -> None:
+def test_is_commit_is_true_only_for_commits(
+    space: LocalSpace, object_ids: dict[str, str], *, packed: bool
+) -> None:
     if packed:
         space.objects.git.run("pack-objects", "-q", f"{space.repository.common_dir}/objects/pack/p",
-                              data="\n".join(made.values()).encode())  # fmt: skip
+                              data="\n".join(object_ids.values()).encode())  # fmt: skip
         space.objects.git.run("prune-packed", "-q")
-    assert [name for name, oid in made.items() if space.objects.is_commit(oid)] == ["commit"]
-    assert all(space.objects.readable(oid) for oid in made.values()), "tags, too"
+    assert [name for name, oid in object_ids.items() if space.objects.is_commit(oid)] == ["commit"]
+    assert all(space.objects.is_readable(oid) for oid in object_ids.values()), "tags, too"
     with pytest.raises(MissingObjectError):
         space.objects.is_commit("0" * 40)
 
 
-def test_a_torn_object_is_read_from_its_pack_within_the_limits(
-    space: LocalSpace, made: dict[str, str]
+def test_corrupt_loose_object_is_read_from_pack_within_limits(
+    space: LocalSpace, object_ids: dict[str, str]
 ) -> None:
     objects = space.objects
-    folder = f"{space.repository.common_dir}/objects"
-    asked = "\n".join(made.values()).encode()
-    objects.git.run("pack-objects", "-q", f"{folder}/pack/p", data=asked)
-    for oid in made.values():
-        path = f"{folder}/{oid[:2]}/{oid[2:]}"
+    directory = f"{space.repository.common_dir}/objects"
+    object_list = "\n".join(object_ids.values()).encode()
+    objects.git.run("pack-objects", "-q", f"{directory}/pack/p", data=object_list)
+    for oid in object_ids.values():
+        path = f"{directory}/{oid[:2]}/{oid[2:]}"
         os.chmod(path, 0o600)
         with open(path, "wb") as file:
             file.write(b"torn")
-    assert objects.raw(made["blob"], 100) == b"content"
-    assert objects.is_commit(made["commit"])
-    assert not objects.is_commit(made["large"])
+    assert objects.read_bytes(object_ids["blob"], 100) == b"content"
+    assert objects.is_commit(object_ids["commit"])
+    assert not objects.is_commit(object_ids["large"])
     with pytest.raises(TooLargeError):
-        objects.raw(made["large"], FOLDER_BYTES_MAX)
-    assert len(objects.raw(made["large"])) == FOLDER_BYTES_MAX + 1
+        objects.read_bytes(object_ids["large"], SEGMENT_OBJECT_BYTES_MAX)
+    assert len(objects.read_bytes(object_ids["large"])) == SEGMENT_OBJECT_BYTES_MAX + 1
 
 
-def test_a_torn_object_in_no_pack_is_missing(space: LocalSpace, made: dict[str, str]) -> None:
-    oid = made["blob"]
+def test_corrupt_object_without_packed_copy_is_missing(
+    space: LocalSpace, object_ids: dict[str, str]
+) -> None:
+    oid = object_ids["blob"]
     path = f"{space.repository.common_dir}/objects/{oid[:2]}/{oid[2:]}"
     os.chmod(path, 0o600)
     with open(path, "r+b") as file:
         file.truncate(8)
     for limit in (None, 100):
         with pytest.raises(MissingObjectError):
-            space.objects.raw(oid, limit)
+            space.objects.read_bytes(oid, limit)
 
 
 @pytest.mark.parametrize("partial", [False, True])
-def test_a_few_packed_objects_need_no_libgit2_but_git_would_fetch_into_a_partial_clone(
-    space: LocalSpace, made: dict[str, str], *, partial: bool
+def test_few_packed_reads_avoid_libgit2_except_in_partial_clone(
+    space: LocalSpace, object_ids: dict[str, str], *, partial: bool
 ) -> None:
     space.objects.git.run("repack", "-a", "-d", "-q")
     if partial:
         space.objects.git.run("config", "remote.origin.promisor", "true")
     objects = Objects(space.repository.common_dir)
-    assert objects.is_commit(made["commit"])
+    assert objects.is_commit(object_ids["commit"])
     with pytest.raises(MissingObjectError):
-        objects.raw("1" * 40)
+        objects.read_bytes("1" * 40)
     assert ("library" in vars(objects)) == partial

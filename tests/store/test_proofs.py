@@ -1,51 +1,70 @@
-"""A proof that a log has two histories is believed only where it proves just that."""
+"""A fork proof is accepted only if it really shows two histories of one log."""
 
 from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
-from tests.store.voices import Voice
+from tests.store.voices import LiveWriter
 
-from waggle.history.proofs import ForkSide, Proof, check
+from waggle.history.proofs import ForkProof, ForkSide, verify_proof
 
-PARTED = 4
+FORK_SEQ = 4
 """The first seq at which the two histories differ."""
 
 
-def side(voice: Voice, seq: int = PARTED) -> ForkSide:
-    last = len(voice.lines)
-    head = voice.say(1, last).head
-    return ForkSide(id=voice.ids()[seq], head=head, lines=tuple(voice.lines[seq:]))
+def make_side(writer: LiveWriter, seq: int = FORK_SEQ) -> ForkSide:
+    last = len(writer.lines)
+    head = writer.make_message(1, last).head
+    return ForkSide(id=writer.compute_ids()[seq], head=head, lines=tuple(writer.lines[seq:]))
 
 
-ONE = Voice(1).write(6)
-OTHER, STRANGER = side(ONE.fork(PARTED - 1, 5)), side(Voice(2).write(6))
-MINE = side(ONE)
-LOG = ("main", ONE.replica)
-PROOF = Proof(seq=PARTED, sides=(MINE, OTHER))
+WRITER = LiveWriter(1).append_lines(6)
+FORKED_SIDE, UNRELATED_SIDE = (
+    make_side(WRITER.fork(FORK_SEQ - 1, 5)),
+    make_side(LiveWriter(2).append_lines(6)),
+)
+ORIGINAL_SIDE = make_side(WRITER)
+LOG = ("main", WRITER.replica)
+PROOF = ForkProof(seq=FORK_SEQ, sides=(ORIGINAL_SIDE, FORKED_SIDE))
 
 
-def test_two_signed_histories_of_a_log_prove_it() -> None:
-    check(LOG, PROOF)
-    check(LOG, Proof(seq=PARTED, sides=(MINE, replace(OTHER, lines=None))))
-    check(LOG, Proof(seq=PARTED, sides=(MINE, ForkSide(id=OTHER.id, frame="ab" * 20))))
+def test_two_signed_histories_prove_fork() -> None:
+    verify_proof(LOG, PROOF)
+    verify_proof(
+        LOG, ForkProof(seq=FORK_SEQ, sides=(ORIGINAL_SIDE, replace(FORKED_SIDE, lines=None)))
+    )
+    verify_proof(
+        LOG,
+        ForkProof(
+            seq=FORK_SEQ, sides=(ORIGINAL_SIDE, ForkSide(id=FORKED_SIDE.id, frame="ab" * 20))
+        ),
+    )
 
 
 @pytest.mark.parametrize(
     ("log", "proof"),
     [
-        (("other", ONE.replica), PROOF),
-        (("main", Voice(2).replica), PROOF),
-        (LOG, replace(PROOF, sides=(MINE, MINE))),
-        (LOG, replace(PROOF, sides=(MINE, STRANGER))),
-        (LOG, replace(PROOF, sides=(STRANGER, OTHER))),
-        (LOG, replace(PROOF, seq=PARTED - 1)),
-        (LOG, replace(PROOF, seq=PARTED + 1)),
-        (LOG, replace(PROOF, sides=(MINE, replace(OTHER, id=STRANGER.id)))),
-        (LOG, replace(PROOF, sides=(MINE, replace(OTHER, lines=(OTHER.lines or ())[1:])))),
-        (LOG, replace(PROOF, sides=(MINE, replace(OTHER, head=STRANGER.head)))),
+        (("other", WRITER.replica), PROOF),
+        (("main", LiveWriter(2).replica), PROOF),
+        (LOG, replace(PROOF, sides=(ORIGINAL_SIDE, ORIGINAL_SIDE))),
+        (LOG, replace(PROOF, sides=(ORIGINAL_SIDE, UNRELATED_SIDE))),
+        (LOG, replace(PROOF, sides=(UNRELATED_SIDE, FORKED_SIDE))),
+        (LOG, replace(PROOF, seq=FORK_SEQ - 1)),
+        (LOG, replace(PROOF, seq=FORK_SEQ + 1)),
+        (LOG, replace(PROOF, sides=(ORIGINAL_SIDE, replace(FORKED_SIDE, id=UNRELATED_SIDE.id)))),
+        (
+            LOG,
+            replace(
+                PROOF,
+                sides=(ORIGINAL_SIDE, replace(FORKED_SIDE, lines=(FORKED_SIDE.lines or ())[1:])),
+            ),
+        ),
+        (
+            LOG,
+            replace(PROOF, sides=(ORIGINAL_SIDE, replace(FORKED_SIDE, head=UNRELATED_SIDE.head))),
+        ),
     ],
 )
-def test_whatever_else_is_said_proves_nothing(log: tuple[str, str], proof: Proof) -> None:
+def test_invalid_proofs_are_rejected(log: tuple[str, str], proof: ForkProof) -> None:
     with pytest.raises(ValueError, match=r"^its |^it is |signature|key"):
-        check(log, proof)
+        verify_proof(log, proof)

@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import waggle
-from waggle.store.assigned_secrets import OVERLAP_CHARS, PIECE_CHARS_MAX
+from waggle.store.assigned_secrets import CHUNK_CHARS_MAX, OVERLAP_CHARS
 from waggle.store.secrets import (
     FINDINGS_MAX,
     DiffFormatError,
@@ -30,66 +30,81 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 ALNUM = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-CHANCE = random.Random(20)
+RNG = random.Random(20)
 
 
-def some(length: int, alphabet: str = ALNUM) -> str:
-    return "".join(CHANCE.choices(alphabet, k=length))
+def make_random_string(length: int, alphabet: str = ALNUM) -> str:
+    return "".join(RNG.choices(alphabet, k=length))
 
 
-def jwt() -> str:
+def make_jwt() -> str:
     parts = ({"alg": "HS256", "typ": "JWT"}, {"sub": "1234567890"})
     head = [base64.urlsafe_b64encode(json.dumps(part).encode()).rstrip(b"=") for part in parts]
     return b".".join([*head, base64.urlsafe_b64encode(b"x" * 33)]).decode()
 
 
-# Every secret is put together here, so that this file itself holds none.
-AWS = "AK" + "IA" + some(16, ALNUM[:26])
+# Every secret is assembled at run time, so that this file contains none.
+AWS = "AK" + "IA" + make_random_string(16, ALNUM[:26])
 SECRETS = [
     ("AWS Access Key", AWS),
-    ("AWS Access Key", "aws_secret_" + f"access_key = '{some(40)}'"),
-    ("Anthropic API Key", "sk-" + "ant-api03-" + some(93) + "AA"),
-    ("Artifactory Credentials", "x=AK" + "C" + some(20)),
-    ("Authorization Header", "Authorization: " + f"Bearer {some(32)}"),
-    ("Authorization Header", "curl -H 'author" + f"ization: Basic {some(24)}' localhost"),
-    ("Azure Storage Account access key", "Account" + "Key=" + some(86) + "=="),
+    ("AWS Access Key", "aws_secret_" + f"access_key = '{make_random_string(40)}'"),
+    ("Anthropic API Key", "sk-" + "ant-api03-" + make_random_string(93) + "AA"),
+    ("Artifactory Credentials", "x=AK" + "C" + make_random_string(20)),
+    ("Authorization Header", "Authorization: " + f"Bearer {make_random_string(32)}"),
+    (
+        "Authorization Header",
+        "curl -H 'author" + f"ization: Basic {make_random_string(24)}' localhost",
+    ),
+    ("Azure Storage Account access key", "Account" + "Key=" + make_random_string(86) + "=="),
     ("Basic Auth Credentials", "https://me:" + "hunter2xyz" + "@example.com/x"),
     ("Basic Auth Credentials", "redis://:" + "hunter2xyz" + "@localhost/0"),
-    ("Discord Bot Token", "M" + some(23) + "." + some(6) + "." + some(27)),
+    (
+        "Discord Bot Token",
+        "M" + make_random_string(23) + "." + make_random_string(6) + "." + make_random_string(27),
+    ),
     ("Encrypted Private Key", "-----BEGIN ENCRYPTED PRIVATE" + " KEY-----"),
-    ("GitHub Token", "gh" + "p_" + some(36)),
-    ("GitHub Token", "gho" + "_" + some(36)),
-    ("GitHub Token", "github" + "_pat_" + some(22) + "_" + some(59)),
-    ("GitLab Token", "glp" + "at-" + some(20)),
-    ("Google API Key", "AI" + "za" + some(35)),
-    ("Hugging Face Token", "hf" + "_" + some(34, ALNUM[:52])),
-    ("JSON Web Token", "token: " + jwt()),
-    ("Mailchimp Access Key", some(32, "0123456789abcdef") + "-us" + "12"),
-    ("NPM tokens", "//registry.npmjs.org/:_auth" + "Token=npm_" + some(36)),
-    ("NPM tokens", "np" + "m_" + some(36)),
-    ("OpenAI Token", "sk-" + some(20) + "T3Blbk" + "FJ" + some(20)),
-    ("OpenAI Token", "sk-" + "proj-" + some(80)),
+    ("GitHub Token", "gh" + "p_" + make_random_string(36)),
+    ("GitHub Token", "gho" + "_" + make_random_string(36)),
+    ("GitHub Token", "github" + "_pat_" + make_random_string(22) + "_" + make_random_string(59)),
+    ("GitLab Token", "glp" + "at-" + make_random_string(20)),
+    ("Google API Key", "AI" + "za" + make_random_string(35)),
+    ("Hugging Face Token", "hf" + "_" + make_random_string(34, ALNUM[:52])),
+    ("JSON Web Token", "token: " + make_jwt()),
+    ("Mailchimp Access Key", make_random_string(32, "0123456789abcdef") + "-us" + "12"),
+    ("NPM tokens", "//registry.npmjs.org/:_auth" + "Token=npm_" + make_random_string(36)),
+    ("NPM tokens", "np" + "m_" + make_random_string(36)),
+    ("OpenAI Token", "sk-" + make_random_string(20) + "T3Blbk" + "FJ" + make_random_string(20)),
+    ("OpenAI Token", "sk-" + "proj-" + make_random_string(80)),
     ("Private Key", "-----BEGIN RSA PRIVATE" + " KEY-----"),
     ("Private Key", "-----BEGIN OPENSSH PRIVATE" + " KEY-----"),
     ("Private Key", base64.b64encode(b"-----BEGIN PRIVATE" + b" KEY-----\nMII").decode()),
     ("Private Key", base64.b64encode(b"-----BEGIN EC PRIVATE" + b" KEY-----\nMHc").decode()),
-    ("Private Key", "MIIE" + "vQIBADANBgkqhkiG9w0BAQEFAASC" + some(30)),
-    ("PyPI Token", "pypi-" + "AgEIcHlwaS5vcmc" + some(80)),
+    ("Private Key", "MIIE" + "vQIBADANBgkqhkiG9w0BAQEFAASC" + make_random_string(30)),
+    ("PyPI Token", "pypi-" + "AgEIcHlwaS5vcmc" + make_random_string(80)),
     ("Secret Keyword", "password" + ' = "hunter2xyz"'),
     ("Secret Keyword", "{'api_" + "key': 'a1b2c3d4e5f6a7b8'}"),
-    ("Secret Keyword", "AWS_SECRET_ACCESS" + f"_KEY={some(20)}/{some(19)}"),
+    (
+        "Secret Keyword",
+        "AWS_SECRET_ACCESS" + f"_KEY={make_random_string(20)}/{make_random_string(19)}",
+    ),
     ("Secret Keyword", "docker run -e DB_PASS" + "WORD=hunter2xyz postgres"),
     ("Secret Keyword", "pass" + "word: hunter2xyz"),
     ("Secret Keyword", "  client-sec" + "ret: 9f8e7d6c5b4a39281706"),
-    ("SendGrid API Key", "SG" + "." + some(22) + "." + some(43)),
-    ("Session Cookie", "Set-Coo" + f"kie: theme=dark; session={some(32)}; HttpOnly"),
-    ("Slack Token", "xo" + "xb-123456789012-" + some(24, ALNUM[26:])),
-    ("Slack Token", "https://hooks.slack.com" + "/services/T12345678/B12345678/" + some(24)),
-    ("Slack Token", "xa" + "pp-1-A0123456789-1234567890123-" + some(32, "0123456789abcdef")),
-    ("Square OAuth Secret", "sq0" + "csp-" + some(43)),
-    ("Stripe Access Key", "sk_" + "live_" + some(24)),
-    ("Telegram Bot Token", "1234567890" + ":AA" + some(33)),
-    ("Twilio API Key", "S" + "K" + some(32, ALNUM[26:])),
+    ("SendGrid API Key", "SG" + "." + make_random_string(22) + "." + make_random_string(43)),
+    ("Session Cookie", "Set-Coo" + f"kie: theme=dark; session={make_random_string(32)}; HttpOnly"),
+    ("Slack Token", "xo" + "xb-123456789012-" + make_random_string(24, ALNUM[26:])),
+    (
+        "Slack Token",
+        "https://hooks.slack.com" + "/services/T12345678/B12345678/" + make_random_string(24),
+    ),
+    (
+        "Slack Token",
+        "xa" + "pp-1-A0123456789-1234567890123-" + make_random_string(32, "0123456789abcdef"),
+    ),
+    ("Square OAuth Secret", "sq0" + "csp-" + make_random_string(43)),
+    ("Stripe Access Key", "sk_" + "live_" + make_random_string(24)),
+    ("Telegram Bot Token", "1234567890" + ":AA" + make_random_string(33)),
+    ("Twilio API Key", "S" + "K" + make_random_string(32, ALNUM[26:])),
 ]
 
 INNOCENT = [
@@ -127,7 +142,7 @@ INNOCENT = [
     'checksum = "' + hashlib.sha256(b"w").hexdigest() + '"',
     "--hash=sha256:" + hashlib.sha256(b"v").hexdigest(),
     "-----BEGIN SSH SIGNATURE-----",
-    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAA" + some(44) + " me@host",
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAA" + make_random_string(44) + " me@host",
     "-----BEGIN PUBLIC KEY-----",
     "-----BEGIN CERTIFICATE-----",
     base64.b64encode(b"-----BEGIN CERTIFICATE-----\nMIIC").decode(),
@@ -143,65 +158,67 @@ INNOCENT = [
 
 
 @pytest.mark.parametrize("between", ["\n", "\\\n", "\r\n    ", "\n> "])
-def test_a_token_broken_over_lines_is_found_where_it_begins(between: str) -> None:
-    token = "gh" + "p_" + some(36)
+def test_wrapped_token_is_reported_on_its_first_line(between: str) -> None:
+    token = "gh" + "p_" + make_random_string(36)
     text = f"first\nit printed {token[:15]}{between}{token[15:30]}{between}{token[30:]} then\nlast"
-    assert scan_text(text, place="x") == (SecretFinding(place="x", line=2, rule="GitHub Token"),)
+    assert scan_text(text, location="x") == (SecretFinding(place="x", line=2, rule="GitHub Token"),)
 
 
-def test_a_secret_of_this_device_is_found_without_any_pattern() -> None:
-    own = {"correct-horse-7": "VAULT_PASS"}
+def test_local_secret_is_found_without_pattern() -> None:
+    local_secrets = {"correct-horse-7": "VAULT_PASS"}
     text = "first\nit asked for correct-\n  horse-7, and got it\n"
-    found = (SecretFinding(place="x", line=2, rule="the value of VAULT_PASS"),)
-    assert scan_text(text, place="x", own=own) == found
+    findings = (SecretFinding(place="x", line=2, rule="the value of VAULT_PASS"),)
+    assert scan_text(text, location="x", local_secrets=local_secrets) == findings
     diff = (
         "diff --git a/f b/f\n--- a/f\n+++ b/f\n@@ -1 +7 @@\n-correct-horse-7\n+x correct-horse-7\n"
     )
-    assert [(one.place, one.line) for one in scan_diff(diff, own=own)] == [("f", 7)]
+    assert [
+        (finding.place, finding.line) for finding in scan_diff(diff, local_secrets=local_secrets)
+    ] == [("f", 7)]
 
 
-def rules(text: str) -> list[str]:
-    return [finding.rule for finding in scan_text(text, place="x")]
+def find_rules(text: str) -> list[str]:
+    return [finding.rule for finding in scan_text(text, location="x")]
 
 
 @pytest.mark.parametrize(("rule", "secret"), SECRETS)
-def test_a_secret_is_found_in_its_line_and_never_repeated(rule: str, secret: str) -> None:
-    findings = scan_text(f"first\n  {secret}\nlast", place="message")
+def test_secret_is_reported_by_line_and_never_echoed(rule: str, secret: str) -> None:
+    findings = scan_text(f"first\n  {secret}\nlast", location="message")
     assert SecretFinding(place="message", line=2, rule=rule) in findings
     assert {(finding.place, finding.line) for finding in findings} == {("message", 2)}
     assert secret not in repr(findings)
 
 
 @pytest.mark.parametrize(("rule", "secret"), SECRETS)
-def test_an_agent_cannot_switch_the_scan_off(rule: str, secret: str) -> None:
+def test_comments_cannot_disable_scanning(rule: str, secret: str) -> None:
     for pragma in ("pragma: allowlist secret", "pragma: allowlist nextline secret"):
-        assert rule in rules(f"# {pragma}\n{secret}  # {pragma}")
+        assert rule in find_rules(f"# {pragma}\n{secret}  # {pragma}")
 
 
 @pytest.mark.parametrize("text", INNOCENT)
-def test_ordinary_lines_are_no_findings(text: str) -> None:
-    assert rules(text) == []
+def test_ordinary_lines_have_no_findings(text: str) -> None:
+    assert find_rules(text) == []
 
 
-def test_signatures_and_hashes_in_bulk_are_no_findings() -> None:
-    blocks = [base64.encodebytes(CHANCE.randbytes(300)).decode() for _ in range(500)]
-    assert rules("\n".join(blocks)) == []
-    assert rules("\n".join(CHANCE.randbytes(32).hex() for _ in range(5_000))) == []
+def test_bulk_signatures_and_hashes_have_no_findings() -> None:
+    blocks = [base64.encodebytes(RNG.randbytes(300)).decode() for _ in range(500)]
+    assert find_rules("\n".join(blocks)) == []
+    assert find_rules("\n".join(RNG.randbytes(32).hex() for _ in range(5_000))) == []
 
 
 @pytest.mark.parametrize("package", [waggle, email, http], ids=lambda package: package.__name__)
 def test_ordinary_code_has_no_findings(package: object) -> None:
     root = Path(str(vars(package)["__file__"])).parent
     for path in root.rglob("*.py"):
-        assert scan_text(path.read_text(encoding="utf-8"), place=str(path)) == ()
+        assert scan_text(path.read_text(encoding="utf-8"), location=str(path)) == ()
 
 
-@pytest.mark.parametrize("offset", [0, PIECE_CHARS_MAX - 20, PIECE_CHARS_MAX - OVERLAP_CHARS - 9])
-def test_a_long_line_is_scanned_in_overlapping_pieces(offset: int) -> None:
+@pytest.mark.parametrize("offset", [0, CHUNK_CHARS_MAX - 20, CHUNK_CHARS_MAX - OVERLAP_CHARS - 9])
+def test_long_line_is_scanned_in_overlapping_chunks(offset: int) -> None:
     for rule, secret in SECRETS:
         if rule != "Secret Keyword":
             line = "- " * (offset // 2) + secret + " -" * 20_000
-            assert rule in rules(line), rule
+            assert rule in find_rules(line), rule
 
 
 HOSTILE = {
@@ -219,34 +236,37 @@ HOSTILE = {
 
 
 @pytest.mark.parametrize("name", HOSTILE)
-def test_a_text_built_to_exhaust_the_scanner_hides_nothing(name: str) -> None:
-    assert "AWS Access Key" in rules(f"{HOSTILE[name]}\n{AWS}")
+def test_adversarial_text_cannot_hide_secret(name: str) -> None:
+    assert "AWS Access Key" in find_rules(f"{HOSTILE[name]}\n{AWS}")
 
 
 def test_a_secret_is_found_at_the_end_of_a_megabyte() -> None:
     body = "".join(
-        f'+    {some(12)} = call({some(20)!r}, path="src/{some(8)}.py")  # secret of {n}\n'
+        f"+    {make_random_string(12)} = call({make_random_string(20)!r}, "
+        f'path="src/{make_random_string(8)}.py")  # secret of {n}\n'
         for n in range(12_000)
     )
     diff = f"diff --git a/x b/x\n--- a/x\n+++ b/x\n@@ -0,0 +1,12000 @@\n{body}+{AWS}"
     diff = diff.replace("+1,12000", "+1,12001")
     assert len(diff) > 1_000_000
-    # Chance makes a word look like another key now and then; the last finding is ours.
+    # Random text occasionally looks like a key too, so check only the last finding.
     assert scan_diff(diff)[-1] == SecretFinding(place="x", line=12_001, rule="AWS Access Key")
 
 
 def test_findings_are_limited() -> None:
-    assert len(rules((AWS + "\n") * (FINDINGS_MAX + 5))) == FINDINGS_MAX
+    assert len(find_rules((AWS + "\n") * (FINDINGS_MAX + 5))) == FINDINGS_MAX
 
 
-LINES = st.lists(st.sampled_from(["x", AWS, "++ b/evil", "-- a", "@@ -1 +1 @@", "\\ No", "", "\r"]))
+DIFF_LINES = st.lists(
+    st.sampled_from(["x", AWS, "++ b/evil", "-- a", "@@ -1 +1 @@", "\\ No", "", "\r"])
+)
 NAMES = st.text(st.characters(codec="utf-8", exclude_characters="\0"), min_size=1).filter(
     lambda name: not name.startswith("/")
 )
 
 
-@given(hunks=st.lists(st.tuples(st.integers(0, 5), LINES, LINES, LINES), max_size=5))
-def test_a_finding_stands_where_the_line_was_added(
+@given(hunks=st.lists(st.tuples(st.integers(0, 5), DIFF_LINES, DIFF_LINES, DIFF_LINES), max_size=5))
+def test_finding_has_line_number_of_added_line(
     hunks: list[tuple[int, list[str], list[str], list[str]]],
 ) -> None:
     text, expected, number = ["diff --git f f", "--- f", "+++ f"], [], 1
@@ -257,21 +277,21 @@ def test_a_finding_stands_where_the_line_was_added(
         text += [f" {line}" for line in context] + [f"-{line}" for line in removed]
         text += [f"+{line}" for line in added]
         number += len(context)
-        expected += [number + place for place, line in enumerate(added) if line == AWS]
+        expected += [number + offset for offset, line in enumerate(added) if line == AWS]
         number += len(added)
-    found = scan_diff("\n".join([*text, "\\ No newline at end of file", ""]))
-    assert [finding.line for finding in found] == sorted(set(expected))
-    assert {(f.place, f.rule) for f in found} <= {("f", "AWS Access Key")}
+    findings = scan_diff("\n".join([*text, "\\ No newline at end of file", ""]))
+    assert [finding.line for finding in findings] == sorted(set(expected))
+    assert {(f.place, f.rule) for f in findings} <= {("f", "AWS Access Key")}
 
 
-def git(root: Path, *words: str) -> str:
-    done = subprocess.run(
-        ["git", "-c", "user.name=x", "-c", "user.email=x", *words],
+def git(root: Path, *args: str) -> str:
+    completed = subprocess.run(
+        ["git", "-c", "user.name=x", "-c", "user.email=x", *args],
         cwd=root,
         check=True,
         capture_output=True,
     )
-    return done.stdout.decode(errors="surrogateescape")
+    return completed.stdout.decode(errors="surrogateescape")
 
 
 HOSTILE_NAMES = [
@@ -289,7 +309,7 @@ HOSTILE_NAMES = [
 
 @pytest.mark.skipif(sys.platform == "win32", reason="such names cannot be made there")
 @pytest.mark.parametrize("options", [(), ("--no-prefix",), ("--unified=3",)])
-def test_what_git_prints_is_read(options: tuple[str, ...], tmp_path: Path) -> None:
+def test_real_git_diff_output_is_parsed(options: tuple[str, ...], tmp_path: Path) -> None:
     git(tmp_path, "init", "-q")
     (tmp_path / "old").write_text(f"1\n2\n{AWS}\n4\n")
     (tmp_path / "gone").write_text(f"{AWS}\n")
@@ -309,15 +329,15 @@ def test_what_git_prints_is_read(options: tuple[str, ...], tmp_path: Path) -> No
     diff = git(tmp_path, "diff", "--cached", "--no-color", "--unified=0", "-M20", *options)
     expected = {(name, 2) for name in HOSTILE_NAMES} | {("moved", 6)}
     assert {(finding.place, finding.line) for finding in scan_diff(diff)} == expected
-    whole = git(tmp_path, "diff", "--cached", "--no-color", "--text", "-M20", *options)
-    assert {(f.place, f.line) for f in scan_diff(whole)} == expected | {("binary", 1)}
+    text_diff = git(tmp_path, "diff", "--cached", "--no-color", "--text", "-M20", *options)
+    assert {(f.place, f.line) for f in scan_diff(text_diff)} == expected | {("binary", 1)}
 
 
-HEAD = "diff --git a/x b/x\n--- a/x\n+++ b/x\n"
-BROKEN: dict[str, Callable[[], str]] = {
-    "cut": lambda: HEAD + "@@ -0,0 +1,2 @@\n+a",
-    "broken": lambda: HEAD + "@@ -0,0 +1,2 @@\n+a\nb\n",
-    "too long": lambda: HEAD + "@@ -1,1 +1,0 @@\n+a\n",
+DIFF_HEADER = "diff --git a/x b/x\n--- a/x\n+++ b/x\n"
+INVALID_DIFFS: dict[str, Callable[[], str]] = {
+    "cut": lambda: DIFF_HEADER + "@@ -0,0 +1,2 @@\n+a",
+    "broken": lambda: DIFF_HEADER + "@@ -0,0 +1,2 @@\n+a\nb\n",
+    "too long": lambda: DIFF_HEADER + "@@ -1,1 +1,0 @@\n+a\n",
     "no file": lambda: "diff --git a/x b/x\n@@ -1 +1 @@\n-a\n+b\n",
     "combined": lambda: "diff --cc x\n--- a/x\n+++ b/x\n@@@ -1,1 -1,1 +1,1 @@@\n++a\n",
     "coloured": lambda: "\x1b[1mdiff --git a/x b/x\x1b[m\n",
@@ -325,15 +345,15 @@ BROKEN: dict[str, Callable[[], str]] = {
 }
 
 
-@pytest.mark.parametrize("name", BROKEN)
-def test_a_diff_that_cannot_be_read_is_refused(name: str) -> None:
+@pytest.mark.parametrize("name", INVALID_DIFFS)
+def test_malformed_diff_is_rejected(name: str) -> None:
     with pytest.raises(DiffFormatError):
-        scan_diff(BROKEN[name]())
+        scan_diff(INVALID_DIFFS[name]())
 
 
 @given(text=st.text())
 def test_any_text_can_be_scanned(text: str) -> None:
-    assert scan_text(text, place="x") == scan_text(text, place="x")
+    assert scan_text(text, location="x") == scan_text(text, location="x")
 
 
 def test_an_empty_diff_is_clean() -> None:

@@ -1,4 +1,4 @@
-"""Verification of whole logs: every kind of damage is found, named and survived."""
+"""`waggle verify` finds and reports every kind of damage without crashing."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ import msgspec
 import pytest
 
 from waggle.choice.candidates import Candidate
-from waggle.history.seal import ref_name
+from waggle.history.seal import format_log_ref
 from waggle.log.entry import Agent
-from waggle.log.line import body
+from waggle.log.line import encode_body
 from waggle.ops.log import verify as module
-from waggle.ops.log.verify import Audit, verify
+from waggle.ops.log.verify import Audit, verify_logs
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 from waggle.store.journal import PendingLine
@@ -26,194 +26,206 @@ if TYPE_CHECKING:
 ANN = Agent(name="ann")
 
 
-def reasons(report: Audit, harm: str = "error") -> list[str]:
+def list_reasons(report: Audit, harm: str = "error") -> list[str]:
     return [item.reason for item in report.problems if item.harm == harm]
 
 
-def candidate(space: LocalSpace, world: World, **fields: object) -> None:
-    task = world.task(space)
+def add_candidate(space: LocalSpace, world: World, **fields: object) -> None:
+    task = world.add_task(space)
     values = {"task": task.id, "result": "ab" * 16, **fields}
     value = msgspec.convert(values, Candidate)
     space.append(Draft(body=value, content=dict.fromkeys(value.files, b"data")), ANN)
 
 
-def lose(space: LocalSpace, oid: str) -> None:
+def delete_object(space: LocalSpace, oid: str) -> None:
     os.remove(f"{space.repository.common_dir}/objects/{oid[:2]}/{oid[2:]}")
 
 
-def test_a_whole_space_is_sound_and_counted(world: World, space: LocalSpace) -> None:
-    candidate(space, world, files=("a/b",))
-    space.seal()
-    world.task(space)
-    other = world.space("other")
-    world.task(other)
-    other.seal()
-    world.exchange(space, other)
-    report = verify(space)
+def test_intact_space_is_sound_and_counted(world: World, space: LocalSpace) -> None:
+    add_candidate(space, world, files=("a/b",))
+    space.commit_journal()
+    world.add_task(space)
+    other = world.open_space("other")
+    world.add_task(other)
+    other.commit_journal()
+    world.fetch_logs(space, other)
+    report = verify_logs(space)
     assert report.sound
     assert report.problems == []
     assert (report.logs, report.frames, report.entries, report.unsealed) == (2, 2, 4, 1)
-    lines = [link.line for log in (space, other) for link in log.counted().every(log.replica)]
+    lines = [
+        link.line
+        for log in (space, other)
+        for link in log.get_accepted_entries().iter_links(log.replica)
+    ]
     assert report.bytes == sum(map(len, lines))
 
 
 def test_an_empty_space_is_sound(space: LocalSpace) -> None:
-    assert verify(space).sound
-    assert verify(space).logs == 0
+    assert verify_logs(space).sound
+    assert verify_logs(space).logs == 0
 
 
 def test_verification_changes_nothing(world: World, space: LocalSpace) -> None:
-    candidate(space, world, files=("a",))
-    space.seal()
-    world.task(space)
-    before = (space.digest(), space.objects.refs.under("refs/"), space.journal.read("main", 0))
-    verify(space)
+    add_candidate(space, world, files=("a",))
+    space.commit_journal()
+    world.add_task(space)
+    before = (
+        space.compute_digest(),
+        space.objects.refs.list_refs("refs/"),
+        space.journal.read_entries("main", 0),
+    )
+    verify_logs(space)
     assert (
-        space.digest(),
-        space.objects.refs.under("refs/"),
-        space.journal.read("main", 0),
+        space.compute_digest(),
+        space.objects.refs.list_refs("refs/"),
+        space.journal.read_entries("main", 0),
     ) == before
 
 
-def test_a_missing_file_of_a_candidate(world: World, space: LocalSpace) -> None:
-    candidate(space, world, files=("a/b",))
-    (frame,) = space.seal()
-    lose(space, world.git(space.repository, "rev-parse", f"{frame.oid}:content/2/a/b"))
-    report = verify(space)
+def test_missing_candidate_file_is_an_error(world: World, space: LocalSpace) -> None:
+    add_candidate(space, world, files=("a/b",))
+    (segment,) = space.commit_journal()
+    delete_object(space, world.git(space.repository, "rev-parse", f"{segment.oid}:content/2/a/b"))
+    report = verify_logs(space)
     assert not report.sound
-    assert reasons(report) == ["its file 'a/b' is missing"]
+    assert list_reasons(report) == ["its file 'a/b' is missing"]
     assert [item.seq for item in report.problems] == [2]
 
 
-def test_a_commit_that_is_named_but_not_carried(world: World, space: LocalSpace) -> None:
-    work = space.repository.work_tree or ""
-    world.git(work, "commit", "-q", "--allow-empty", "-m", "x")
-    commit = world.git(work, "rev-parse", "HEAD")
-    candidate(space, world, commit=commit)
-    candidate(space, world, commit="de" * 20)
-    space.seal()
-    found = reasons(verify(space))
-    assert [reason.split(":")[0] for reason in found] == [
+def test_missing_candidate_commit_is_an_error(world: World, space: LocalSpace) -> None:
+    work_tree = space.repository.work_tree or ""
+    world.git(work_tree, "commit", "-q", "--allow-empty", "-m", "x")
+    commit = world.git(work_tree, "rev-parse", "HEAD")
+    add_candidate(space, world, commit=commit)
+    add_candidate(space, world, commit="de" * 20)
+    space.commit_journal()
+    errors = list_reasons(verify_logs(space))
+    assert [reason.split(":")[0] for reason in errors] == [
         f"its commit {'de' * 6} is missing",
     ]
 
 
-@pytest.mark.parametrize("what", ["", "^{tree}", ":entries.jsonl"])
-def test_a_missing_object_of_a_frame(world: World, space: LocalSpace, what: str) -> None:
+@pytest.mark.parametrize("object_suffix", ["", "^{tree}", ":entries.jsonl"])
+def test_missing_segment_object_is_an_error(
+    world: World, space: LocalSpace, object_suffix: str
+) -> None:
     for title in ("first", "second"):
-        world.task(space, title)
-        space.seal()
-    tip = space.objects.refs.get(ref_name("main", space.replica))
-    lose(space, world.git(space.repository, "rev-parse", f"{tip}^{what}"))
-    report = verify(space)
+        world.add_task(space, title)
+        space.commit_journal()
+    tip = space.objects.refs.get(format_log_ref("main", space.replica))
+    delete_object(space, world.git(space.repository, "rev-parse", f"{tip}^{object_suffix}"))
+    report = verify_logs(space)
     assert not report.sound
-    assert "missing" in reasons(report)[0]
+    assert "missing" in list_reasons(report)[0]
 
 
-def test_a_torn_object(world: World, space: LocalSpace) -> None:
-    world.task(space)
-    (frame,) = space.seal()
-    blob = world.git(space.repository, "rev-parse", f"{frame.oid}:entries.jsonl")
+def test_truncated_object_is_an_error(world: World, space: LocalSpace) -> None:
+    world.add_task(space)
+    (segment,) = space.commit_journal()
+    blob = world.git(space.repository, "rev-parse", f"{segment.oid}:entries.jsonl")
     path = f"{space.repository.common_dir}/objects/{blob[:2]}/{blob[2:]}"
     os.chmod(path, 0o600)
     with open(path, "r+b") as file:
         file.truncate(20)
-    assert not verify(space).sound
+    assert not verify_logs(space).sound
 
 
-def test_a_journal_that_disagrees_with_its_frame(world: World, space: LocalSpace) -> None:
-    world.task(space)
-    space.seal()
-    world.task(space)
+def test_journal_that_disagrees_with_segment_is_an_error(world: World, space: LocalSpace) -> None:
+    world.add_task(space)
+    space.commit_journal()
+    world.add_task(space)
     space.journal.db.execute("UPDATE entry SET line = line || ' ' WHERE seq = 1")
-    report = verify(space)
-    assert reasons(report) == ["the journal holds another entry here than git"]
+    report = verify_logs(space)
+    assert list_reasons(report) == ["the journal holds another entry here than git"]
     space.journal.db.execute("UPDATE entry SET id = ? WHERE seq = 2", ("ab" * 32,))
-    assert "the journal's id is not its running hash" in reasons(verify(space))
+    assert "the journal's id is not its running hash" in list_reasons(verify_logs(space))
 
 
-def test_a_journal_with_a_gap(world: World, space: LocalSpace) -> None:
+def test_gap_in_journal_is_an_error(world: World, space: LocalSpace) -> None:
     for _ in range(3):
-        world.task(space)
+        world.add_task(space)
     space.journal.db.execute("DELETE FROM entry WHERE seq = 2")
-    assert reasons(verify(space)) == ["the journal goes on at 3, but what git has ends at 1"]
+    assert list_reasons(verify_logs(space)) == [
+        "the journal goes on at 3, but what git has ends at 1"
+    ]
 
 
-def test_a_ref_that_is_gone_or_ahead(world: World, space: LocalSpace) -> None:
-    other = world.space("other")
-    world.task(other)
-    (first,) = other.seal()
-    world.exchange(space, other)
-    name = ref_name("main", other.replica)
-    space.objects.refs.drop([name])
-    assert "ref is gone" in reasons(verify(space))[0]
-    world.task(other)
-    (second,) = other.seal()
-    world.exchange_objects(space, other)
-    space.objects.refs.point(name, second.oid)
-    report = verify(space)
+def test_missing_ref_is_an_error_and_newer_ref_is_a_note(world: World, space: LocalSpace) -> None:
+    other = world.open_space("other")
+    world.add_task(other)
+    (first,) = other.commit_journal()
+    world.fetch_logs(space, other)
+    name = format_log_ref("main", other.replica)
+    space.objects.refs.delete_refs([name])
+    assert "ref is gone" in list_reasons(verify_logs(space))[0]
+    world.add_task(other)
+    (second,) = other.commit_journal()
+    world.fetch_objects(space, other)
+    space.objects.refs.set_ref(name, second.oid)
+    report = verify_logs(space)
     assert report.sound
-    assert reasons(report, "note") == ["its ref is not at the tip that was verified"]
+    assert list_reasons(report, "note") == ["its ref is not at the tip that was verified"]
     assert report.entries == 1
     assert first.oid != second.oid
 
 
-def test_a_log_that_was_never_looked_at(world: World, space: LocalSpace) -> None:
-    forger = world.forger(space)
-    forger.point(forger.frame(forger.lines(3)))
-    report = verify(space)
+def test_undiscovered_log_is_verified_with_a_note(world: World, space: LocalSpace) -> None:
+    forger = world.create_forger(space)
+    forger.set_ref(forger.write_segment(forger.make_lines(3)))
+    report = verify_logs(space)
     assert report.sound
     assert report.entries == 3
-    assert "not looked at yet" in reasons(report, "note")[0]
+    assert "not looked at yet" in list_reasons(report, "note")[0]
 
 
-def test_refs_that_cannot_be_listed_are_a_finding(world: World, space: LocalSpace) -> None:
-    world.task(space)
+def test_unreadable_refs_are_an_error(world: World, space: LocalSpace) -> None:
+    world.add_task(space)
     with open(f"{space.repository.common_dir}/packed-refs", "w", encoding="utf-8") as file:
         file.write("complete nonsense\n")
-    report = verify(space)
+    report = verify_logs(space)
     assert not report.sound
-    assert "packed-refs" in reasons(report)[0]
+    assert "packed-refs" in list_reasons(report)[0]
 
 
-def test_a_flood_of_problems_is_cut_and_counted_and_hides_no_harm(
+def test_problem_list_is_truncated_without_hiding_errors(
     world: World, space: LocalSpace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "PROBLEMS_MAX", 5)
     for _ in range(20):
-        space.write([PendingLine(body("task.add", {"name": "ann"}, {"title": 7}))])
-    space.seal()
-    world.task(space)
+        space.write([PendingLine(encode_body("task.add", {"name": "ann"}, {"title": 7}))])
+    space.commit_journal()
+    world.add_task(space)
     space.journal.db.execute("UPDATE entry SET id = ? WHERE seq = 21", ("ab" * 32,))
-    report = verify(space)
+    report = verify_logs(space)
     assert not report.sound
     assert len(report.problems) == 5
     assert report.more == 16
 
 
 def test_memory_does_not_grow_with_the_entries(space: LocalSpace) -> None:
-    def peak(entries: int) -> int:
+    def measure_peak_memory(entries: int) -> int:
         drafts = [Draft(body=TaskAdd(title="x" * 100))] * 500
         for _ in range(entries // 500):
             space.append_all(drafts, ANN)
-            space.seal()
+            space.commit_journal()
         tracemalloc.start()
         try:
-            assert verify(space).sound
+            assert verify_logs(space).sound
             return tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
 
-    small = peak(1000)
-    assert peak(4000) < small + 300_000
+    small = measure_peak_memory(1000)
+    assert measure_peak_memory(4000) < small + 300_000
 
 
-def test_a_store_copied_while_it_was_whole_is_whole(world: World, space: LocalSpace) -> None:
-    candidate(space, world, files=("a",))
-    space.seal()
+def test_copy_of_intact_store_is_sound(world: World, space: LocalSpace) -> None:
+    add_candidate(space, world, files=("a",))
+    space.commit_journal()
     world.close()
-    target = world.folder / "elsewhere"
+    target = world.directory / "elsewhere"
     shutil.copytree(space.repository.work_tree or "", target)
-    from waggle.git.locate import find
+    from waggle.git.locate import find_repository
 
-    assert verify(world.space(find(str(target), {}))).sound
+    assert verify_logs(world.open_space(find_repository(str(target), {}))).sound

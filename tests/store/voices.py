@@ -1,4 +1,4 @@
-"""Writers that are heard live: honest ones, and ones with two histories."""
+"""Simulated writers of live messages, both honest and equivocating."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.base.clock import stamp
-from waggle.base.ids import extend, genesis, replica_of
-from waggle.history.frames import Logs
-from waggle.log.line import body, line
-from waggle.log.signed_lines import SignedLines, Signer, say
+from waggle.base.clock import make_timestamp
+from waggle.base.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.history.frames import SegmentReader
+from waggle.log.line import encode_body, prepend_timestamp
+from waggle.log.signed_lines import SignedLines, Signer, sign_lines
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -20,52 +20,58 @@ if TYPE_CHECKING:
 START_MS = 1_767_225_600_000
 
 
-class Voice:
-    """One history of a writer's log, and messages about any part of it."""
+class LiveWriter:
+    """One history of a writer's log, which can sign messages for any part of it."""
 
     def __init__(self, seed: int, lines: list[bytes] | None = None) -> None:
         self.seed = seed.to_bytes(32, "big")
         self.key = Ed25519PrivateKey.from_private_bytes(self.seed)
-        self.replica = replica_of(self.key.public_key().public_bytes_raw())
+        self.replica = derive_replica_id(self.key.public_key().public_bytes_raw())
         self.lines = list(lines or [])
-        self.frames: list[tuple[int, str]] = []
-        """What git has of it: (last seq, commit)."""
+        self.segments: list[tuple[int, str]] = []
+        """The segments that git has, as `(last seq, commit)`."""
 
-    def write(self, count: int, tag: str = "x", size: int = 0) -> Voice:
-        """Write so many lines more."""
+    def append_lines(self, count: int, tag: str = "x", size: int = 0) -> LiveWriter:
+        """Append `count` lines and return this writer."""
         for seq in range(len(self.lines) + 1, len(self.lines) + count + 1):
             fields = {"title": f"{self.replica[:4]} {tag} {seq} " + "." * size}
-            at = stamp(START_MS, seq)
-            self.lines.append(line(at, body("task.add", {"name": "ann"}, fields)))
+            at = make_timestamp(START_MS, seq)
+            self.lines.append(
+                prepend_timestamp(at, encode_body("task.add", {"name": "ann"}, fields))
+            )
         return self
 
-    def fork(self, seq: int, count: int) -> Voice:
-        """Give another history of the same writer, which parts from this one after a seq."""
-        return Voice(int.from_bytes(self.seed), self.lines[:seq]).write(count, "other")
+    def fork(self, seq: int, count: int) -> LiveWriter:
+        """Return another history of the same writer that diverges after `seq`."""
+        return LiveWriter(int.from_bytes(self.seed), self.lines[:seq]).append_lines(count, "other")
 
-    def ids(self) -> list[str]:
-        """Give the running hash before the first line, and at each line."""
-        found = [genesis("main", self.replica)]
-        for one in self.lines:
-            found.append(extend(found[-1], one))
-        return found
+    def compute_ids(self) -> list[str]:
+        """Return the chain hash before the first line and at each line."""
+        chain_ids = [compute_genesis_hash("main", self.replica)]
+        for raw_line in self.lines:
+            chain_ids.append(compute_next_hash(chain_ids[-1], raw_line))
+        return chain_ids
 
-    def say(self, first: int, last: int) -> SignedLines:
-        """Say the lines from one seq to another."""
-        return say(Signer(self.key), "main", first, self.lines[first - 1 : last], self.ids()[last])
+    def make_message(self, first: int, last: int) -> SignedLines:
+        """Return a signed message with the lines from `first` to `last`."""
+        return sign_lines(
+            Signer(self.key), "main", first, self.lines[first - 1 : last], self.compute_ids()[last]
+        )
 
-    def seal(self, world: World, space: LocalSpace, last: int) -> None:
-        """Let git bring a frame with what no frame has yet up to a seq, and take it in."""
-        first, parent = (self.frames[-1][0] + 1, self.frames[-1][1]) if self.frames else (1, None)
-        forger = world.forger(space, self.seed)
+    def commit_through(self, world: World, space: LocalSpace, last: int) -> None:
+        """Deliver a segment with the uncommitted lines up to `last`, and verify it."""
+        first, parent = (
+            (self.segments[-1][0] + 1, self.segments[-1][1]) if self.segments else (1, None)
+        )
+        forger = world.create_forger(space, self.seed)
         lines = self.lines[first - 1 : last]
-        before, parents = self.ids()[first - 1], (parent,) if parent else ()
-        oid = forger.frame(lines, first=first, before=before, parents=parents)
-        self.frames.append((last, oid))
-        forger.point(oid)
-        space.find_logs()
+        before, parents = self.compute_ids()[first - 1], (parent,) if parent else ()
+        oid = forger.write_segment(lines, first=first, before=before, parents=parents)
+        self.segments.append((last, oid))
+        forger.set_ref(oid)
+        space.discover_logs()
 
 
-def logs(space: LocalSpace) -> Logs:
-    """Give the reader of a store's frames."""
-    return Logs(space.objects)
+def make_segment_reader(space: LocalSpace) -> SegmentReader:
+    """Return a reader for the segments of a store."""
+    return SegmentReader(space.objects)

@@ -1,4 +1,4 @@
-"""Pack a store that write.sh has written, without what tells of the machine; see there."""
+"""Archive a store created by write.sh, with all machine-specific details removed."""
 
 from __future__ import annotations
 
@@ -9,45 +9,45 @@ import sys
 import tarfile
 from pathlib import Path
 
-TOP = b"@TOP@"
-"""Stands for the folder that all lies in: git notes whole paths of work trees."""
-LEFT_OUT = {"hooks", "description"}
+ROOT_PLACEHOLDER = b"@TOP@"
+"""Replaces the root directory, because git records the absolute paths of worktrees."""
+EXCLUDED_NAMES = {"hooks", "description"}
 
 
-def pack(top: Path, packed: Path) -> None:
-    """Pack the remote, the clone and the folders of its killed race."""
-    worktrees = top / "home" / ".cache" / "waggle" / "worktrees"
-    worktrees.rename(top / "worktrees")
-    for path in sorted(top.rglob("*")):
-        if path.is_file() and str(top).encode() in (data := path.read_bytes()):
+def pack_store(root: Path, archive_path: Path) -> None:
+    """Archive the remote, the clone and the directories of its killed race."""
+    worktrees = root / "home" / ".cache" / "waggle" / "worktrees"
+    worktrees.rename(root / "worktrees")
+    for path in sorted(root.rglob("*")):
+        if path.is_file() and str(root).encode() in (data := path.read_bytes()):
             if b"\0" in data:
-                raise SystemExit(f"{path} holds a path of this machine")
-            data = data.replace(str(worktrees.parent).encode(), TOP)
-            path.write_bytes(data.replace(str(top).encode(), TOP))
-    _search(top / "one", [str(top), platform.node(), f"/{getpass.getuser()}/"])
+                raise SystemExit(f"{path} contains a path of this machine")
+            data = data.replace(str(worktrees.parent).encode(), ROOT_PLACEHOLDER)
+            path.write_bytes(data.replace(str(root).encode(), ROOT_PLACEHOLDER))
+    _check_no_leaks(root / "one", [str(root), platform.node(), f"/{getpass.getuser()}/"])
 
-    def plain(one: tarfile.TarInfo) -> tarfile.TarInfo | None:
-        parts = Path(one.name).parts
-        if parts[-1] in LEFT_OUT and (".git" in parts or "remote.git" in parts):
+    def normalize_member(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+        parts = Path(member.name).parts
+        if parts[-1] in EXCLUDED_NAMES and (".git" in parts or "remote.git" in parts):
             return None
-        if one.issym() and one.linkname.startswith("/"):
+        if member.issym() and member.linkname.startswith("/"):
             return None
-        one.uid = one.gid = one.mtime = 0
-        one.uname = one.gname = ""
-        return one
+        member.uid = member.gid = member.mtime = 0
+        member.uname = member.gname = ""
+        return member
 
-    with tarfile.open(packed, "w:xz", preset=9) as file:
+    with tarfile.open(archive_path, "w:xz", preset=9) as file:
         for name in ("one", "remote.git", "worktrees"):
-            file.add(top / name, name, filter=plain)
+            file.add(root / name, name, filter=normalize_member)
 
 
-def _search(repository: Path, words: list[str]) -> None:
-    """Stop where an object of git holds one of the words."""
-    asked = ["git", "cat-file", "--batch", "--batch-all-objects"]
-    said = subprocess.run(asked, cwd=repository, capture_output=True, check=True).stdout
-    if found := [word for word in words if word.encode() in said]:
-        raise SystemExit(f"its log tells of this machine: {found}")
+def _check_no_leaks(repository: Path, needles: list[str]) -> None:
+    """Exit if any git object contains one of `needles`."""
+    argv = ["git", "cat-file", "--batch", "--batch-all-objects"]
+    content = subprocess.run(argv, cwd=repository, capture_output=True, check=True).stdout
+    if leaks := [needle for needle in needles if needle.encode() in content]:
+        raise SystemExit(f"its log contains details of this machine: {leaks}")
 
 
 if __name__ == "__main__":
-    pack(Path(sys.argv[1]), Path(sys.argv[2]).resolve())
+    pack_store(Path(sys.argv[1]), Path(sys.argv[2]).resolve())

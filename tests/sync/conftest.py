@@ -1,4 +1,4 @@
-"""What the sync tests did; tests/conftest.py sums it up at the end of the run."""
+"""Fixtures for the sync tests. tests/conftest.py summarizes their counters after the run."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.sync.hosts import bare
+from tests.sync.hosts import create_bare_repo
 
 
 @pytest.fixture
-def happened(request: pytest.FixtureRequest) -> Iterator[Counter[str]]:
-    """Counts that a test hands to the summary, whether it passes or fails."""
+def tally(request: pytest.FixtureRequest) -> Iterator[Counter[str]]:
+    """Yield counters that go into the summary whether the test passes or fails."""
     counts: Counter[str] = Counter()
     yield counts
     request.node.user_properties.append(("tally: fleets of replicas at random", dict(counts)))
@@ -21,11 +21,11 @@ def happened(request: pytest.FixtureRequest) -> Iterator[Counter[str]]:
 
 @pytest.fixture
 def hub(world: World) -> Path:
-    (world.folder / "host").mkdir()
-    return bare(world.folder / "host" / "hub.git")
+    (world.directory / "host").mkdir()
+    return create_bare_repo(world.directory / "host" / "hub.git")
 
 
 @pytest.fixture
-def here(world: World) -> Path:
-    world.repository("here")
-    return world.folder / "here"
+def local_repo(world: World) -> Path:
+    world.create_repository("here")
+    return world.directory / "here"

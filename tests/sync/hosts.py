@@ -1,4 +1,4 @@
-"""Git hosts for tests: bare repositories served over HTTP by git's own backend, on loopback."""
+"""Git hosts for tests: bare repositories served on loopback by git's own HTTP backend."""
 
 from __future__ import annotations
 
@@ -24,23 +24,23 @@ _META = ("CONTENT_TYPE", "HTTP_CONTENT_ENCODING", "HTTP_GIT_PROTOCOL")
 
 
 class Host:
-    """A running host: where it is, and how it behaves from now on."""
+    """A running host, with its address and its current behavior."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
         self.url = ""
         self.user: str | None = None
-        """`name:password` that every request has to bring; None lets everybody in."""
+        """The `name:password` that every request must present, or None for no authentication."""
         self.status = 0
-        """An HTTP status that every request gets instead of an answer; 0 for none."""
-        self.words = ""
-        self.hold = threading.Event()
-        """While it is clear, requests wait."""
-        self.hold.set()
+        """An HTTP status that every request gets instead of a real response, or 0."""
+        self.status_message = ""
+        self.unblocked = threading.Event()
+        """Requests wait while this is clear."""
+        self.unblocked.set()
         self.requests: list[str] = []
 
     def address(self, name: str) -> str:
-        """Give the URL of a repository."""
+        """Return the URL of a repository."""
         return f"{self.url}/{name}"
 
 
@@ -49,7 +49,7 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.0"
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Log nothing."""
 
     def do_GET(self) -> None:
         self._serve()
@@ -60,20 +60,20 @@ class _Handler(BaseHTTPRequestHandler):
     def _serve(self) -> None:
         host = self.host
         host.requests.append(self.path)
-        host.hold.wait()
-        wanted = host.user and "Basic " + base64.b64encode(host.user.encode()).decode()
-        if wanted and self.headers.get("Authorization") != wanted:
+        host.unblocked.wait()
+        expected_auth = host.user and "Basic " + base64.b64encode(host.user.encode()).decode()
+        if expected_auth and self.headers.get("Authorization") != expected_auth:
             self.send_response(401)
             self.send_header("WWW-Authenticate", 'Basic realm="host"')
             self.end_headers()
         elif host.status:
-            self.send_response(host.status, host.words or None)
+            self.send_response(host.status, host.status_message or None)
             self.end_headers()
-            self.wfile.write(host.words.encode())
+            self.wfile.write(host.status_message.encode())
         else:
-            self._backend()
+            self._run_backend()
 
-    def _backend(self) -> None:
+    def _run_backend(self) -> None:
         """Run `git http-backend` as a CGI program (RFC 3875)."""
         parts = urlsplit(self.path)
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -92,38 +92,38 @@ class _Handler(BaseHTTPRequestHandler):
             header = name.removeprefix("HTTP_").replace("_", "-")
             if value := self.headers.get(header):
                 env[name] = value
-        done = subprocess.run(
+        result = subprocess.run(
             ["git", "http-backend"], input=body, env=env, capture_output=True, check=False
         )
-        head, _, answer = done.stdout.partition(b"\r\n\r\n")
+        head, _, response_body = result.stdout.partition(b"\r\n\r\n")
         fields = dict(row.split(": ", 1) for row in head.decode().split("\r\n") if ": " in row)
         self.send_response(int(fields.pop("Status", "200").split()[0]))
-        for name, value in {**fields, "Content-Length": str(len(answer))}.items():
+        for name, value in {**fields, "Content-Length": str(len(response_body))}.items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(answer)
+        self.wfile.write(response_body)
 
 
-def certificate(path: Path) -> str:
-    """Write a certificate for this machine that nobody else has signed, with its key."""
+def write_self_signed_certificate(path: Path) -> str:
+    """Write a self-signed certificate for this machine, with its key."""
     key, name = Ed25519PrivateKey.generate(), x509.Name([])
     now = datetime.now(UTC)
     names = x509.SubjectAlternativeName([x509.IPAddress(IPv4Address("127.0.0.1"))])
-    made = (
+    certificate = (
         x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
         .not_valid_before(now - timedelta(days=1))
         .not_valid_after(now + timedelta(days=1))
         .add_extension(names, critical=True)
         .sign(key, None)
     )
-    form = Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
-    path.write_bytes(key.private_bytes(*form) + made.public_bytes(Encoding.PEM))
+    key_format = Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
+    path.write_bytes(key.private_bytes(*key_format) + certificate.public_bytes(Encoding.PEM))
     return str(path)
 
 
 @contextmanager
 def http_host(root: Path, certificate: str | None = None) -> Iterator[Host]:
-    """Serve the bare repositories in a folder until the context ends; with TLS, if it is given."""
+    """Serve the bare repositories in `root` within this context, with TLS if given a certificate."""
     host = Host(root)
     handler = type("Handler", (_Handler,), {"host": host})
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
@@ -138,14 +138,14 @@ def http_host(root: Path, certificate: str | None = None) -> Iterator[Host]:
     try:
         yield host
     finally:
-        host.hold.set()
+        host.unblocked.set()
         server.shutdown()
         thread.join()
         server.server_close()
 
 
-def bare(path: Path, *, hook: str = "") -> Path:
-    """Make a bare repository that takes pushes over HTTP, with an update hook if one is given."""
+def create_bare_repo(path: Path, *, hook: str = "") -> Path:
+    """Create a bare repository that accepts HTTP pushes, with an optional update hook."""
     subprocess.run(["git", "init", "-q", "--bare", str(path)], check=True)
     subprocess.run(["git", "-C", str(path), "config", "http.receivepack", "true"], check=True)
     if hook:

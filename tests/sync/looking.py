@@ -1,4 +1,4 @@
-"""Looks at a remote, and what stands there: logs by their numbers, whole or spoilt."""
+"""Helpers that put numbered logs, valid or corrupt, on a remote, and fetch them."""
 
 from __future__ import annotations
 
@@ -10,66 +10,72 @@ from typing import NamedTuple
 from tests.conftest import git
 
 from waggle.git.host import Transport
-from waggle.git.remote import LocalState, Mirror, RefusedRef, Remote, below
+from waggle.git.remote import LocalState, Mirror, RejectedRef, Remote, select_refs_under
 
 LOGS = "refs/waggle/main/"
 ENTRY_BYTES = 100_000
 
 
-def at(where: str | Path, prefix: str = "refs/waggle") -> Remote:
-    return Remote(name="hub", where=str(where), track="hub", prefix=prefix)
+def make_remote(location: str | Path, prefix: str = "refs/waggle") -> Remote:
+    return Remote(name="hub", location=str(location), cache_key="hub", prefix=prefix)
 
 
-def name_of(number: int) -> str:
+def format_replica_id(number: int) -> str:
     return f"{number:032x}"
 
 
-def commit(repository: Path, text: str) -> str:
+def create_commit(repository: Path, text: str) -> str:
     blob = git(repository, "hash-object", "-w", "--stdin", data=text.encode())
     tree = git(repository, "mktree", data=f"100644 blob {blob}\tentries.jsonl\n".encode())
     return git(repository, "commit-tree", "-m", text, tree)
 
 
 def write_log(hub: Path, number: int, text: str = "") -> str:
-    """Let a log of the remote's point at a commit of its own; give the commit."""
-    oid = commit(hub, text or f"log {number}")
-    git(hub, "update-ref", f"refs/waggle/main/{name_of(number)}", oid)
+    """Point one of the remote's logs at a new commit, and return the commit."""
+    oid = create_commit(hub, text or f"log {number}")
+    git(hub, "update-ref", f"refs/waggle/main/{format_replica_id(number)}", oid)
     return oid
 
 
-def fail_fsck(hub: Path, name: str) -> None:
+def write_commit_failing_fsck(hub: Path, name: str) -> None:
     text = b"tree 4b825dc642cb6eb9a060e54bf8d69288fbee4904\nauthor x <x> 0 +0000\n\nx\n"
     git(hub, "mktree")
     bad = git(hub, "hash-object", "-t", "commit", "-w", "--literally", "--stdin", data=text)
     git(hub, "update-ref", f"refs/waggle/main/{name}", bad)
 
 
-class Looked(NamedTuple):
-    """What a look at a remote took in, what git did not take, and how many fetches that took."""
+class FetchOutcome(NamedTuple):
+    """The logs that were fetched, those that git rejected, and the number of fetches."""
 
     logs: dict[str, str]
-    bad: dict[str, RefusedRef]
+    bad: dict[str, RejectedRef]
     fetches: int
 
 
-class Looking:
-    """Looks at a remote again and again, and counts what that costs."""
+class Fetcher:
+    """Fetches from a remote repeatedly, and counts the git fetches."""
 
-    def __init__(self, repository: Path, where: str | Path | Remote) -> None:
-        self._repository, self._where = repository, where
+    def __init__(self, repository: Path, location: str | Path | Remote) -> None:
+        self._repository, self._location = repository, location
         self._trace = repository / ".git" / "trace"
         self._mirror = Mirror()
 
-    def look(self, *, hidden: Collection[str] = (), members: Collection[str] = ()) -> Looked:
-        """Look once, in time and with a remote that answers."""
+    def fetch(self, *, hidden: Collection[str] = (), members: Collection[str] = ()) -> FetchOutcome:
+        """Fetch once, and assert that the remote responded in time."""
         self._trace.unlink(missing_ok=True)
         environ = {**os.environ, "GIT_TRACE": str(self._trace)}
-        remote = self._where if isinstance(self._where, Remote) else at(self._where)
-        known = LocalState(
+        remote = (
+            self._location if isinstance(self._location, Remote) else make_remote(self._location)
+        )
+        local_state = LocalState(
             mirror=self._mirror, hidden=hidden, members=members, entry_bytes=ENTRY_BYTES
         )
-        got = Transport(str(self._repository / ".git"), environ, 60).fetch(remote, [LOGS], known)
-        assert got.trouble is None
-        self._mirror = got.mirror
+        result = Transport(str(self._repository / ".git"), environ, 60).fetch(
+            remote, [LOGS], local_state
+        )
+        assert result.failure is None
+        self._mirror = result.mirror
         fetches = self._trace.read_text().count("built-in: git fetch ")
-        return Looked(got.mirror.below(LOGS), below(LOGS, got.mirror.bad), fetches)
+        return FetchOutcome(
+            result.mirror.get_refs_under(LOGS), select_refs_under(LOGS, result.mirror.bad), fetches
+        )

@@ -1,4 +1,4 @@
-"""Beats by git: what is carried, refused, replaced and left behind."""
+"""Heartbeats through git: what is replicated, rejected, replaced and left behind."""
 
 from __future__ import annotations
 
@@ -13,232 +13,249 @@ from waggle.base.clock import DRIFT_MS_MAX
 from waggle.git.host import Transport
 from waggle.git.locate import Repository
 from waggle.git.remote import Remote
-from waggle.log.beat import Beat, sign_beats, to_file
-from waggle.log.frame import commit_bytes, identity
+from waggle.log.beat import Heartbeat, encode_record_file, sign_heartbeats
+from waggle.log.frame import encode_commit, format_commit_identity
 from waggle.space import LocalSpace
-from waggle.state.presence import presences
-from waggle.store.beats import Beats
-from waggle.sync.beats import BEATS_FILE, Carried, own_record
-from waggle.sync.exchange import Exchange, Exchanged
+from waggle.state.presence import compute_presences
+from waggle.store.beats import HeartbeatStore
+from waggle.sync.beats import HEARTBEATS_FILE, Carried, get_own_signed_record
+from waggle.sync.exchange import Exchanged, GitSync
 
 
 @pytest.fixture
 def hub(world: World) -> Remote:
-    """A bare repository that everybody can reach."""
-    world.repository("hub.git", "--bare")
-    where = str(world.folder / "hub.git")
-    return Remote(name="hub", where=where, track="hub", prefix="refs/waggle")
+    """Return a bare repository that all devices can reach."""
+    world.create_repository("hub.git", "--bare")
+    repository = str(world.directory / "hub.git")
+    return Remote(name="hub", location=repository, cache_key="hub", prefix="refs/waggle")
 
 
-def exchange(
-    space: LocalSpace, *remotes: Remote, hidden: frozenset[str] = frozenset(), every_ms: int = 0
+def sync_remotes(
+    space: LocalSpace, *remotes: Remote, hidden: frozenset[str] = frozenset(), interval_ms: int = 0
 ) -> tuple[Exchanged, ...]:
     transport = Transport(space.repository.common_dir, os.environ, 60)
-    one = Exchange(space, transport, hidden=hidden, beats_every_ms=every_ms)
-    return one.sync(list(remotes)).remotes
+    git_sync = GitSync(space, transport, hidden=hidden, heartbeat_interval_ms=interval_ms)
+    return git_sync.sync(list(remotes)).remotes
 
 
-def sync(space: LocalSpace, remote: Remote, hidden: frozenset[str] = frozenset()) -> Carried:
-    (one,) = exchange(space, remote, hidden=hidden)
-    assert one.trouble is None
-    return one.beats
+def sync_heartbeats(
+    space: LocalSpace, remote: Remote, hidden: frozenset[str] = frozenset()
+) -> Carried:
+    (report,) = sync_remotes(space, remote, hidden=hidden)
+    assert report.trouble is None
+    return report.beats
 
 
-def beat(space: LocalSpace, name: str = "ann", lease: int = 60) -> int:
-    beats = Beats(space.store_dir, space.name)
-    renewed = beats.renew(space.replica, name, space.outside.now_ms(), lease=lease)
+def write_heartbeat(space: LocalSpace, name: str = "ann", lease: int = 60) -> int:
+    heartbeats = HeartbeatStore(space.store_dir, space.name)
+    renewed = heartbeats.renew_membership(space.replica, name, space.runtime.now_ms(), lease=lease)
     assert renewed is not None
-    return renewed.beat.counter
+    return renewed.heartbeat.counter
 
 
-def states(space: LocalSpace) -> dict[str, str]:
-    heard = Beats(space.store_dir, space.name).heard()
-    return {one.name: one.state for one in presences([], heard, [], space.outside.now_ms())}
+def read_states(space: LocalSpace) -> dict[str, str]:
+    received = HeartbeatStore(space.store_dir, space.name).list_heartbeats()
+    return {
+        presence.name: presence.state
+        for presence in compute_presences([], received, [], space.runtime.now_ms())
+    }
 
 
-def heard(space: LocalSpace) -> dict[str, int]:
-    return {one.beat.name: one.beat.counter for one in Beats(space.store_dir, space.name).heard()}
+def read_counters(space: LocalSpace) -> dict[str, int]:
+    return {
+        record.beat.name: record.beat.counter
+        for record in HeartbeatStore(space.store_dir, space.name).list_heartbeats()
+    }
 
 
-def test_beats_arrive_lapse_and_come_back(world: World, hub: Remote) -> None:
-    one, two = world.space("one"), world.space("two")
-    beat(one, "ann")
-    beat(one, "bob", lease=600)
-    assert sync(one, hub) == Carried(fresh=0, refused={}, pushed=True, trouble=None)
-    assert sync(two, hub).fresh == 2
-    assert states(two) == {"ann": "alive", "bob": "alive"}
-    world.clock.pass_ms(60_001)
-    assert states(two) == {"ann": "lapsed", "bob": "alive"}
-    beat(one, "ann")
-    sync(one, hub)
-    assert sync(two, hub).fresh == 1, "bob's beat is no news"
-    assert states(two) == {"ann": "alive", "bob": "alive"}
+def test_heartbeats_arrive_expire_and_resume(world: World, hub: Remote) -> None:
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    write_heartbeat(space_a, "ann")
+    write_heartbeat(space_a, "bob", lease=600)
+    assert sync_heartbeats(space_a, hub) == Carried(fresh=0, refused={}, pushed=True, trouble=None)
+    assert sync_heartbeats(space_b, hub).fresh == 2
+    assert read_states(space_b) == {"ann": "alive", "bob": "alive"}
+    world.clock.advance_ms(60_001)
+    assert read_states(space_b) == {"ann": "lapsed", "bob": "alive"}
+    write_heartbeat(space_a, "ann")
+    sync_heartbeats(space_a, hub)
+    assert sync_heartbeats(space_b, hub).fresh == 1, "bob's beat is no news"
+    assert read_states(space_b) == {"ann": "alive", "bob": "alive"}
 
 
-def test_what_has_not_changed_is_not_pushed_again(world: World, hub: Remote) -> None:
-    one = world.space("one")
-    assert not sync(one, hub).pushed, "nobody beat"
-    beat(one)
-    assert sync(one, hub).pushed
-    before = objects(world, one.repository)
-    assert not sync(one, hub).pushed
-    assert objects(world, one.repository) == before
-    beat(one)
-    assert sync(one, hub).pushed
+def test_unchanged_record_is_not_pushed_again(world: World, hub: Remote) -> None:
+    space_a = world.open_space("one")
+    assert not sync_heartbeats(space_a, hub).pushed, "nobody beat"
+    write_heartbeat(space_a)
+    assert sync_heartbeats(space_a, hub).pushed
+    before = count_objects(world, space_a.repository)
+    assert not sync_heartbeats(space_a, hub).pushed
+    assert count_objects(world, space_a.repository) == before
+    write_heartbeat(space_a)
+    assert sync_heartbeats(space_a, hub).pushed
 
 
-def test_many_beats_leave_no_history_and_few_objects(world: World, hub: Remote) -> None:
-    one, two = world.space("one"), world.space("two")
+def test_many_heartbeats_leave_no_history_and_few_objects(world: World, hub: Remote) -> None:
+    space_a, space_b = world.open_space("one"), world.open_space("two")
     syncs = 5
     for _ in range(syncs):
         for number in range(100):
-            world.clock.pass_ms(100)
-            beat(one, f"agent {number % 10}")
-        assert sync(one, hub).pushed
-        assert sync(two, hub).fresh == 10
-    for where in (one.repository, hub.where):
-        refs = world.git(where, "for-each-ref", "--format=%(refname)").split()
-        reached = world.git(where, "rev-list", "--objects", *refs).splitlines()
+            world.clock.advance_ms(100)
+            write_heartbeat(space_a, f"agent {number % 10}")
+        assert sync_heartbeats(space_a, hub).pushed
+        assert sync_heartbeats(space_b, hub).fresh == 10
+    for repository in (space_a.repository, hub.location):
+        refs = world.git(repository, "for-each-ref", "--format=%(refname)").split()
+        reached = world.git(repository, "rev-list", "--objects", *refs).splitlines()
         assert len(reached) == 3, "one commit, one tree, one file"
-        assert objects(world, where) <= 3 * syncs
-        world.git(where, "gc", "-q", "--prune=now")
-        assert objects(world, where) == 3
-    assert objects(world, two.repository) <= 3 * syncs
-    assert sync(one, hub).pushed is False, "what is needed is still there"
+        assert count_objects(world, repository) <= 3 * syncs
+        world.git(repository, "gc", "-q", "--prune=now")
+        assert count_objects(world, repository) == 3
+    assert count_objects(world, space_b.repository) <= 3 * syncs
+    assert sync_heartbeats(space_a, hub).pushed is False, "what is needed is still there"
 
 
-def test_a_node_leaves_a_remote_alone_for_a_while(world: World, hub: Remote) -> None:
-    one = world.space("one")
+def test_daemon_exchanges_heartbeats_at_most_once_per_interval(world: World, hub: Remote) -> None:
+    space_a = world.open_space("one")
 
-    def carried() -> bool:
-        beat(one)
-        (found,) = exchange(one, hub, every_ms=60_000)
-        return found.beats.pushed
+    def is_heartbeat_pushed() -> bool:
+        write_heartbeat(space_a)
+        (report,) = sync_remotes(space_a, hub, interval_ms=60_000)
+        return report.beats.pushed
 
-    assert carried()
-    world.clock.pass_ms(59_999)
-    assert not carried()
-    world.clock.pass_ms(1)
-    assert carried()
-    world.clock.pass_ms(-3_600_000)
-    assert carried(), "the clock was set back"
-    assert sync(one, hub).pushed is False, "whoever asks for a sync gets one"
+    assert is_heartbeat_pushed()
+    world.clock.advance_ms(59_999)
+    assert not is_heartbeat_pushed()
+    world.clock.advance_ms(1)
+    assert is_heartbeat_pushed()
+    world.clock.advance_ms(-3_600_000)
+    assert is_heartbeat_pushed(), "the clock was set back"
+    assert sync_heartbeats(space_a, hub).pushed is False, "whoever asks for a sync gets one"
 
 
-def objects(world: World, where: Repository | str) -> int:
-    """Count all objects of a repository, those that nothing reaches, too."""
-    rows = world.git(where, "count-objects", "-v").splitlines()
+def count_objects(world: World, repository: Repository | str) -> int:
+    """Count all objects in a repository, including unreachable ones."""
+    rows = world.git(repository, "count-objects", "-v").splitlines()
     counts = {name: int(count) for name, count in (row.split(": ") for row in rows)}
     return counts["count"] + counts["in-pack"]
 
 
-def test_a_remote_that_went_back_changes_nothing_and_gets_the_newer_record(
+def test_rolled_back_remote_changes_nothing_and_gets_the_newer_record(
     world: World, hub: Remote
 ) -> None:
-    one, two = world.space("one"), world.space("two")
-    beat(one)
-    sync(one, hub)
-    ref = f"refs/waggle-beats/main/{one.replica}"
-    old = world.git(hub.where, "rev-parse", ref)
-    world.clock.pass_ms(1000)
-    newest = beat(one)
-    sync(one, hub)
-    sync(two, hub)
-    world.git(hub.where, "update-ref", ref, old)
-    assert sync(two, hub).fresh == 0
-    assert heard(two) == {"ann": newest}
-    assert sync(one, hub).pushed
-    assert heard(one) == {"ann": newest}
-    assert world.git(hub.where, "rev-parse", ref) != old
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    write_heartbeat(space_a)
+    sync_heartbeats(space_a, hub)
+    ref = f"refs/waggle-beats/main/{space_a.replica}"
+    old = world.git(hub.location, "rev-parse", ref)
+    world.clock.advance_ms(1000)
+    newest = write_heartbeat(space_a)
+    sync_heartbeats(space_a, hub)
+    sync_heartbeats(space_b, hub)
+    world.git(hub.location, "update-ref", ref, old)
+    assert sync_heartbeats(space_b, hub).fresh == 0
+    assert read_counters(space_b) == {"ann": newest}
+    assert sync_heartbeats(space_a, hub).pushed
+    assert read_counters(space_a) == {"ann": newest}
+    assert world.git(hub.location, "rev-parse", ref) != old
 
 
-def test_a_store_that_lost_its_file_is_believed_again(world: World, hub: Remote) -> None:
-    one, two = world.space("one"), world.space("two")
-    beat(one)
-    sync(one, hub)
-    sync(two, hub)
-    os.remove(Beats(one.store_dir, "main").file.path)
-    world.clock.pass_ms(-5000)
-    beat(one, "bob")
-    sync(one, hub)
-    sync(two, hub)
-    assert set(heard(two)) == {"bob"}
+def test_store_that_lost_its_heartbeat_file_is_accepted_again(world: World, hub: Remote) -> None:
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    write_heartbeat(space_a)
+    sync_heartbeats(space_a, hub)
+    sync_heartbeats(space_b, hub)
+    os.remove(HeartbeatStore(space_a.store_dir, "main").database.path)
+    world.clock.advance_ms(-5000)
+    write_heartbeat(space_a, "bob")
+    sync_heartbeats(space_a, hub)
+    sync_heartbeats(space_b, hub)
+    assert set(read_counters(space_b)) == {"bob"}
 
 
-def test_beats_go_beside_logs_wherever_these_lie(world: World, hub: Remote) -> None:
-    one = world.space("one")
-    beat(one)
-    branches = Remote(name="hub", where=hub.where, track="hub", prefix="refs/heads/waggle")
-    assert sync(one, branches).pushed
-    refs = world.git(hub.where, "for-each-ref", "--format=%(refname)").split()
-    assert refs == [f"refs/heads/waggle-beats/main/{one.replica}"]
+def test_heartbeats_use_the_same_ref_prefix_as_the_logs(world: World, hub: Remote) -> None:
+    space_a = world.open_space("one")
+    write_heartbeat(space_a)
+    branches = Remote(
+        name="hub", location=hub.location, cache_key="hub", prefix="refs/heads/waggle"
+    )
+    assert sync_heartbeats(space_a, branches).pushed
+    refs = world.git(hub.location, "for-each-ref", "--format=%(refname)").split()
+    assert refs == [f"refs/heads/waggle-beats/main/{space_a.replica}"]
 
 
-def test_a_remote_that_is_away_stops_nobody(world: World, hub: Remote) -> None:
-    one, two = world.space("one"), world.space("two")
-    beat(one)
-    gone = Remote(name="gone", where=str(world.folder / "no.git"), track="gone", prefix=hub.prefix)
-    away, there = exchange(one, gone, hub)
-    assert away.trouble is not None
-    assert not away.beats.pushed
-    assert there.beats.pushed
-    assert sync(two, hub).fresh == 1
+def test_unreachable_remote_does_not_affect_others(world: World, hub: Remote) -> None:
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    write_heartbeat(space_a)
+    gone = Remote(
+        name="gone", location=str(world.directory / "no.git"), cache_key="gone", prefix=hub.prefix
+    )
+    failed, succeeded = sync_remotes(space_a, gone, hub)
+    assert failed.trouble is not None
+    assert not failed.beats.pushed
+    assert succeeded.beats.pushed
+    assert sync_heartbeats(space_b, hub).fresh == 1
 
 
-def test_trouble_with_beats_costs_no_log_its_sync(
+def test_heartbeat_error_does_not_stop_log_sync(
     world: World, hub: Remote, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("waggle.sync.beats.WAIT_MS", 50)
-    one = world.space("one")
-    beat(one)
-    world.task(one)
-    with sqlite3.connect(Beats(one.store_dir, "main").file.path, isolation_level=None) as db:
+    monkeypatch.setattr("waggle.sync.beats.SYNC_LOCK_WAIT_MS", 50)
+    space_a = world.open_space("one")
+    write_heartbeat(space_a)
+    world.add_task(space_a)
+    with sqlite3.connect(
+        HeartbeatStore(space_a.store_dir, "main").database.path, isolation_level=None
+    ) as db:
         db.execute("BEGIN EXCLUSIVE")
-        (found,) = exchange(one, hub)
+        (report,) = sync_remotes(space_a, hub)
     db.close()
-    assert (found.own, found.trouble) == (1, None)
-    assert found.beats.trouble is not None
-    assert found.beats.trouble.kind == "busy"
-    assert sync(one, hub).pushed
+    assert (report.own, report.trouble) == (1, None)
+    assert report.beats.trouble is not None
+    assert report.beats.trouble.kind == "busy"
+    assert sync_heartbeats(space_a, hub).pushed
 
 
-def test_who_is_distrusted_is_not_heard(world: World, hub: Remote) -> None:
-    one, two = world.space("one"), world.space("two")
-    beat(one)
-    sync(one, hub)
-    assert sync(two, hub, hidden=frozenset({one.replica})).fresh == 0
-    assert heard(two) == {}
+def test_heartbeats_of_a_distrusted_replica_are_ignored(world: World, hub: Remote) -> None:
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    write_heartbeat(space_a)
+    sync_heartbeats(space_a, hub)
+    assert sync_heartbeats(space_b, hub, hidden=frozenset({space_a.replica})).fresh == 0
+    assert read_counters(space_b) == {}
 
 
-# --- hostile ----------------------------------------------------------------------------------
+# --- --- Hostile records --- ---------------------------------------------------------------------
 
 
-class Liar:
-    """Somebody who may push to the remote."""
+class Attacker:
+    """Someone who can push to the remote."""
 
     def __init__(self, world: World, hub: Remote) -> None:
         self.world = world
-        self.space = world.space("liar")
-        self.forger = world.forger(self.space)
+        self.space = world.open_space("liar")
+        self.forger = world.create_forger(self.space)
         self.hub = hub
 
     @property
     def replica(self) -> str:
         return self.forger.replica
 
-    def record(self, space: str = "main", ahead_ms: int = 0, counter: int = 5) -> bytes:
-        """An honest record as a file, or one of another space, or dated ahead."""
+    def build_record(self, space: str = "main", ahead_ms: int = 0, counter: int = 5) -> bytes:
+        """Return a signed record file, optionally for another space or dated in the future."""
         at = self.world.clock() + ahead_ms
-        said = [Beat(name="eve", counter=counter, at=at, since=at, lease=60)]
-        return to_file(sign_beats(self.forger.key, space, counter, said))
+        heartbeats = [Heartbeat(name="eve", counter=counter, at=at, since=at, lease=60)]
+        return encode_record_file(sign_heartbeats(self.forger.key, space, counter, heartbeats))
 
     def push(
         self, files: Mapping[str, bytes], parents: tuple[str, ...] = (), name: str | None = None
     ) -> str:
         objects = self.space.objects
-        oid = objects.commit(
-            commit_bytes(
-                tree=objects.tree(files), parents=parents, who=identity("0" * 32, 0), text="x\n"
+        oid = objects.write_commit(
+            encode_commit(
+                tree=objects.write_tree(files),
+                parents=parents,
+                author=format_commit_identity("0" * 32, 0),
+                text="x\n",
             )
         )
         self.point(oid, name)
@@ -246,97 +263,113 @@ class Liar:
 
     def point(self, oid: str, name: str | None = None) -> None:
         ref = f"refs/waggle-beats/main/{name or self.replica}"
-        self.world.git(self.space.repository, "push", "-q", self.hub.where, f"+{oid}:{ref}")
+        self.world.git(self.space.repository, "push", "-q", self.hub.location, f"+{oid}:{ref}")
 
 
 @pytest.fixture
-def liar(world: World, hub: Remote) -> Liar:
-    return Liar(world, hub)
+def attacker(world: World, hub: Remote) -> Attacker:
+    return Attacker(world, hub)
 
 
-def test_an_honest_record_of_a_stranger_is_taken(world: World, hub: Remote, liar: Liar) -> None:
-    """So that the refusals below are for their own reasons."""
-    two = world.space("two")
-    liar.push({BEATS_FILE: liar.record()})
-    assert sync(two, hub).refused == {}
-    assert states(two) == {"eve": "alive"}
+def test_valid_record_from_an_unknown_device_is_accepted(
+    world: World, hub: Remote, attacker: Attacker
+) -> None:
+    """This is the control, which shows that the rejections below have their stated reasons."""
+    space_b = world.open_space("two")
+    attacker.push({HEARTBEATS_FILE: attacker.build_record()})
+    assert sync_heartbeats(space_b, hub).refused == {}
+    assert read_states(space_b) == {"eve": "alive"}
 
 
-LIES: dict[str, tuple[str, Callable[[Liar], Mapping[str, bytes]]]] = {
-    "forged": ("does not fit", lambda liar: {BEATS_FILE: liar.record().replace(b'"e', b'"f', 1)}),
-    "truncated": ("no record", lambda liar: {BEATS_FILE: liar.record()[:40]}),
-    "another file": ("no record", lambda liar: {"other": liar.record()}),
-    "a folder": ("no record", lambda liar: {f"{BEATS_FILE}/x": liar.record()}),
-    "another space's": ("does not fit", lambda liar: {BEATS_FILE: liar.record("other")}),
-    "oversize": ("the limit is", lambda _liar: {BEATS_FILE: b" " * 10_000_000}),
+INVALID_RECORDS: dict[str, tuple[str, Callable[[Attacker], Mapping[str, bytes]]]] = {
+    "forged": (
+        "does not fit",
+        lambda attacker: {HEARTBEATS_FILE: attacker.build_record().replace(b'"e', b'"f', 1)},
+    ),
+    "truncated": ("no record", lambda attacker: {HEARTBEATS_FILE: attacker.build_record()[:40]}),
+    "another file": ("no record", lambda attacker: {"other": attacker.build_record()}),
+    "a folder": ("no record", lambda attacker: {f"{HEARTBEATS_FILE}/x": attacker.build_record()}),
+    "another space's": (
+        "does not fit",
+        lambda attacker: {HEARTBEATS_FILE: attacker.build_record("other")},
+    ),
+    "oversize": ("the limit is", lambda _liar: {HEARTBEATS_FILE: b" " * 10_000_000}),
     "future-dated": (
         "future",
-        lambda liar: {BEATS_FILE: liar.record(ahead_ms=DRIFT_MS_MAX + 1)},
+        lambda attacker: {HEARTBEATS_FILE: attacker.build_record(ahead_ms=DRIFT_MS_MAX + 1)},
     ),
 }
 
 
-@pytest.mark.parametrize("name", LIES)
-def test_a_lie_is_refused_with_a_reason(world: World, hub: Remote, liar: Liar, name: str) -> None:
-    reason, files = LIES[name]
-    one, two = world.space("one"), world.space("two")
-    beat(one)
-    sync(one, hub)
-    liar.push(files(liar))
-    found = sync(two, hub)
-    assert list(found.refused) == [liar.replica]
-    assert reason in found.refused[liar.replica]
-    assert states(two) == {"ann": "alive"}, "others are heard all the same"
-
-
-def test_a_record_under_another_name_is_refused(world: World, hub: Remote, liar: Liar) -> None:
-    one, two = world.space("one"), world.space("two")
-    liar.push({BEATS_FILE: liar.record()}, name=one.replica)
-    liar.push({BEATS_FILE: liar.record()}, name="no-replica")
-    found = sync(two, hub)
-    assert set(found.refused) == {one.replica, "no-replica"}
-    assert heard(two) == {}
-    beat(one)
-    assert sync(one, hub).pushed, "the writer puts its own name right"
-    assert sync(two, hub).fresh == 1
-
-
-def test_a_record_with_a_history_is_refused(world: World, hub: Remote, liar: Liar) -> None:
-    two = world.space("two")
-    first = liar.push({BEATS_FILE: liar.record()})
-    liar.push({BEATS_FILE: liar.record(counter=6)}, parents=(first,))
-    assert "history" in sync(two, hub).refused[liar.replica]
-
-
-def test_what_is_no_commit_is_refused(world: World, hub: Remote, liar: Liar) -> None:
-    two = world.space("two")
-    for data in (b"x", b"tree aa/dev/zero", b"tree ../../../../etc/passwd\nauthor "):
-        liar.point(liar.space.objects.blob(data))
-        assert "no commit" in sync(two, hub).refused[liar.replica]
-
-
-def test_a_replay_of_an_older_record_is_no_sign_of_life(
-    world: World, hub: Remote, liar: Liar
+@pytest.mark.parametrize("name", INVALID_RECORDS)
+def test_invalid_record_is_rejected_with_a_reason(
+    world: World, hub: Remote, attacker: Attacker, name: str
 ) -> None:
-    two = world.space("two")
-    old = liar.record(counter=5)
-    liar.push({BEATS_FILE: liar.record(counter=6)})
-    sync(two, hub)
-    world.clock.pass_ms(61_000)
-    liar.push({BEATS_FILE: old})
-    assert sync(two, hub).fresh == 0
-    assert states(two) == {"eve": "lapsed"}
+    reason, files = INVALID_RECORDS[name]
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    write_heartbeat(space_a)
+    sync_heartbeats(space_a, hub)
+    attacker.push(files(attacker))
+    report = sync_heartbeats(space_b, hub)
+    assert list(report.refused) == [attacker.replica]
+    assert reason in report.refused[attacker.replica]
+    assert read_states(space_b) == {"ann": "alive"}, "others are heard all the same"
 
 
-def test_a_record_is_signed_once_and_the_same_everywhere(world: World, hub: Remote) -> None:
-    one = world.space("one")
-    beats = Beats(one.store_dir, "main")
-    assert own_record(one, beats) is None
-    beat(one)
-    signed = own_record(one, beats)
-    assert own_record(one, beats) == signed
-    sync(one, hub)
-    ref = f"refs/waggle-beats/main/{one.replica}"
+def test_record_under_another_name_is_rejected(
+    world: World, hub: Remote, attacker: Attacker
+) -> None:
+    space_a, space_b = world.open_space("one"), world.open_space("two")
+    attacker.push({HEARTBEATS_FILE: attacker.build_record()}, name=space_a.replica)
+    attacker.push({HEARTBEATS_FILE: attacker.build_record()}, name="no-replica")
+    report = sync_heartbeats(space_b, hub)
+    assert set(report.refused) == {space_a.replica, "no-replica"}
+    assert read_counters(space_b) == {}
+    write_heartbeat(space_a)
+    assert sync_heartbeats(space_a, hub).pushed, "the writer puts its own name right"
+    assert sync_heartbeats(space_b, hub).fresh == 1
+
+
+def test_record_with_a_parent_commit_is_rejected(
+    world: World, hub: Remote, attacker: Attacker
+) -> None:
+    space_b = world.open_space("two")
+    first = attacker.push({HEARTBEATS_FILE: attacker.build_record()})
+    attacker.push({HEARTBEATS_FILE: attacker.build_record(counter=6)}, parents=(first,))
+    assert "history" in sync_heartbeats(space_b, hub).refused[attacker.replica]
+
+
+def test_object_that_is_not_a_commit_is_rejected(
+    world: World, hub: Remote, attacker: Attacker
+) -> None:
+    space_b = world.open_space("two")
+    for data in (b"x", b"tree aa/dev/zero", b"tree ../../../../etc/passwd\nauthor "):
+        attacker.point(attacker.space.objects.write_blob(data))
+        assert "no commit" in sync_heartbeats(space_b, hub).refused[attacker.replica]
+
+
+def test_replayed_old_record_does_not_renew_the_lease(
+    world: World, hub: Remote, attacker: Attacker
+) -> None:
+    space_b = world.open_space("two")
+    old = attacker.build_record(counter=5)
+    attacker.push({HEARTBEATS_FILE: attacker.build_record(counter=6)})
+    sync_heartbeats(space_b, hub)
+    world.clock.advance_ms(61_000)
+    attacker.push({HEARTBEATS_FILE: old})
+    assert sync_heartbeats(space_b, hub).fresh == 0
+    assert read_states(space_b) == {"eve": "lapsed"}
+
+
+def test_record_is_signed_once_and_identical_everywhere(world: World, hub: Remote) -> None:
+    space_a = world.open_space("one")
+    heartbeats = HeartbeatStore(space_a.store_dir, "main")
+    assert get_own_signed_record(space_a, heartbeats) is None
+    write_heartbeat(space_a)
+    signed = get_own_signed_record(space_a, heartbeats)
+    assert get_own_signed_record(space_a, heartbeats) == signed
+    sync_heartbeats(space_a, hub)
+    ref = f"refs/waggle-beats/main/{space_a.replica}"
     assert signed is not None
-    held = world.git(hub.where, "show", f"{ref}:{BEATS_FILE}") + "\n"
-    assert held.encode() == to_file(signed)
+    remote_file = world.git(hub.location, "show", f"{ref}:{HEARTBEATS_FILE}") + "\n"
+    assert remote_file.encode() == encode_record_file(signed)

@@ -1,4 +1,4 @@
-"""`waggle doctor --remote`: which refs a host takes, and nothing left there."""
+"""`waggle doctor --remote` finds which refs a host accepts, and leaves none behind."""
 
 from __future__ import annotations
 
@@ -7,62 +7,67 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.sync.hosts import bare
-from tests.sync.test_exchange import remote
+from tests.sync.hosts import create_bare_repo
+from tests.sync.test_exchange import make_remote
 
-from waggle.git.host import PREFIXES, Transport, find_layouts
+from waggle.git.host import LOG_REF_PREFIXES, Transport, probe_ref_prefixes
 from waggle.ops.device.checkup import Diagnosis
-from waggle.ops.device.doctor import diagnose
+from waggle.ops.device.doctor import diagnose_ref_layouts
 
 REFUSE = """case "$1" in {pattern}) echo "refs outside what this host takes" >&2; exit 1;; esac"""
 
 
-def look(world: World, hub: Path) -> list[Diagnosis]:
-    space = world.space("one")
+def diagnose_hub(world: World, hub: Path) -> list[Diagnosis]:
+    space = world.open_space("one")
     transport = Transport(space.repository.common_dir, os.environ, 60)
-    where = remote(hub)
-    return list(diagnose(where, find_layouts(transport, space.objects, where, os.urandom)))
+    hub_remote = make_remote(hub)
+    return list(
+        diagnose_ref_layouts(
+            hub_remote, probe_ref_prefixes(transport, space.objects, hub_remote, os.urandom)
+        )
+    )
 
 
-def test_a_host_that_takes_everything(world: World) -> None:
-    hub = bare(world.folder / "hub.git")
-    (found,) = look(world, hub)
-    assert found.severity == "ok"
+def test_host_that_accepts_all_refs(world: World) -> None:
+    hub = create_bare_repo(world.directory / "hub.git")
+    (diagnosis,) = diagnose_hub(world, hub)
+    assert diagnosis.severity == "ok"
     assert world.git(hub, "for-each-ref") == "", "a probe was left"
 
 
 @pytest.mark.parametrize(
-    ("pattern", "prefix"), [("refs/waggle/*", PREFIXES[1]), ("refs/heads/*", PREFIXES[0])]
+    ("pattern", "prefix"),
+    [("refs/waggle/*", LOG_REF_PREFIXES[1]), ("refs/heads/*", LOG_REF_PREFIXES[0])],
 )
-def test_a_host_that_takes_one_layout(world: World, pattern: str, prefix: str) -> None:
-    hub = bare(world.folder / "hub.git", hook=REFUSE.format(pattern=pattern))
-    (found,) = look(world, hub)
-    assert prefix in found.what
-    assert found.severity == ("ok" if prefix == PREFIXES[0] else "error")
+def test_host_that_accepts_one_layout(world: World, pattern: str, prefix: str) -> None:
+    hub = create_bare_repo(world.directory / "hub.git", hook=REFUSE.format(pattern=pattern))
+    (diagnosis,) = diagnose_hub(world, hub)
+    assert prefix in diagnosis.what
+    assert diagnosis.severity == ("ok" if prefix == LOG_REF_PREFIXES[0] else "error")
     assert world.git(hub, "for-each-ref") == "", "a probe was left"
 
 
-def test_a_host_that_takes_nothing(world: World) -> None:
-    hub = bare(world.folder / "hub.git", hook="echo 'access denied' >&2; exit 1")
-    (found,) = look(world, hub)
-    assert found.severity == "error"
-    assert "denied" in found.what
+def test_host_that_accepts_no_refs(world: World) -> None:
+    hub = create_bare_repo(world.directory / "hub.git", hook="echo 'access denied' >&2; exit 1")
+    (diagnosis,) = diagnose_hub(world, hub)
+    assert diagnosis.severity == "error"
+    assert "denied" in diagnosis.what
 
 
-def test_a_host_that_lets_no_branch_be_deleted_is_shown_what_stays(world: World) -> None:
-    hub = bare(world.folder / "hub.git")
+def test_leftover_probe_branch_is_reported_if_deletion_is_denied(world: World) -> None:
+    hub = create_bare_repo(world.directory / "hub.git")
     world.git(hub, "config", "receive.denyDeletes", "true")
-    well, stays = look(world, hub)
-    assert (well.severity, stays.severity) == ("ok", "warning")
-    left = world.git(hub, "for-each-ref", "--format=%(refname)")
-    assert left.startswith("refs/heads/waggle/probe-")
-    assert left in stays.what
+    layout, leftover = diagnose_hub(world, hub)
+    assert (layout.severity, leftover.severity) == ("ok", "warning")
+    leftover_ref = world.git(hub, "for-each-ref", "--format=%(refname)")
+    assert leftover_ref.startswith("refs/heads/waggle/probe-")
+    assert leftover_ref in leftover.what
 
 
-def test_a_host_that_takes_refs_and_hides_them(world: World) -> None:
-    hub = bare(world.folder / "hub.git")
+def test_host_that_accepts_refs_but_hides_them(world: World) -> None:
+    hub = create_bare_repo(world.directory / "hub.git")
     world.git(hub, "config", "uploadpack.hideRefs", "refs/waggle")
-    (found,) = look(world, hub)
-    assert found.severity == "error"
-    assert PREFIXES[1] in found.next_step
+    (diagnosis,) = diagnose_hub(world, hub)
+    assert diagnosis.severity == "error"
+    assert LOG_REF_PREFIXES[1] in diagnosis.next_step
     assert world.git(hub, "for-each-ref") == "", "a probe was left"

@@ -1,4 +1,4 @@
-"""What a look at a remote takes in: what changed, and nothing that spoils the rest."""
+"""A fetch gets only what changed, and a corrupt log does not affect the others."""
 
 from __future__ import annotations
 
@@ -11,33 +11,42 @@ from random import Random
 import pytest
 from tests.conftest import git
 from tests.sync.hosts import http_host
-from tests.sync.looking import ENTRY_BYTES, LOGS, Looking, at, commit, fail_fsck, name_of, write_log
+from tests.sync.looking import (
+    ENTRY_BYTES,
+    LOGS,
+    Fetcher,
+    create_commit,
+    format_replica_id,
+    make_remote,
+    write_commit_failing_fsck,
+    write_log,
+)
 
 from waggle.git import remote
-from waggle.git.host import FETCH_ENTRIES, REFS_MAX, Transport
-from waggle.git.remote import STRANGERS_MAX
+from waggle.git.host import FETCH_SIZE_FACTOR, REFS_MAX, Transport
+from waggle.git.remote import UNKNOWN_REFS_MAX
 
-Spoil = Callable[[Path, str], None]
+Corruption = Callable[[Path, str], None]
 
 
-def damage(hub: Path, name: str, what: str, data: bytes | None) -> None:
-    oid = git(hub, "rev-parse", f"refs/waggle/main/{name}{what}")
+def damage_object(hub: Path, name: str, suffix: str, data: bytes | None) -> None:
+    oid = git(hub, "rev-parse", f"refs/waggle/main/{name}{suffix}")
     path = hub / "objects" / oid[:2] / oid[2:]
     path.unlink()
     if data is not None:
         path.write_bytes(data)
 
 
-def lose_a_file(hub: Path, name: str) -> None:
-    damage(hub, name, ":entries.jsonl", None)
+def delete_blob(hub: Path, name: str) -> None:
+    damage_object(hub, name, ":entries.jsonl", None)
 
 
-def lose_a_tree(hub: Path, name: str) -> None:
-    damage(hub, name, "^{tree}", None)
+def delete_tree(hub: Path, name: str) -> None:
+    damage_object(hub, name, "^{tree}", None)
 
 
-def overwrite_a_file(hub: Path, name: str) -> None:
-    damage(hub, name, ":entries.jsonl", b"garbage")
+def overwrite_blob(hub: Path, name: str) -> None:
+    damage_object(hub, name, ":entries.jsonl", b"garbage")
 
 
 @pytest.fixture(params=["path", "http"])
@@ -49,176 +58,194 @@ def address(request: pytest.FixtureRequest, hub: Path) -> Iterator[str]:
             yield host.address("hub.git")
 
 
-@pytest.mark.parametrize("spoil", [fail_fsck, lose_a_file, lose_a_tree, overwrite_a_file])
-def test_one_spoilt_log_keeps_only_itself_out(
-    hub: Path, here: Path, address: str, spoil: Spoil
+@pytest.mark.parametrize(
+    "corrupt_log", [write_commit_failing_fsck, delete_blob, delete_tree, overwrite_blob]
+)
+def test_corrupt_log_excludes_only_itself(
+    hub: Path, local_repo: Path, address: str, corrupt_log: Corruption
 ) -> None:
-    good = {name_of(number): write_log(hub, number) for number in range(6)}
+    good = {format_replica_id(number): write_log(hub, number) for number in range(6)}
     write_log(hub, 9)
-    spoil(hub, name_of(9))
-    got = Looking(here, address).look()
-    assert got.logs == good
-    assert set(got.bad) == {name_of(9)}
-    assert got.bad[name_of(9)].trouble.kind == "hostile"
+    corrupt_log(hub, format_replica_id(9))
+    outcome = Fetcher(local_repo, address).fetch()
+    assert outcome.logs == good
+    assert set(outcome.bad) == {format_replica_id(9)}
+    assert outcome.bad[format_replica_id(9)].trouble.kind == "hostile"
 
 
-def create(hub: Path, numbers: Iterable[int]) -> None:
-    """Let logs of the remote's all point at one commit."""
-    oid = commit(hub, "many")
-    orders = "".join(f"create refs/waggle/main/{name_of(n)} {oid}\n" for n in numbers)
-    git(hub, "update-ref", "--stdin", data=orders.encode())
+def create_logs(hub: Path, numbers: Iterable[int]) -> None:
+    """Point many of the remote's logs at one commit."""
+    oid = create_commit(hub, "many")
+    commands = "".join(f"create refs/waggle/main/{format_replica_id(n)} {oid}\n" for n in numbers)
+    git(hub, "update-ref", "--stdin", data=commands.encode())
 
 
-def test_several_spoilt_logs_among_many_are_found(hub: Path, here: Path) -> None:
-    names = {name_of(number) for number in range(2 * REFS_MAX + 50)}
-    create(hub, range(2 * REFS_MAX + 50))
-    spoilt = {name_of(number) for number in (0, 1, REFS_MAX, 2 * REFS_MAX)}
-    for name in spoilt:
-        fail_fsck(hub, name)
-    got = Looking(here, hub).look(members=names)
-    assert set(got.bad) == spoilt
-    assert set(got.logs) == names - spoilt
+def test_several_corrupt_logs_among_many_are_found(hub: Path, local_repo: Path) -> None:
+    names = {format_replica_id(number) for number in range(2 * REFS_MAX + 50)}
+    create_logs(hub, range(2 * REFS_MAX + 50))
+    corrupt = {format_replica_id(number) for number in (0, 1, REFS_MAX, 2 * REFS_MAX)}
+    for name in corrupt:
+        write_commit_failing_fsck(hub, name)
+    outcome = Fetcher(local_repo, hub).fetch(members=names)
+    assert set(outcome.bad) == corrupt
+    assert set(outcome.logs) == names - corrupt
 
 
-def test_strangers_have_their_turn_and_nobody_waits_for_them(hub: Path, here: Path) -> None:
-    members = {name_of(number) for number in (0, 700, 5000)}
-    count = 3 * STRANGERS_MAX - 10
-    create(hub, [*range(count), 5000])
-    looking = Looking(here, hub)
+def test_unknown_logs_are_fetched_in_batches_without_delaying_members(
+    hub: Path, local_repo: Path
+) -> None:
+    members = {format_replica_id(number) for number in (0, 700, 5000)}
+    count = 3 * UNKNOWN_REFS_MAX - 10
+    create_logs(hub, [*range(count), 5000])
+    fetcher = Fetcher(local_repo, hub)
     seen: set[str] = set()
     for _ in range(3):
-        got = looking.look(members=members)
-        assert got.fetches <= 2
-        assert members <= got.logs.keys()
-        assert len(got.logs) == len(members) + STRANGERS_MAX
-        seen |= got.logs.keys()
+        outcome = fetcher.fetch(members=members)
+        assert outcome.fetches <= 2
+        assert members <= outcome.logs.keys()
+        assert len(outcome.logs) == len(members) + UNKNOWN_REFS_MAX
+        seen |= outcome.logs.keys()
     assert len(seen) == count + 1
 
 
-def test_a_log_that_is_too_large_is_cut_off_and_not_asked_for_again(hub: Path, here: Path) -> None:
-    good = {name_of(1): write_log(hub, 1)}
+def test_oversized_log_is_aborted_and_not_fetched_again(hub: Path, local_repo: Path) -> None:
+    good = {format_replica_id(1): write_log(hub, 1)}
     write_log(hub, 2)
-    large = Random(1).randbytes(2 * FETCH_ENTRIES * ENTRY_BYTES)
+    large = Random(1).randbytes(2 * FETCH_SIZE_FACTOR * ENTRY_BYTES)
     blob = git(hub, "hash-object", "-w", "--stdin", data=large)
     tree = git(hub, "mktree", data=f"100644 blob {blob}\tentries.jsonl\n".encode())
     oid = git(hub, "commit-tree", "-m", "large", tree)
-    git(hub, "update-ref", f"refs/waggle/main/{name_of(2)}", oid)
-    looking = Looking(here, hub)
-    got = looking.look()
-    assert got.logs == good
-    assert got.bad[name_of(2)].trouble.kind == "large"
-    files = [path for path in (here / ".git/objects").rglob("*") if path.is_file()]
+    git(hub, "update-ref", f"refs/waggle/main/{format_replica_id(2)}", oid)
+    fetcher = Fetcher(local_repo, hub)
+    outcome = fetcher.fetch()
+    assert outcome.logs == good
+    assert outcome.bad[format_replica_id(2)].trouble.kind == "large"
+    files = [path for path in (local_repo / ".git/objects").rglob("*") if path.is_file()]
     assert sum(path.stat().st_size for path in files) < ENTRY_BYTES
-    again = looking.look()
-    assert (again.logs, set(again.bad), again.fetches) == (good, {name_of(2)}, 0)
+    second_outcome = fetcher.fetch()
+    assert (second_outcome.logs, set(second_outcome.bad), second_outcome.fetches) == (
+        good,
+        {format_replica_id(2)},
+        0,
+    )
 
 
-def test_strange_names_beside_a_spoilt_log_are_left_alone(hub: Path, here: Path) -> None:
+def test_unusual_ref_names_next_to_a_corrupt_log_are_left_alone(
+    hub: Path, local_repo: Path
+) -> None:
     oid = write_log(hub, 1)
-    for strange in ("a\u2028b", "a\u0085b", "\u202etxt", "deep/er/x", "-x", "x" * 200):
-        git(hub, "update-ref", f"refs/waggle/main/{strange}", oid)
+    for unusual_name in ("a\u2028b", "a\u0085b", "\u202etxt", "deep/er/x", "-x", "x" * 200):
+        git(hub, "update-ref", f"refs/waggle/main/{unusual_name}", oid)
     name = b"refs/waggle/main/\xff\xfe"
     subprocess.run(["git", "update-ref", name, oid], cwd=hub, check=True)
-    assert Looking(here, hub).look().bad == {}
-    fail_fsck(hub, name_of(2))
+    assert Fetcher(local_repo, hub).fetch().bad == {}
+    write_commit_failing_fsck(hub, format_replica_id(2))
     write_log(hub, 3)
-    got = Looking(here, hub).look()
-    assert set(got.bad) == {name_of(2)}
-    assert {name_of(1), name_of(3)} <= got.logs.keys()
+    outcome = Fetcher(local_repo, hub).fetch()
+    assert set(outcome.bad) == {format_replica_id(2)}
+    assert {format_replica_id(1), format_replica_id(3)} <= outcome.logs.keys()
 
 
-def test_the_names_of_a_remotes_refs_are_printable_and_of_this_space(hub: Path, here: Path) -> None:
+def test_listed_ref_names_are_printable_and_belong_to_this_space(
+    hub: Path, local_repo: Path
+) -> None:
     oid = write_log(hub, 1)
     git(hub, "update-ref", "refs/waggle/main/a\u2028b", oid)
-    git(hub, "update-ref", f"refs/other/refs/waggle/main/{name_of(2)}", oid)
-    assert Transport(str(here / ".git"), os.environ, 60).refs(at(hub), [LOGS]) == {
-        f"refs/waggle/main/{name_of(1)}": oid,
+    git(hub, "update-ref", f"refs/other/refs/waggle/main/{format_replica_id(2)}", oid)
+    assert Transport(str(local_repo / ".git"), os.environ, 60).list_refs(
+        make_remote(hub), [LOGS]
+    ) == {
+        f"refs/waggle/main/{format_replica_id(1)}": oid,
         r"refs/waggle/main/a\xe2\x80\xa8b": oid,
     }
 
 
-@pytest.mark.parametrize("spoilt", [False, True])
-def test_the_mirror_loses_what_the_remote_has_lost(hub: Path, here: Path, *, spoilt: bool) -> None:
-    for number in (1, 2):
-        write_log(hub, number)
-    looking = Looking(here, hub)
-    looking.look()
-    git(hub, "update-ref", "-d", f"refs/waggle/main/{name_of(1)}")
-    if spoilt:
-        fail_fsck(hub, name_of(3))
-    assert set(looking.look().logs) == {name_of(2)}
-
-
-@pytest.mark.parametrize("spoilt", [False, True])
-def test_hidden_logs_are_not_fetched(hub: Path, here: Path, *, spoilt: bool) -> None:
-    for number in (1, 2):
-        write_log(hub, number)
-    if spoilt:
-        fail_fsck(hub, name_of(3))
-    assert set(Looking(here, hub).look(hidden={name_of(1)}).logs) == {name_of(2)}
-
-
-def test_a_spoilt_log_that_is_hidden_spoils_nothing(hub: Path, here: Path) -> None:
-    write_log(hub, 1)
-    fail_fsck(hub, name_of(2))
-    got = Looking(here, hub).look(hidden={name_of(2)})
-    assert (got.bad, got.fetches) == ({}, 1)
-
-
-def test_only_what_changed_is_fetched_and_what_was_lost_here(hub: Path, here: Path) -> None:
-    looking = Looking(here, hub)
-    good = {name_of(number): write_log(hub, number) for number in range(3)}
-    assert looking.look() == (good, {}, 1)
-    assert looking.look() == (good, {}, 0)
-    git(here, "gc", "-q", "--prune=now")
-    assert looking.look() == (good, {}, 1)
-    assert git(here, "show", f"{good[name_of(2)]}:entries.jsonl") == "log 2"
-
-
-def test_a_log_that_git_does_not_take_is_not_downloaded_again(hub: Path, here: Path) -> None:
-    looking = Looking(here, hub)
-    good = {name_of(number): write_log(hub, number) for number in range(8)}
-    write_log(hub, 9)
-    looking.look()
-    fail_fsck(hub, name_of(9))
-    good[name_of(3)] = write_log(hub, 3, "new")
-    got = looking.look()
-    assert set(got.bad) == {name_of(9)}
-    assert got.fetches > 1
-    good[name_of(5)] = write_log(hub, 5, "newer")
-    got = looking.look()
-    assert (got.logs, set(got.bad), got.fetches) == (good, {name_of(9)}, 1)
-    good[name_of(9)] = write_log(hub, 9)
-    assert looking.look() == (good, {}, 1)
-
-
-def test_two_spoilt_logs_are_known_apart(hub: Path, here: Path) -> None:
-    looking = Looking(here, hub)
-    write_log(hub, 0)
-    fail_fsck(hub, name_of(1))
-    assert set(looking.look().bad) == {name_of(1)}
-    write_log(hub, 2)
-    lose_a_file(hub, name_of(2))
-    assert set(looking.look().bad) == {name_of(1), name_of(2)}
-    git(hub, "update-ref", "-d", f"refs/waggle/main/{name_of(1)}")
-    got = looking.look()
-    assert (set(got.bad), got.fetches) == ({name_of(2)}, 0)
-
-
-def test_what_was_missing_is_asked_for_now_and_then(
-    hub: Path, here: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("corrupt", [False, True])
+def test_mirror_drops_refs_deleted_on_the_remote(
+    hub: Path, local_repo: Path, *, corrupt: bool
 ) -> None:
-    monkeypatch.setattr(remote, "LOOKS_MAX", 2)
-    looking = Looking(here, hub)
+    for number in (1, 2):
+        write_log(hub, number)
+    fetcher = Fetcher(local_repo, hub)
+    fetcher.fetch()
+    git(hub, "update-ref", "-d", f"refs/waggle/main/{format_replica_id(1)}")
+    if corrupt:
+        write_commit_failing_fsck(hub, format_replica_id(3))
+    assert set(fetcher.fetch().logs) == {format_replica_id(2)}
+
+
+@pytest.mark.parametrize("corrupt", [False, True])
+def test_hidden_logs_are_not_fetched(hub: Path, local_repo: Path, *, corrupt: bool) -> None:
+    for number in (1, 2):
+        write_log(hub, number)
+    if corrupt:
+        write_commit_failing_fsck(hub, format_replica_id(3))
+    assert set(Fetcher(local_repo, hub).fetch(hidden={format_replica_id(1)}).logs) == {
+        format_replica_id(2)
+    }
+
+
+def test_hidden_corrupt_log_has_no_effect(hub: Path, local_repo: Path) -> None:
+    write_log(hub, 1)
+    write_commit_failing_fsck(hub, format_replica_id(2))
+    outcome = Fetcher(local_repo, hub).fetch(hidden={format_replica_id(2)})
+    assert (outcome.bad, outcome.fetches) == ({}, 1)
+
+
+def test_only_changed_or_locally_lost_logs_are_fetched(hub: Path, local_repo: Path) -> None:
+    fetcher = Fetcher(local_repo, hub)
+    good = {format_replica_id(number): write_log(hub, number) for number in range(3)}
+    assert fetcher.fetch() == (good, {}, 1)
+    assert fetcher.fetch() == (good, {}, 0)
+    git(local_repo, "gc", "-q", "--prune=now")
+    assert fetcher.fetch() == (good, {}, 1)
+    assert git(local_repo, "show", f"{good[format_replica_id(2)]}:entries.jsonl") == "log 2"
+
+
+def test_log_rejected_by_git_is_not_downloaded_again(hub: Path, local_repo: Path) -> None:
+    fetcher = Fetcher(local_repo, hub)
+    good = {format_replica_id(number): write_log(hub, number) for number in range(8)}
+    write_log(hub, 9)
+    fetcher.fetch()
+    write_commit_failing_fsck(hub, format_replica_id(9))
+    good[format_replica_id(3)] = write_log(hub, 3, "new")
+    outcome = fetcher.fetch()
+    assert set(outcome.bad) == {format_replica_id(9)}
+    assert outcome.fetches > 1
+    good[format_replica_id(5)] = write_log(hub, 5, "newer")
+    outcome = fetcher.fetch()
+    assert (outcome.logs, set(outcome.bad), outcome.fetches) == (good, {format_replica_id(9)}, 1)
+    good[format_replica_id(9)] = write_log(hub, 9)
+    assert fetcher.fetch() == (good, {}, 1)
+
+
+def test_two_corrupt_logs_are_tracked_separately(hub: Path, local_repo: Path) -> None:
+    fetcher = Fetcher(local_repo, hub)
+    write_log(hub, 0)
+    write_commit_failing_fsck(hub, format_replica_id(1))
+    assert set(fetcher.fetch().bad) == {format_replica_id(1)}
+    write_log(hub, 2)
+    delete_blob(hub, format_replica_id(2))
+    assert set(fetcher.fetch().bad) == {format_replica_id(1), format_replica_id(2)}
+    git(hub, "update-ref", "-d", f"refs/waggle/main/{format_replica_id(1)}")
+    outcome = fetcher.fetch()
+    assert (set(outcome.bad), outcome.fetches) == ({format_replica_id(2)}, 0)
+
+
+def test_log_with_a_missing_object_is_retried_periodically(
+    hub: Path, local_repo: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(remote, "RETRY_AFTER_FETCHES", 2)
+    fetcher = Fetcher(local_repo, hub)
     oid = write_log(hub, 1)
     lost = git(hub, "rev-parse", f"{oid}:entries.jsonl")
     path = hub / "objects" / lost[:2] / lost[2:]
     data = path.read_bytes()
     path.unlink()
-    assert set(looking.look().bad) == {name_of(1)}
+    assert set(fetcher.fetch().bad) == {format_replica_id(1)}
     path.write_bytes(data)
-    assert set(looking.look().bad) == {name_of(1)}
-    fail_fsck(hub, name_of(2))
-    assert set(looking.look().bad) == {name_of(1), name_of(2)}
-    got = looking.look()
-    assert (got.logs, set(got.bad)) == ({name_of(1): oid}, {name_of(2)})
+    assert set(fetcher.fetch().bad) == {format_replica_id(1)}
+    write_commit_failing_fsck(hub, format_replica_id(2))
+    assert set(fetcher.fetch().bad) == {format_replica_id(1), format_replica_id(2)}
+    outcome = fetcher.fetch()
+    assert (outcome.logs, set(outcome.bad)) == ({format_replica_id(1): oid}, {format_replica_id(2)})

@@ -1,4 +1,4 @@
-"""How often hosts are asked: laws of pacing, over many devices and refusals at random."""
+"""Properties of the rate limit, for many devices and random failures."""
 
 from __future__ import annotations
 
@@ -8,119 +8,130 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.git.trouble import Kind, Trouble, trouble
+from waggle.git.trouble import FailureKind, Trouble, make_remote_failure
 from waggle.sync.manners import (
-    AWAY_S_MAX,
-    HOSTED_S,
+    HOSTED_INTERVAL_S,
+    INTERVAL_S_MAX,
     JITTER,
-    LOCAL_S,
-    OWN_S,
-    PAUSE_S_MAX,
-    Pace,
-    pause_s,
+    LOCAL_INTERVAL_S,
+    OFFLINE_INTERVAL_S_MAX,
+    SELF_HOSTED_INTERVAL_S,
+    Backoff,
+    compute_sync_interval_s,
 )
 
 PUSHES_A_MINUTE_MAX = 6
 """What GitHub recommends for one repository (docs.github.com, "Repository limits")."""
-KINDS: tuple[Kind, ...] = ("limited", "slow", "offline", "denied", "busy", "broken")
+KINDS: tuple[FailureKind, ...] = ("limited", "slow", "offline", "denied", "busy", "broken")
 events = st.lists(
-    st.none() | st.builds(trouble, st.sampled_from(KINDS), st.just("x"), st.integers(0, 4000)),
+    st.none()
+    | st.builds(make_remote_failure, st.sampled_from(KINDS), st.just("x"), st.integers(0, 4000)),
     max_size=40,
 )
-pauses = st.floats(LOCAL_S, 5000)
+pauses = st.floats(LOCAL_INTERVAL_S, 5000)
 
 
-def after(pace: Pace, happened: list[Trouble | None]) -> Pace:
-    for one in happened:
-        pace = pace.after(one)
-    return pace
+def apply_outcomes(backoff: Backoff, outcomes: list[Trouble | None]) -> Backoff:
+    for outcome in outcomes:
+        backoff = backoff.adjust_after_sync(outcome)
+    return backoff
 
 
 @pytest.mark.parametrize(
-    ("address", "pause"),
+    ("address", "interval_s"),
     [
-        ("/srv/git/x.git", LOCAL_S),
-        ("file:///srv/git/x.git", LOCAL_S),
-        ("http://localhost:8080/x", LOCAL_S),
-        ("http://127.0.0.1:8080/x", LOCAL_S),
-        ("http://[::1]:8080/x", LOCAL_S),
-        ("ssh://git@[::1]/x", LOCAL_S),
-        ("http://127.0.0.1.example.org/x", OWN_S),
-        ("git@git.example.org:team/x.git", OWN_S),
-        ("https://github.com.example.org/x", OWN_S),
-        ("https://notgithub.com/x", OWN_S),
-        ("https://github.com/team/x.git", 3 * HOSTED_S),
-        ("HTTPS://GitHub.com/team/x.git", 3 * HOSTED_S),
-        ("https://user:p@ss@github.com/team/x.git", 3 * HOSTED_S),
-        ("git@github.com:team/x.git", 3 * HOSTED_S),
-        ("ssh://git@ssh.github.com:443/team/x.git", 3 * HOSTED_S),
-        ("git@ssh.dev.azure.com:v3/team/project/x", 3 * HOSTED_S),
-        ("https://team.visualstudio.com/project/_git/x", 3 * HOSTED_S),
-        ("https://git-codecommit.eu-west-1.amazonaws.com/v1/repos/x", 3 * HOSTED_S),
-        ("ssh://git-codecommit.cn-north-1.amazonaws.com.cn/v1/repos/x", 3 * HOSTED_S),
-        ("codecommit::eu-west-1://team@x", 3 * HOSTED_S),
-        ("codecommit://x", 3 * HOSTED_S),
-        ("https://ec2-192-0-2-1.compute-1.amazonaws.com/x", OWN_S),
-        ("", OWN_S),
+        ("/srv/git/x.git", LOCAL_INTERVAL_S),
+        ("file:///srv/git/x.git", LOCAL_INTERVAL_S),
+        ("http://localhost:8080/x", LOCAL_INTERVAL_S),
+        ("http://127.0.0.1:8080/x", LOCAL_INTERVAL_S),
+        ("http://[::1]:8080/x", LOCAL_INTERVAL_S),
+        ("ssh://git@[::1]/x", LOCAL_INTERVAL_S),
+        ("http://127.0.0.1.example.org/x", SELF_HOSTED_INTERVAL_S),
+        ("git@git.example.org:team/x.git", SELF_HOSTED_INTERVAL_S),
+        ("https://github.com.example.org/x", SELF_HOSTED_INTERVAL_S),
+        ("https://notgithub.com/x", SELF_HOSTED_INTERVAL_S),
+        ("https://github.com/team/x.git", 3 * HOSTED_INTERVAL_S),
+        ("HTTPS://GitHub.com/team/x.git", 3 * HOSTED_INTERVAL_S),
+        ("https://user:p@ss@github.com/team/x.git", 3 * HOSTED_INTERVAL_S),
+        ("git@github.com:team/x.git", 3 * HOSTED_INTERVAL_S),
+        ("ssh://git@ssh.github.com:443/team/x.git", 3 * HOSTED_INTERVAL_S),
+        ("git@ssh.dev.azure.com:v3/team/project/x", 3 * HOSTED_INTERVAL_S),
+        ("https://team.visualstudio.com/project/_git/x", 3 * HOSTED_INTERVAL_S),
+        ("https://git-codecommit.eu-west-1.amazonaws.com/v1/repos/x", 3 * HOSTED_INTERVAL_S),
+        ("ssh://git-codecommit.cn-north-1.amazonaws.com.cn/v1/repos/x", 3 * HOSTED_INTERVAL_S),
+        ("codecommit::eu-west-1://team@x", 3 * HOSTED_INTERVAL_S),
+        ("codecommit://x", 3 * HOSTED_INTERVAL_S),
+        ("https://ec2-192-0-2-1.compute-1.amazonaws.com/x", SELF_HOSTED_INTERVAL_S),
+        ("", SELF_HOSTED_INTERVAL_S),
     ],
 )
-def test_the_pause_suits_the_host(address: str, pause: float) -> None:
-    assert pause_s(address, 3) == pause
+def test_interval_depends_on_the_host(address: str, interval_s: float) -> None:
+    assert compute_sync_interval_s(address, 3) == interval_s
 
 
-@given(pause=pauses, happened=events, chance=st.floats(0, 1, exclude_max=True))
-def test_never_faster_than_the_pause_nor_slower_than_the_longest(
-    pause: float, happened: list[Trouble | None], chance: float
+@given(interval_s=pauses, outcomes=events, jitter=st.floats(0, 1, exclude_max=True))
+def test_delay_stays_between_the_base_and_the_maximum(
+    interval_s: float, outcomes: list[Trouble | None], jitter: float
 ) -> None:
-    wait = after(Pace(pause=pause), happened).next_s(chance)
-    assert pause <= wait <= max(pause, PAUSE_S_MAX) * (1 + JITTER)
+    delay_s = apply_outcomes(Backoff(base_interval_s=interval_s), outcomes).compute_delay_s(jitter)
+    assert interval_s <= delay_s <= max(interval_s, INTERVAL_S_MAX) * (1 + JITTER)
 
 
-@given(happened=st.lists(st.sampled_from(["offline", "slow"]), min_size=20))
-def test_a_remote_that_was_away_is_asked_again_soon(happened: list[Kind]) -> None:
-    pace = after(Pace(pause=LOCAL_S), [trouble(kind, "away") for kind in happened])
-    assert AWAY_S_MAX <= pace.wait < 2 * AWAY_S_MAX
+@given(outcomes=st.lists(st.sampled_from(["offline", "slow"]), min_size=20))
+def test_unreachable_remote_is_retried_soon(outcomes: list[FailureKind]) -> None:
+    backoff = apply_outcomes(
+        Backoff(base_interval_s=LOCAL_INTERVAL_S),
+        [make_remote_failure(kind, "away") for kind in outcomes],
+    )
+    assert OFFLINE_INTERVAL_S_MAX <= backoff.interval_s < 2 * OFFLINE_INTERVAL_S_MAX
 
 
-@given(pause=pauses, happened=events, refused=events.filter(any))
-def test_a_refusal_never_makes_it_faster_and_successes_bring_it_back(
-    pause: float, happened: list[Trouble | None], refused: list[Trouble | None]
+@given(interval_s=pauses, outcomes=events, refused=events.filter(any))
+def test_failure_never_shortens_the_interval_and_successes_reset_it(
+    interval_s: float, outcomes: list[Trouble | None], refused: list[Trouble | None]
 ) -> None:
-    pace = after(Pace(pause=pause), happened)
-    slower = after(pace, [one for one in refused if one is not None])
-    assert slower.wait >= pace.wait
-    assert after(slower, [None] * 20) == Pace(pause=pause)
+    backoff = apply_outcomes(Backoff(base_interval_s=interval_s), outcomes)
+    slower = apply_outcomes(backoff, [outcome for outcome in refused if outcome is not None])
+    assert slower.interval_s >= backoff.interval_s
+    assert apply_outcomes(slower, [None] * 20) == Backoff(base_interval_s=interval_s)
 
 
-@given(pause=st.floats(LOCAL_S, PAUSE_S_MAX / 4), other=st.sampled_from(KINDS[1:]))
-def test_who_asked_too_often_waits_longer_than_who_met_anything_else(
-    pause: float, other: Kind
+@given(interval_s=st.floats(LOCAL_INTERVAL_S, INTERVAL_S_MAX / 4), other=st.sampled_from(KINDS[1:]))
+def test_rate_limit_response_backs_off_more_than_other_failures(
+    interval_s: float, other: FailureKind
 ) -> None:
-    """And each step back is one of those that a single success takes."""
-    limited = Pace(pause=pause).after(trouble("limited", "x"))
-    met = Pace(pause=pause).after(trouble(other, "x"))
-    assert limited.wait > met.wait
-    assert limited.wait > limited.after(None).wait > pause
+    """A single success undoes only one step of that backoff."""
+    limited = Backoff(base_interval_s=interval_s).adjust_after_sync(
+        make_remote_failure("limited", "x")
+    )
+    failed = Backoff(base_interval_s=interval_s).adjust_after_sync(make_remote_failure(other, "x"))
+    assert limited.interval_s > failed.interval_s
+    assert limited.interval_s > limited.adjust_after_sync(None).interval_s > interval_s
 
 
-@given(pause=pauses, happened=events, wait_s=st.integers(1, 4000))
-def test_a_host_is_left_alone_for_as_long_as_it_asks(
-    pause: float, happened: list[Trouble | None], wait_s: int
+@given(interval_s=pauses, outcomes=events, wait_s=st.integers(1, 4000))
+def test_delay_requested_by_the_host_is_honored(
+    interval_s: float, outcomes: list[Trouble | None], wait_s: int
 ) -> None:
-    pace = after(Pace(pause=pause), [*happened, trouble("limited", "x", wait_s)])
-    assert pace.wait >= min(wait_s, PAUSE_S_MAX)
+    backoff = apply_outcomes(
+        Backoff(base_interval_s=interval_s),
+        [*outcomes, make_remote_failure("limited", "x", wait_s)],
+    )
+    assert backoff.interval_s >= min(wait_s, INTERVAL_S_MAX)
 
 
 @given(devices=st.integers(1, 60), seed=st.integers(0, 2**32), minutes=st.integers(1, 60))
-def test_all_devices_together_push_no_more_than_a_host_recommends(
+def test_all_devices_together_stay_within_the_recommended_push_rate(
     devices: int, seed: int, minutes: int
 ) -> None:
-    chance = random.Random(seed)
-    pace = Pace(pause=pause_s("https://github.com/team/x.git", devices))
+    rng = random.Random(seed)
+    backoff = Backoff(
+        base_interval_s=compute_sync_interval_s("https://github.com/team/x.git", devices)
+    )
     pushes = 0
     for _ in range(devices):
-        at = chance.random() * pace.pause
+        at = rng.random() * backoff.base_interval_s
         while at < 60 * minutes:
             pushes += 1
-            at += pace.next_s(chance.random())
+            at += backoff.compute_delay_s(rng.random())
     assert pushes <= PUSHES_A_MINUTE_MAX * minutes + devices

@@ -1,4 +1,4 @@
-"""A node's part in beats, without a network: what it says, believes, and suspects."""
+"""A daemon's heartbeat handling without a network: what it publishes, accepts and suspects."""
 
 from __future__ import annotations
 
@@ -9,174 +9,188 @@ from msgspec.structs import replace
 from tests.conftest import World
 
 from waggle.base.clock import DRIFT_MS_MAX
-from waggle.log.beat import SignedBeats
-from waggle.state.presence import Detector
-from waggle.store.beats import Beats
+from waggle.log.beat import SignedHeartbeats
+from waggle.state.presence import FailureDetector
+from waggle.store.beats import HeartbeatStore
 from waggle.sync import wire
-from waggle.sync.beats import KEEP_S, Pulse, own_record
+from waggle.sync.beats import SAVE_INTERVAL_S, LiveHeartbeats, get_own_signed_record
 
-BEAT_S = 10
+HEARTBEAT_S = 10
 
 
-class Node:
-    """One side: a space, its pulse, and a monotonic clock of its own."""
+class FakeDaemon:
+    """One side of the exchange: a space, its live heartbeats and its own monotonic clock."""
 
     def __init__(self, world: World, name: str, start_s: float = 0.0) -> None:
-        self.space = world.space(name)
-        self.beats = Beats(self.space.store_dir, "main")
+        self.space = world.open_space(name)
+        self.heartbeats = HeartbeatStore(self.space.store_dir, "main")
         self.now_s = start_s
-        self.pulse = self.restarted()
+        self.live = self.create_live_heartbeats()
 
-    def restarted(self) -> Pulse:
-        return Pulse(self.space, Detector())
+    def create_live_heartbeats(self) -> LiveHeartbeats:
+        return LiveHeartbeats(self.space, FailureDetector())
 
-    def beat(self, name: str = "ann", lease: int = 600) -> None:
-        self.beats.renew(self.space.replica, name, self.space.outside.now_ms(), lease=lease)
+    def write_heartbeat(self, name: str = "ann", lease: int = 600) -> None:
+        self.heartbeats.renew_membership(
+            self.space.replica, name, self.space.runtime.now_ms(), lease=lease
+        )
 
-    def hear(self, *messages: bytes) -> None:
+    def receive(self, *messages: bytes) -> None:
         for message in messages:
-            self.pulse.hear(message, self.now_s)
+            self.live.receive_message(message, self.now_s)
 
-    def heard(self) -> list[str]:
-        return [one.beat.name for one in self.beats.heard()]
+    def list_agent_names(self) -> list[str]:
+        return [record.beat.name for record in self.heartbeats.list_heartbeats()]
 
-    def levels(self) -> dict[str, int]:
-        self.pulse.look(self.now_s)
-        return {one.name: one.level for one in self.beats.watched()}
-
-
-@pytest.fixture
-def one(world: World) -> Node:
-    return Node(world, "one")
+    def read_levels(self) -> dict[str, int]:
+        self.live.update_suspicions(self.now_s)
+        return {state.name: state.level for state in self.heartbeats.load_detector_states()}
 
 
 @pytest.fixture
-def two(world: World) -> Node:
-    return Node(world, "two", start_s=5000.0)
+def sender(world: World) -> FakeDaemon:
+    return FakeDaemon(world, "one")
 
 
-def go_on(world: World, one: Node, two: Node, beats: int) -> None:
-    """Let an agent of `one` beat in its rhythm, and `two` hear it."""
-    for _ in range(beats):
-        world.clock.pass_ms(BEAT_S * 1000)
-        one.now_s += BEAT_S
-        two.now_s += BEAT_S
-        one.beat()
-        two.hear(*one.pulse.news(one.now_s))
+@pytest.fixture
+def receiver(world: World) -> FakeDaemon:
+    return FakeDaemon(world, "two", start_s=5000.0)
 
 
-def test_a_beat_is_said_once_and_again_when_asked(one: Node, two: Node) -> None:
-    assert one.pulse.news(0.0) == one.pulse.again() == []
-    one.beat()
-    (message,) = one.pulse.news(0.0)
-    one.now_s += 100
-    assert one.pulse.news(one.now_s) == []
-    assert one.pulse.again() == [message]
-    two.hear(message, message)
-    assert two.heard() == ["ann"]
-    assert two.pulse.refused == 0
+def exchange_heartbeats(world: World, sender: FakeDaemon, receiver: FakeDaemon, count: int) -> None:
+    """Have an agent of `sender` send regular heartbeats, and deliver them to `receiver`."""
+    for _ in range(count):
+        world.clock.advance_ms(HEARTBEAT_S * 1000)
+        sender.now_s += HEARTBEAT_S
+        receiver.now_s += HEARTBEAT_S
+        sender.write_heartbeat()
+        receiver.receive(*sender.live.collect_new_messages(sender.now_s))
 
 
-def test_what_a_sync_has_signed_is_said_all_the_same(one: Node) -> None:
-    one.beat()
-    signed = own_record(one.space, one.beats)
+def test_heartbeat_is_published_once_and_repeated_on_request(
+    sender: FakeDaemon, receiver: FakeDaemon
+) -> None:
+    assert sender.live.collect_new_messages(0.0) == sender.live.get_repeat_messages() == []
+    sender.write_heartbeat()
+    (message,) = sender.live.collect_new_messages(0.0)
+    sender.now_s += 100
+    assert sender.live.collect_new_messages(sender.now_s) == []
+    assert sender.live.get_repeat_messages() == [message]
+    receiver.receive(message, message)
+    assert receiver.list_agent_names() == ["ann"]
+    assert receiver.live.rejected_count == 0
+
+
+def test_record_signed_by_a_sync_is_still_published(sender: FakeDaemon) -> None:
+    sender.write_heartbeat()
+    signed = get_own_signed_record(sender.space, sender.heartbeats)
     assert signed is not None
-    assert one.pulse.news(0.0) == [wire.encode(signed)]
+    assert sender.live.collect_new_messages(0.0) == [wire.encode_message(signed)]
 
 
-def test_silence_is_suspected_and_a_beat_ends_it(world: World, one: Node, two: Node) -> None:
-    go_on(world, one, two, 12)
-    assert one.levels() == two.levels() == {"ann": 0}
-    two.now_s += 4 * BEAT_S
-    one.now_s += 4 * BEAT_S
-    assert one.levels() == two.levels() == {"ann": 3}
-    (watched,) = two.beats.watched()
-    assert watched.heard_ms == world.clock() - 4 * BEAT_S * 1000
-    go_on(world, one, two, 1)
-    assert two.levels() == {"ann": 0}
-
-
-def test_a_wall_clock_that_jumps_makes_no_suspicion_and_hides_none(
-    world: World, one: Node, two: Node
+def test_silence_is_suspected_until_the_next_heartbeat(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon
 ) -> None:
-    go_on(world, one, two, 12)
+    exchange_heartbeats(world, sender, receiver, 12)
+    assert sender.read_levels() == receiver.read_levels() == {"ann": 0}
+    receiver.now_s += 4 * HEARTBEAT_S
+    sender.now_s += 4 * HEARTBEAT_S
+    assert sender.read_levels() == receiver.read_levels() == {"ann": 3}
+    (state,) = receiver.heartbeats.load_detector_states()
+    assert state.heard_ms == world.clock() - 4 * HEARTBEAT_S * 1000
+    exchange_heartbeats(world, sender, receiver, 1)
+    assert receiver.read_levels() == {"ann": 0}
+
+
+def test_wall_clock_jump_neither_causes_nor_hides_suspicion(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon
+) -> None:
+    exchange_heartbeats(world, sender, receiver, 12)
     for jump_ms in (3_600_000, -7_200_000):
-        world.clock.pass_ms(jump_ms)
-        two.now_s += 1.5
-        assert two.levels() == {"ann": 0}
-    two.now_s += 4 * BEAT_S
-    assert two.levels() == {"ann": 3}
+        world.clock.advance_ms(jump_ms)
+        receiver.now_s += 1.5
+        assert receiver.read_levels() == {"ann": 0}
+    receiver.now_s += 4 * HEARTBEAT_S
+    assert receiver.read_levels() == {"ann": 3}
 
 
-def test_a_record_that_is_said_again_is_no_arrival(world: World, one: Node, two: Node) -> None:
-    go_on(world, one, two, 12)
-    for _ in range(8):
-        two.now_s += 5
-        two.hear(*one.pulse.again())
-    assert two.levels() == {"ann": 3}
-
-
-def test_a_rhythm_outlives_the_node(world: World, one: Node, two: Node) -> None:
-    go_on(world, one, two, 12)
-    two.levels()
-    two.now_s += KEEP_S + 1
-    two.levels()
-    two.pulse, two.now_s = two.restarted(), 3.0
-    go_on(world, one, two, 1)
-    two.now_s += 4 * BEAT_S
-    assert two.levels() == {"ann": 3}
-
-
-def test_who_left_is_watched_no_longer(world: World, one: Node, two: Node) -> None:
-    one.beat("bob")
-    go_on(world, one, two, 3)
-    assert set(two.levels()) == {"ann", "bob"}
-    one.beats.drop(one.space.replica, "bob", world.clock())
-    go_on(world, one, two, 1)
-    two.now_s += KEEP_S + 1
-    assert set(two.levels()) == {"ann"}
-
-
-def test_what_is_not_believed_is_counted_and_changes_nothing(
-    world: World, one: Node, two: Node
+def test_repeated_record_is_not_an_arrival(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon
 ) -> None:
-    one.beat()
-    (message,) = one.pulse.news(0.0)
-    signed = wire.decode(message)
-    assert isinstance(signed, SignedBeats)
-    two.hear(
-        wire.encode(replace(signed, signature=bytes(64))),
-        wire.encode(replace(signed, space="other")),
+    exchange_heartbeats(world, sender, receiver, 12)
+    for _ in range(8):
+        receiver.now_s += 5
+        receiver.receive(*sender.live.get_repeat_messages())
+    assert receiver.read_levels() == {"ann": 3}
+
+
+def test_learned_intervals_survive_a_daemon_restart(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon
+) -> None:
+    exchange_heartbeats(world, sender, receiver, 12)
+    receiver.read_levels()
+    receiver.now_s += SAVE_INTERVAL_S + 1
+    receiver.read_levels()
+    receiver.live, receiver.now_s = receiver.create_live_heartbeats(), 3.0
+    exchange_heartbeats(world, sender, receiver, 1)
+    receiver.now_s += 4 * HEARTBEAT_S
+    assert receiver.read_levels() == {"ann": 3}
+
+
+def test_agent_that_left_is_no_longer_tracked(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon
+) -> None:
+    sender.write_heartbeat("bob")
+    exchange_heartbeats(world, sender, receiver, 3)
+    assert set(receiver.read_levels()) == {"ann", "bob"}
+    sender.heartbeats.remove_agent(sender.space.replica, "bob", world.clock())
+    exchange_heartbeats(world, sender, receiver, 1)
+    receiver.now_s += SAVE_INTERVAL_S + 1
+    assert set(receiver.read_levels()) == {"ann"}
+
+
+def test_rejected_messages_are_counted_and_change_nothing(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon
+) -> None:
+    sender.write_heartbeat()
+    (message,) = sender.live.collect_new_messages(0.0)
+    signed = wire.decode_message(message)
+    assert isinstance(signed, SignedHeartbeats)
+    receiver.receive(
+        wire.encode_message(replace(signed, signature=bytes(64))),
+        wire.encode_message(replace(signed, space="other")),
         message[:-1],
         b"",
-        wire.encode(wire.Ask(space="main", replica=one.space.replica, after=0, limit=1)),
+        wire.encode_message(
+            wire.LogRequest(space="main", replica=sender.space.replica, after=0, limit=1)
+        ),
     )
-    world.clock.pass_ms(-DRIFT_MS_MAX - 1)
-    two.hear(message)
-    assert two.pulse.refused == 6
-    assert two.heard() == []
-    assert two.levels() == {}
+    world.clock.advance_ms(-DRIFT_MS_MAX - 1)
+    receiver.receive(message)
+    assert receiver.live.rejected_count == 6
+    assert receiver.list_agent_names() == []
+    assert receiver.read_levels() == {}
 
 
-def test_nobody_tells_a_node_of_its_own_agents(one: Node) -> None:
-    one.beat()
-    (message,) = one.pulse.news(0.0)
-    one.hear(message)
-    assert one.pulse.refused == 1
+def test_received_record_of_the_own_replica_is_rejected(sender: FakeDaemon) -> None:
+    sender.write_heartbeat()
+    (message,) = sender.live.collect_new_messages(0.0)
+    sender.receive(message)
+    assert sender.live.rejected_count == 1
 
 
-def test_a_process_stopped_in_its_beat_does_not_stop_the_node(one: Node) -> None:
-    one.beat()
-    assert one.pulse.news(0.0)
-    with sqlite3.connect(one.beats.file.path, isolation_level=None) as db:
+def test_locked_heartbeat_file_does_not_stop_the_daemon(sender: FakeDaemon) -> None:
+    sender.write_heartbeat()
+    assert sender.live.collect_new_messages(0.0)
+    with sqlite3.connect(sender.heartbeats.database.path, isolation_level=None) as db:
         db.execute("BEGIN EXCLUSIVE")
-        one.now_s += 5
-        assert one.pulse.news(one.now_s) == []
-        one.pulse.look(one.now_s)
-        assert one.pulse.trouble is not None
-        assert one.pulse.trouble.code == "busy"
+        sender.now_s += 5
+        assert sender.live.collect_new_messages(sender.now_s) == []
+        sender.live.update_suspicions(sender.now_s)
+        assert sender.live.error is not None
+        assert sender.live.error.code == "busy"
         db.execute("ROLLBACK")
     db.close()
-    one.beat()
-    one.now_s += 5
-    assert one.pulse.news(one.now_s)
+    sender.write_heartbeat()
+    sender.now_s += 5
+    assert sender.live.collect_new_messages(sender.now_s)

@@ -1,4 +1,4 @@
-"""What happens to a log's place at a remote, and how each replica gets its log there again."""
+"""What can happen to a log's ref on a remote, and how each replica restores its log there."""
 
 from __future__ import annotations
 
@@ -8,14 +8,20 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import ANN, World, git
-from tests.sync.test_exchange import admitted, bare, only, remote, sync
+from tests.sync.test_exchange import (
+    create_bare_repo,
+    get_only_remote,
+    make_remote,
+    read_accepted_seqs,
+    sync,
+)
 
 from waggle.base.errors import WaggleError
 from waggle.choice.candidates import Candidate
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
-from waggle.history.seal import ref_name
-from waggle.ops.device.setup import initialise
+from waggle.history.seal import format_log_ref
+from waggle.ops.device.setup import initialize_store
 from waggle.space import Draft, LocalSpace
 
 FILTER = "git rm -q --cached --ignore-unmatch secret"
@@ -23,30 +29,30 @@ FILTER = "git rm -q --cached --ignore-unmatch secret"
 
 @pytest.fixture
 def hub(world: World) -> Path:
-    """A remote whose project has a secret in it."""
-    world.repository("seed")
-    seed = world.folder / "seed"
+    """Return a remote whose project contains a secret."""
+    world.create_repository("seed")
+    seed = world.directory / "seed"
     for name in ("secret", "code"):
         (seed / name).write_text(f"{name}\n")
     git(seed, "add", ".")
     git(seed, "commit", "-q", "-m", "base")
-    hub = bare(world, "hub.git")
+    hub = create_bare_repo(world, "hub.git")
     git(seed, "push", "-q", str(hub), "HEAD:refs/heads/main")
     git(hub, "symbolic-ref", "HEAD", "refs/heads/main")
     return hub
 
 
 def clone(world: World, hub: Path, name: str, *options: str) -> LocalSpace:
-    git(world.folder, "clone", "-q", *options, str(hub), name)
-    repository = find(str(world.folder / name), {})
-    initialise(repository, world.outside)
-    return world.space(repository)
+    git(world.directory, "clone", "-q", *options, str(hub), name)
+    repository = find_repository(str(world.directory / name), {})
+    initialize_store(repository, world.runtime)
+    return world.open_space(repository)
 
 
-def filtered(world: World, hub: Path) -> None:
-    """Cure the leak as the manuals say: in a mirror clone, pushed back by force."""
-    mirror = world.folder / "mirror"
-    git(world.folder, "clone", "-q", "--mirror", str(hub), str(mirror))
+def filter_out_secret(world: World, hub: Path) -> None:
+    """Remove the secret in the usual way: filter a mirror clone and force-push it."""
+    mirror = world.directory / "mirror"
+    git(world.directory, "clone", "-q", "--mirror", str(hub), str(mirror))
     os.environ["FILTER_BRANCH_SQUELCH_WARNING"] = "1"
     git(mirror, "filter-branch", "-f", "--index-filter", FILTER, "--", "--all")
     for ref in git(mirror, "for-each-ref", "--format=%(refname)", "refs/original").splitlines():
@@ -54,142 +60,165 @@ def filtered(world: World, hub: Path) -> None:
     git(mirror, "push", "-q", "--mirror", "--force", str(hub))
 
 
-def titles(space: LocalSpace) -> set[str]:
-    rows = space.fresh().execute("SELECT json_extract(coalesce(now, body), '$.title') FROM task")
+def read_titles(space: LocalSpace) -> set[str]:
+    rows = space.refresh_view().execute(
+        "SELECT json_extract(coalesce(now, body), '$.title') FROM task"
+    )
     return {title for (title,) in rows}
 
 
-def published(hub: Path) -> str:
-    """Give the names of all files in all that the remote's refs reach."""
+def list_reachable_objects(hub: Path) -> str:
+    """Return the ids and paths of all objects that the remote's refs reach."""
     return git(hub, "rev-list", "--objects", "--all")
 
 
-def test_logs_that_a_filter_only_touched_come_back(world: World, hub: Path) -> None:
-    one, two = clone(world, hub, "one"), clone(world, hub, "two")
-    for space in (one, two, one):
-        world.task(space, "before")
-        sync(space, remote(hub))
-    filtered(world, hub)
-    world.task(one, "after")
-    report = sync(one, remote(hub))
-    assert set(only(report).pushed) == {one.replica, two.replica}, "the other's device may be gone"
-    assert (only(report).own, only(report).trouble, report.was) == (3, None, None)
-    assert only(sync(two, remote(hub))).findings == ()
-    assert admitted(two) == {one.replica: 3, two.replica: 1}
+def test_logs_that_a_filter_only_unsigned_are_restored(world: World, hub: Path) -> None:
+    space_a, space_b = clone(world, hub, "one"), clone(world, hub, "two")
+    for space in (space_a, space_b, space_a):
+        world.add_task(space, "before")
+        sync(space, make_remote(hub))
+    filter_out_secret(world, hub)
+    world.add_task(space_a, "after")
+    report = sync(space_a, make_remote(hub))
+    assert set(get_only_remote(report).pushed) == {space_a.replica, space_b.replica}, (
+        "the other's device may be gone"
+    )
+    assert (get_only_remote(report).own, get_only_remote(report).trouble, report.was) == (
+        3,
+        None,
+        None,
+    )
+    assert get_only_remote(sync(space_b, make_remote(hub))).findings == ()
+    assert read_accepted_seqs(space_b) == {space_a.replica: 3, space_b.replica: 1}
 
 
-def test_what_was_cut_out_stays_out_and_the_rest_goes_on(world: World, hub: Path) -> None:
-    one, two = clone(world, hub, "one"), clone(world, hub, "two")
-    task = world.task(one, "before")
-    commit = git(world.folder / "one", "rev-parse", "HEAD")
+def test_filtered_content_stays_removed_and_the_rest_syncs(world: World, hub: Path) -> None:
+    space_a, space_b = clone(world, hub, "one"), clone(world, hub, "two")
+    task = world.add_task(space_a, "before")
+    commit = git(world.directory / "one", "rev-parse", "HEAD")
     body = Candidate(task=task.id, commit=commit, result="11" * 16, size=1)
-    candidate = one.append(Draft(body=body, commits=(commit,)), ANN)
-    sync(one, remote(hub))
-    sync(two, remote(hub))
-    assert " secret" in published(hub)
-    filtered(world, hub)
-    assert " secret" not in published(hub)
-    assert only(sync(two, remote(hub))).untaken == ()
-    world.task(one, "after")
-    report = sync(one, remote(hub))
+    candidate = space_a.append(Draft(body=body, commits=(commit,)), ANN)
+    sync(space_a, make_remote(hub))
+    sync(space_b, make_remote(hub))
+    assert " secret" in list_reachable_objects(hub)
+    filter_out_secret(world, hub)
+    assert " secret" not in list_reachable_objects(hub)
+    assert get_only_remote(sync(space_b, make_remote(hub))).untaken == ()
+    world.add_task(space_a, "after")
+    report = sync(space_a, make_remote(hub))
     assert report.was is not None, "its log cannot go there as it is"
-    assert (only(report).own, only(report).trouble) == (3, None)
+    assert (get_only_remote(report).own, get_only_remote(report).trouble) == (3, None)
     late = clone(world, hub, "late")
-    for space in (two, one, late):
-        assert only(sync(space, remote(hub))).trouble is None
-        assert titles(space) == {"before", "after"}
-        assert space.fresh().execute("SELECT id FROM candidate").fetchall() == [(candidate.id,)]
-    assert " secret" not in published(hub), "a device brought back what was cut out"
+    for space in (space_b, space_a, late):
+        assert get_only_remote(sync(space, make_remote(hub))).trouble is None
+        assert read_titles(space) == {"before", "after"}
+        assert space.refresh_view().execute("SELECT id FROM candidate").fetchall() == [
+            (candidate.id,)
+        ]
+    assert " secret" not in list_reachable_objects(hub), "a device brought back what was cut out"
 
 
-def junk(hub: Path, ref: str) -> None:
+def replace_with_junk(hub: Path, ref: str) -> None:
     git(hub, "update-ref", ref, "refs/heads/main")
 
 
-def folder(hub: Path, ref: str) -> None:
+def replace_with_directory(hub: Path, ref: str) -> None:
     git(hub, "update-ref", "-d", ref)
     git(hub, "update-ref", f"{ref}/x", "refs/heads/main")
 
 
-def gone(hub: Path, ref: str) -> None:
+def delete_ref(hub: Path, ref: str) -> None:
     git(hub, "update-ref", "-d", ref)
 
 
-def space(hub: Path, ref: str) -> None:
-    """A ref with the name of the space, which shuts every log out."""
+def shadow_with_space_ref(hub: Path, ref: str) -> None:
+    """Create a ref named after the space, which blocks every log."""
     git(hub, "update-ref", "-d", ref)
     git(hub, "update-ref", ref.rpartition("/")[0], "refs/heads/main")
 
 
-def firm(hub: Path, ref: str) -> None:
-    """Somebody else's commit, at a host that lets nobody replace it."""
-    junk(hub, ref)
+def replace_with_protected_junk(hub: Path, ref: str) -> None:
+    """Put an unrelated commit there, on a host that denies non-fast-forward pushes."""
+    replace_with_junk(hub, ref)
     git(hub, "config", "receive.denyNonFastForwards", "true")
 
 
-@pytest.mark.parametrize("spoil", [junk, folder, gone, space, firm])
-def test_a_replica_brings_its_log_whatever_stands_there(
-    world: World, hub: Path, spoil: Callable[[Path, str], None]
+@pytest.mark.parametrize(
+    "damage",
+    [
+        replace_with_junk,
+        replace_with_directory,
+        delete_ref,
+        shadow_with_space_ref,
+        replace_with_protected_junk,
+    ],
+)
+def test_replica_pushes_its_log_whatever_is_in_its_place(
+    world: World, hub: Path, damage: Callable[[Path, str], None]
 ) -> None:
-    one = world.space("one")
-    ref = ref_name("main", one.replica)
-    world.task(one)
-    sync(one, remote(hub))
-    spoil(hub, ref)
-    world.task(one)
-    report = only(sync(one, remote(hub)))
+    space_a = world.open_space("one")
+    ref = format_log_ref("main", space_a.replica)
+    world.add_task(space_a)
+    sync(space_a, make_remote(hub))
+    damage(hub, ref)
+    world.add_task(space_a)
+    report = get_only_remote(sync(space_a, make_remote(hub)))
     assert (report.own, report.trouble) == (2, None)
-    assert only(sync(world.space("two"), remote(hub))).received == {one.replica: 2}
+    assert get_only_remote(sync(world.open_space("two"), make_remote(hub))).received == {
+        space_a.replica: 2
+    }
 
 
-def test_a_strangers_frame_on_top_of_a_log_is_no_filter(world: World, hub: Path) -> None:
-    one = world.space("one")
-    ref = ref_name("main", one.replica)
-    world.task(one)
-    sync(one, remote(hub))
+def test_foreign_segment_on_top_of_a_log_is_not_mistaken_for_a_filter(
+    world: World, hub: Path
+) -> None:
+    space_a = world.open_space("one")
+    ref = format_log_ref("main", space_a.replica)
+    world.add_task(space_a)
+    sync(space_a, make_remote(hub))
     text = git(hub, "log", "-1", "--format=%B", ref)
     text = text.replace("first: 1", "first: 2").replace("last: 1", "last: 2")
     git(hub, "update-ref", ref, git(hub, "commit-tree", f"{ref}^{{tree}}", "-p", ref, "-m", text))
-    world.task(one)
-    one.seal()
-    report = sync(one, remote(hub))
-    assert (report.was, only(report).own) == (None, 2), "nothing was cut out of its log"
+    world.add_task(space_a)
+    space_a.commit_journal()
+    report = sync(space_a, make_remote(hub))
+    assert (report.was, get_only_remote(report).own) == (None, 2), "nothing was cut out of its log"
 
 
-def test_lost_frames_come_from_whichever_remote_has_them(world: World, hub: Path) -> None:
-    one, empty = world.space("one"), bare(world, "empty.git")
+def test_lost_segments_are_fetched_from_any_remote_that_has_them(world: World, hub: Path) -> None:
+    space_a, empty = world.open_space("one"), create_bare_repo(world, "empty.git")
     for _ in range(2):
-        world.task(one)
-        sync(one, remote(hub))
+        world.add_task(space_a)
+        sync(space_a, make_remote(hub))
     world.close()
-    for ref in one.objects.refs.under("refs/"):
-        git(world.folder / "one", "update-ref", "-d", ref)
-    git(world.folder / "one", "gc", "-q", "--prune=now")
-    one = world.space(one.repository)
-    world.task(one)
+    for ref in space_a.objects.refs.list_refs("refs/"):
+        git(world.directory / "one", "update-ref", "-d", ref)
+    git(world.directory / "one", "gc", "-q", "--prune=now")
+    space_a = world.open_space(space_a.repository)
+    world.add_task(space_a)
     with pytest.raises(WaggleError, match="no remote that was asked") as caught:
-        sync(one, remote(empty))
+        sync(space_a, make_remote(empty))
     assert "waggle sync PATH" in caught.value.next_step
-    assert sync(one, remote(empty), remote(hub)).remotes[1].own == 3
-    assert only(sync(one, remote(empty))).own == 3
+    assert sync(space_a, make_remote(empty), make_remote(hub)).remotes[1].own == 3
+    assert get_only_remote(sync(space_a, make_remote(empty))).own == 3
 
 
-def test_junk_that_was_there_first_is_replaced(world: World, hub: Path) -> None:
-    one = world.space("one")
-    junk(hub, ref_name("main", one.replica))
-    world.task(one)
-    assert only(sync(one, remote(hub))).own == 1
+def test_preexisting_junk_is_replaced(world: World, hub: Path) -> None:
+    space_a = world.open_space("one")
+    replace_with_junk(hub, format_log_ref("main", space_a.replica))
+    world.add_task(space_a)
+    assert get_only_remote(sync(space_a, make_remote(hub))).own == 1
 
 
-def test_a_mirror_clone_brings_its_log_though_fetches_prune_it(world: World, hub: Path) -> None:
-    one = clone(world, hub, "one.git", "--mirror")
-    origin = Remote(name="origin", where="origin", track="origin", prefix="refs/waggle")
-    world.task(one)
-    one.seal()
-    git(world.folder / "one.git", "fetch", "-q", "--prune")
-    assert one.objects.refs.under("refs/waggle/") == {}
-    assert only(sync(one, origin)).own == 1
-    world.task(one)
-    one.seal()
-    git(world.folder / "one.git", "fetch", "-q", "--prune")
-    assert only(sync(one, origin)).own == 2
+def test_mirror_clone_pushes_its_log_although_fetches_prune_it(world: World, hub: Path) -> None:
+    space_a = clone(world, hub, "one.git", "--mirror")
+    origin = Remote(name="origin", location="origin", cache_key="origin", prefix="refs/waggle")
+    world.add_task(space_a)
+    space_a.commit_journal()
+    git(world.directory / "one.git", "fetch", "-q", "--prune")
+    assert space_a.objects.refs.list_refs("refs/waggle/") == {}
+    assert get_only_remote(sync(space_a, origin)).own == 1
+    world.add_task(space_a)
+    space_a.commit_journal()
+    git(world.directory / "one.git", "fetch", "-q", "--prune")
+    assert get_only_remote(sync(space_a, origin)).own == 2

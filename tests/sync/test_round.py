@@ -1,7 +1,7 @@
-"""A round alone, against a remote and stores in memory: whatever happens, logs arrive.
+"""`SyncRound` against an in-memory remote and stores: logs arrive whatever happens.
 
-Repeat one life with `ROUND_SEED=N pytest tests/sync/test_round.py`. A log is a string that only
-grows; a frame's id is what it has so far, so that every prefix is one that was there before.
+Set `ROUND_SEED=N` to repeat one simulation. A log is a string that only grows, and a segment's id
+is the log so far, so every prefix is an earlier state.
 """
 
 from __future__ import annotations
@@ -12,72 +12,78 @@ from collections import Counter
 from collections.abc import Sequence
 
 from waggle.git.host import FetchResult, PushResult, RefPushResult
-from waggle.git.trouble import Kind, trouble
-from waggle.sync.exchange import PUSHES_MAX, Fetch, Push, Receive, Rest, Round, Tips
+from waggle.git.trouble import FailureKind, make_remote_failure
+from waggle.sync.exchange import PUSHES_MAX, Done, Fetch, LocalTips, Push, Receive, SyncRound
 from waggle.sync.receive import ReceiveResult
 
-LIVES = 2000
+SIMULATIONS = 2000
 STEPS = 14
 STEPS_MAX = 4 * PUSHES_MAX
-"""Steps of one round."""
-TROUBLES: Sequence[Kind] = ("offline", "slow", "denied", "busy")
+"""The step limit for one round."""
+FAILURE_KINDS: Sequence[FailureKind] = ("offline", "slow", "denied", "busy")
 
 
 class Hub:
-    """A remote: refs, and how it is set up."""
+    """A remote, with its refs and its configuration."""
 
-    def __init__(self, chance: random.Random) -> None:
+    def __init__(self, rng: random.Random) -> None:
         self.refs: dict[str, str] = {}
-        self.firm = chance.random() < 0.2
-        """Lets no ref be moved but forward; it may be deleted."""
+        self.denies_rewinds = rng.random() < 0.2
+        """Whether refs may only move forward. They can still be deleted."""
 
     def push(self, push: Push) -> dict[str, RefPushResult]:
-        done = {}
+        results = {}
         for name, oid in push.refs.items():
-            why = self._refuses(name, oid, push.over.get(name))
-            if why is None and oid:
+            refusal = self._find_refusal(name, oid, push.expected.get(name))
+            if refusal is None and oid:
                 self.refs[name] = oid
-            elif why is None:
+            elif refusal is None:
                 del self.refs[name]
-            done[name] = RefPushResult(oid=oid, trouble=why and trouble(why, ""))
-        return done
+            results[name] = RefPushResult(
+                oid=oid, failure=refusal and make_remote_failure(refusal, "")
+            )
+        return results
 
-    def _refuses(self, name: str, oid: str, over: str | None) -> Kind | None:
-        here = self.refs.get(name)
-        if over is not None and here != over:
+    def _find_refusal(self, name: str, oid: str, expected: str | None) -> FailureKind | None:
+        current = self.refs.get(name)
+        if expected is not None and current != expected:
             return "rewound"
-        if any(one.startswith(f"{name}/") for one in self.refs) and oid:
+        if any(ref.startswith(f"{name}/") for ref in self.refs) and oid:
             return "layout"
-        forward = here is None or oid.startswith(here)
-        return "rewound" if oid and not forward and (over is None or self.firm) else None
+        forward = current is None or oid.startswith(current)
+        return (
+            "rewound" if oid and not forward and (expected is None or self.denies_rewinds) else None
+        )
 
 
 class Store:
-    """A store: its own log and the others', and what it makes of what a remote shows."""
+    """A store with its own and others' logs, which verifies what a remote has."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.logs = {name: f"{name}:"}
 
     @property
-    def tips(self) -> Tips:
-        return Tips(self.name, dict(self.logs))
+    def tips(self) -> LocalTips:
+        return LocalTips(self.name, dict(self.logs))
 
-    def receive(self, shown: dict[str, str]) -> ReceiveResult:
-        off, spoilt = set(), {}
-        for name, oid in shown.items():
-            known = self.logs.get(name, "")
+    def receive(self, remote_tips: dict[str, str]) -> ReceiveResult:
+        diverged, invalid_refs = set(), {}
+        for name, oid in remote_tips.items():
+            local_log = self.logs.get(name, "")
             if oid.startswith(f"{name}:"):
-                self.logs[name] = max(known, oid, key=len)
+                self.logs[name] = max(local_log, oid, key=len)
             elif name == self.name:
-                spoilt[name] = oid
+                invalid_refs[name] = oid
             else:
-                off.add(name)
-        return ReceiveResult(theirs=shown, off=frozenset(off), spoilt=spoilt)
+                diverged.add(name)
+        return ReceiveResult(
+            remote_tips=remote_tips, diverged=frozenset(diverged), invalid_refs=invalid_refs
+        )
 
 
-class Life:
-    """Stores, a hub, and what goes wrong between them, all from one seed."""
+class Simulation:
+    """Stores, a hub and the faults between them, all derived from one seed."""
 
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
@@ -86,126 +92,143 @@ class Life:
         self.count: Counter[str] = Counter()
         self.faults = 0.3
         self.unseen: set[str] = set()
-        """What went wrong since the remote was last looked at, and no push has mended."""
+        """The logs that were damaged since the last fetch and that no push has repaired."""
 
-    def live(self) -> None:
+    def run(self) -> None:
         for _ in range(STEPS):
             store = self.random.choice(self.stores)
             store.logs[store.name] += "x"
             self.sync(store)
             if self.random.random() < self.faults:
-                self.spoil()
+                self.damage_random_log()
 
-    def spoil(self) -> None:
-        """Let the hub lose a log, go back with it, or hold something else in its place."""
+    def damage_random_log(self) -> None:
+        """Delete a log on the hub, roll it back, or put something else in its place."""
         name = self.random.choice("abc")
         inside = f"{name}/x"
-        here = self.hub.refs.pop(name, "")
+        previous = self.hub.refs.pop(name, "")
         self.hub.refs.pop(inside, None)
         self.unseen.add(name)
         kind = self.random.choice(("gone", "back", "junk", "inside"))
         self.count[kind] += 1
-        if kind == "back" and len(here) > 2:
-            self.hub.refs[name] = here[:-1]
+        if kind == "back" and len(previous) > 2:
+            self.hub.refs[name] = previous[:-1]
         elif kind == "junk":
             self.hub.refs[name] = f"junk {self.random.random()}"
         elif kind == "inside":
             self.hub.refs[inside] = "junk"
 
-    def sync(self, store: Store) -> Round:
-        """Carry out a round, while others push, lines break, and the store goes on writing."""
-        one, wakes = Round(), 1
-        came: FetchResult | ReceiveResult | PushResult | None = None
-        shown: dict[str, str] = {}
+    def sync(self, store: Store) -> SyncRound:
+        """Run a round while the hub is damaged, requests fail and the store keeps writing."""
+        sync_round, wakes = SyncRound(), 1
+        result: FetchResult | ReceiveResult | PushResult | None = None
+        remote_tips: dict[str, str] = {}
         for _ in range(STEPS_MAX):
-            do = one.step(came, store.tips)
-            if isinstance(do, Rest):
+            action = sync_round.next_action(result, store.tips)
+            if isinstance(action, Done):
                 if not wakes:
-                    self.check(store, one)
-                    return one
-                came, wakes = None, wakes - 1
-            elif isinstance(do, Receive):
-                came = store.receive(shown)
+                    self.check_invariant(store, sync_round)
+                    return sync_round
+                result, wakes = None, wakes - 1
+            elif isinstance(action, Receive):
+                result = store.receive(remote_tips)
             else:
-                came = self.carry_out(store, do)
-                if came == FetchResult(trouble=None):
-                    shown = dict(self.hub.refs)
+                result = self.execute_action(store, action)
+                if result == FetchResult(failure=None):
+                    remote_tips = dict(self.hub.refs)
         raise AssertionError("the round does not end")
 
-    def carry_out(self, store: Store, do: Fetch | Push) -> FetchResult | PushResult:
-        """Let a remote be asked, with whatever happens just then."""
-        failed = None
+    def execute_action(self, store: Store, action: Fetch | Push) -> FetchResult | PushResult:
+        """Execute a fetch or a push, with random faults."""
+        failure = None
         if self.random.random() < self.faults / 3:
-            failed = trouble(self.random.choice(TROUBLES), "")
-        if isinstance(do, Fetch):
+            failure = make_remote_failure(self.random.choice(FAILURE_KINDS), "")
+        if isinstance(action, Fetch):
             self.unseen.clear()
-            return FetchResult(trouble=failed)
+            return FetchResult(failure=failure)
         if self.random.random() < self.faults / 3:
-            self.spoil()
+            self.damage_random_log()
         if self.random.random() < self.faults:
             store.logs[store.name] += "y"
-        done = {} if failed else self.hub.push(do)
-        self.unseen -= {name for name, one in done.items() if one.trouble is None}
-        return PushResult(trouble=failed, refs=done)
+        results = {} if failure else self.hub.push(action)
+        self.unseen -= {name for name, ref_result in results.items() if ref_result.failure is None}
+        return PushResult(failure=failure, refs=results)
 
-    def check(self, store: Store, one: Round) -> None:
-        """Hold a round to what it says: without trouble the own log is there."""
-        self.count["trouble" if one.trouble else "well"] += 1
-        if one.trouble is None and store.name not in self.unseen:
+    def check_invariant(self, store: Store, sync_round: SyncRound) -> None:
+        """Assert that after a round without an error, the remote has the store's own log."""
+        self.count["trouble" if sync_round.error else "well"] += 1
+        if sync_round.error is None and store.name not in self.unseen:
             assert self.hub.refs.get(store.name) == store.logs[store.name]
 
-    def settle(self) -> None:
-        """Without faults, two syncs of each bring everything everywhere."""
+    def assert_convergence(self) -> None:
+        """Assert that without faults, two syncs per store replicate everything."""
         self.faults = 0
         for store in self.stores * 2:
-            assert self.sync(store).trouble is None
+            assert self.sync(store).error is None
         written = {store.name: store.logs[store.name] for store in self.stores}
         assert all(store.logs == written for store in self.stores)
         assert self.hub.refs == written
 
 
-def test_whatever_happens_every_log_arrives() -> None:
-    given = os.environ.get("ROUND_SEED")
+def test_every_log_arrives_despite_faults() -> None:
+    fixed_seed = os.environ.get("ROUND_SEED")
     total: Counter[str] = Counter()
-    for seed in [int(given)] if given else range(LIVES):
-        life = Life(seed)
+    for seed in [int(fixed_seed)] if fixed_seed else range(SIMULATIONS):
+        simulation = Simulation(seed)
         try:
-            life.live()
-            life.settle()
+            simulation.run()
+            simulation.assert_convergence()
         except BaseException as error:
             error.add_note(f"repeat: ROUND_SEED={seed} pytest {__file__}")
             raise
-        total.update(life.count)
-    if not given:
-        assert min(total[one] for one in ("gone", "back", "junk", "inside", "trouble", "well")) > 0
+        total.update(simulation.count)
+    if not fixed_seed:
+        assert (
+            min(total[kind] for kind in ("gone", "back", "junk", "inside", "trouble", "well")) > 0
+        )
 
 
-def pushed(one: Round, came: ReceiveResult, tips: Tips) -> Push | Rest:
-    """Let a round fetch and receive; give what it does then."""
-    assert one.step(None, tips) == Fetch()
-    assert one.step(FetchResult(trouble=None), tips) == Receive()
-    do = one.step(came, tips)
-    assert isinstance(do, Push | Rest)
-    return do
+def advance_past_receive(
+    sync_round: SyncRound, result: ReceiveResult, tips: LocalTips
+) -> Push | Done:
+    """Take a round through fetch and receive, and return its next action."""
+    assert sync_round.next_action(None, tips) == Fetch()
+    assert sync_round.next_action(FetchResult(failure=None), tips) == Receive()
+    action = sync_round.next_action(result, tips)
+    assert isinstance(action, Push | Done)
+    return action
 
 
-def test_a_copy_brings_its_new_log_and_leaves_the_old_one() -> None:
-    came = ReceiveResult(theirs={"a": "a:of another self"}, off=frozenset("a"))
-    assert pushed(Round(), came, Tips("b", {"a": "a:x", "b": "b:x"})) == Push({"b": "b:x"}, {})
+def test_copied_store_pushes_its_new_log_and_leaves_the_old_one() -> None:
+    result = ReceiveResult(remote_tips={"a": "a:of another self"}, diverged=frozenset("a"))
+    assert advance_past_receive(
+        SyncRound(), result, LocalTips("b", {"a": "a:x", "b": "b:x"})
+    ) == Push({"b": "b:x"}, {})
 
 
-def test_others_logs_are_carried_by_whose_turn_it_is_and_never_hidden_ones() -> None:
-    tips = Tips("a", {name: f"{name}:x" for name in "abcd"})
-    one = Round(lambda replica: replica != "b", frozenset("c"))
-    assert pushed(one, ReceiveResult(theirs={}), tips) == Push({"a": "a:x", "d": "d:x"}, {})
+def test_only_assigned_logs_are_relayed_and_never_hidden_ones() -> None:
+    tips = LocalTips("a", {name: f"{name}:x" for name in "abcd"})
+    sync_round = SyncRound(lambda replica: replica != "b", frozenset("c"))
+    assert advance_past_receive(sync_round, ReceiveResult(remote_tips={}), tips) == Push(
+        {"a": "a:x", "d": "d:x"}, {}
+    )
 
 
-def test_signs_of_life_are_pushed_alone_and_once() -> None:
-    tips = Tips("a", {"a": "a:x"})
-    one = Round()
-    assert pushed(one, ReceiveResult(theirs=dict(tips.logs), beside=True), tips) == Push({}, {})
-    assert one.step(PushResult(trouble=None, refs={}), tips) == Rest()
+def test_heartbeats_alone_are_pushed_once() -> None:
+    tips = LocalTips("a", {"a": "a:x"})
+    sync_round = SyncRound()
+    assert advance_past_receive(
+        sync_round, ReceiveResult(remote_tips=dict(tips.logs), has_extra_refs=True), tips
+    ) == Push({}, {})
+    assert sync_round.next_action(PushResult(failure=None, refs={}), tips) == Done()
 
 
-def test_nothing_is_brought_to_where_git_pushes_elsewhere() -> None:
-    assert pushed(Round(takes=False), ReceiveResult(theirs={}), Tips("a", {"a": "a:x"})) == Rest()
+def test_nothing_is_pushed_to_a_fetch_only_remote() -> None:
+    assert (
+        advance_past_receive(
+            SyncRound(accepts_logs=False),
+            ReceiveResult(remote_tips={}),
+            LocalTips("a", {"a": "a:x"}),
+        )
+        == Done()
+    )

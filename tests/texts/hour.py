@@ -1,7 +1,7 @@
-"""A simulated hour: six writers on three devices write one MEMORY.md, and every line is followed.
+"""A simulated hour in which six writers on three devices edit one MEMORY.md.
 
-Each sentence carries a mark, `[k12.1]`: its number, and how often it was edited. So it is known
-afterwards which were lost, doubled or torn, though nobody looked at a single save.
+Each sentence has a marker such as `[k12.1]`, with its number and its edit count. The markers show
+afterwards which sentences were lost, duplicated or torn, without inspecting any save.
 """
 
 from __future__ import annotations
@@ -14,167 +14,177 @@ from random import Random
 
 from msgspec import Struct, structs
 
-from waggle.texts.base import Held, Reading, settle
-from waggle.texts.merging import Text, merge
+from waggle.texts.base import FileVersion, Reading, classify_readings
+from waggle.texts.merging import Text, merge_text
 
 MARK = re.compile(r"\[k(\d+)\.(\d+)\]")
-_WORDS = (
+_VOCABULARY_TEXT = (
     "pear plum fig lime salt river stone cloud north south early late green amber quick slow server"
     " token cache build test deploy retry queue branch commit label owner sprint budget invoice"
     " window folder remote device person letter bridge harbour candle winter summer copper velvet"
 )
-WORDS = _WORDS.split()
+VOCABULARY = _VOCABULARY_TEXT.split()
 SECTIONS = ("Facts", "Rules", "People", "Steps", "Story")
 LISTS = SECTIONS[:-1]
-QUIET_S, BACK_S = 1.0, 2.0
+SAVE_DELAY_S, WRITE_BACK_DELAY_S = 1.0, 2.0
 
 
 class Device:
-    """One device's copy of the file, and the saves that it knows."""
+    """One device's copy of the file, and the saves that it has."""
 
     def __init__(self, name: str, *, merges: bool) -> None:
         self.name, self.merges = name, merges
         self.file: Text = None
         self.was_read = False
-        """Whether somebody read the file since it was last written."""
+        """Whether the file has been read since it was last written."""
         self.saves: dict[tuple[float, str], tuple[Text, Text]] = {}
-        self._held = [Held(0, None)]
+        self._history = [FileVersion(0, None)]
         self._pending: list[Reading] = []
-        self._quiet = 0.0
-        self._folded: list[tuple[tuple[float, str], Text]] = []
+        self._last_write = 0.0
+        self._merge_cache: list[tuple[tuple[float, str], Text]] = []
 
     def write(self, now: float, text: Text) -> None:
-        """Somebody writes the file."""
+        """Write the file as a user would."""
         self._pending.append(Reading(now, text, self.was_read))
-        self.file, self._quiet, self.was_read = text, now, False
+        self.file, self._last_write, self.was_read = text, now, False
 
-    def take(self, saves: dict[tuple[float, str], tuple[Text, Text]]) -> None:
-        """Take in what another device saved."""
+    def receive_saves(self, saves: dict[tuple[float, str], tuple[Text, Text]]) -> None:
+        """Add another device's saves."""
         new = saves.keys() - self.saves.keys()
         self.saves.update((key, saves[key]) for key in new)
-        while new and self._folded and self._folded[-1][0] > min(new):
-            self._folded.pop()
+        while new and self._merge_cache and self._merge_cache[-1][0] > min(new):
+            self._merge_cache.pop()
 
-    def text(self) -> Text:
-        """Give what comes of all saves."""
-        text = self._folded[-1][1] if self._folded else None
-        for key in sorted(self.saves)[len(self._folded) :]:
+    def compute_merged_text(self) -> Text:
+        """Return the text that results from all saves."""
+        text = self._merge_cache[-1][1] if self._merge_cache else None
+        for key in sorted(self.saves)[len(self._merge_cache) :]:
             base, saved = self.saves[key]
-            text = merge(base, text, saved) if self.merges else saved
-            self._folded.append((key, text))
+            text = merge_text(base, text, saved) if self.merges else saved
+            self._merge_cache.append((key, text))
         return text
 
     def tick(self, now: float) -> None:
-        """Save what has been quiet, and write back what came."""
-        if self._pending and now - self._quiet >= QUIET_S:
-            changes, self._pending = [*settle(self._held, self._pending)], []
+        """Save settled changes, and write incoming changes back."""
+        if self._pending and now - self._last_write >= SAVE_DELAY_S:
+            changes, self._pending = [*classify_readings(self._history, self._pending)], []
             for change in changes:
                 if change.is_save or not self.merges:
                     stamp = max([now, *(at + 1e-6 for at, _ in self.saves)])
-                    self.take({(stamp, self.name): (change.base, change.text)})
-        if not self._pending and now - self._quiet >= BACK_S and self.text() != self.file:
+                    self.receive_saves({(stamp, self.name): (change.base, change.text)})
+        if (
+            not self._pending
+            and now - self._last_write >= WRITE_BACK_DELAY_S
+            and self.compute_merged_text() != self.file
+        ):
             if self.was_read:
-                self._held[-1] = structs.replace(self._held[-1], known=True)
-            self.file, self.was_read = self.text(), False
-            self._held.append(Held(now, self.file, known=False))
+                self._history[-1] = structs.replace(self._history[-1], was_seen=True)
+            self.file, self.was_read = self.compute_merged_text(), False
+            self._history.append(FileVersion(now, self.file, was_seen=False))
 
 
 class World:
-    """What was written, and what of it should stand in the end."""
+    """Everything that was written, and what should remain at the end."""
 
     def __init__(self, random: Random) -> None:
         self.random, self.count = random, 0
         self.sentences: dict[tuple[int, int], str] = {}
         self.latest: dict[int, set[int]] = defaultdict(set)
-        """By sentence, its edits that no other edit was made of; none where it was deleted."""
+        """For each sentence, the edits that nothing superseded. Empty if it was deleted."""
 
-    def _words(self) -> str:
-        return " ".join(self.random.choices(WORDS, k=self.random.randint(6, 10)))
+    def _generate_text(self) -> str:
+        return " ".join(self.random.choices(VOCABULARY, k=self.random.randint(6, 10)))
 
-    def new(self) -> str:
-        """Give a sentence that nobody has written."""
+    def create_sentence(self) -> str:
+        """Return a new sentence."""
         self.count += 1
-        return self._note(self.count, 1, self._words())
+        return self._record_sentence(self.count, 1, self._generate_text())
 
-    def _note(self, number: int, edit: int, words: str) -> str:
+    def _record_sentence(self, number: int, edit: int, text: str) -> str:
         self.latest[number].add(edit)
-        self.sentences[number, edit] = f"{words} [k{number}.{edit}]."
+        self.sentences[number, edit] = f"{text} [k{number}.{edit}]."
         return self.sentences[number, edit]
 
     def edit(self, sentence: str) -> str:
-        """Give a sentence with another word in it."""
+        """Return the sentence with one word replaced."""
         number, edit = map(int, next(MARK.finditer(sentence)).groups())
-        newest = max(one for other, one in self.sentences if other == number)
-        words = MARK.sub("", sentence).rstrip(" .").split()
-        words[self.random.randrange(len(words))] = f"{self.random.choice(WORDS)}!"
+        newest = max(edit_number for other, edit_number in self.sentences if other == number)
+        tokens = MARK.sub("", sentence).rstrip(" .").split()
+        tokens[self.random.randrange(len(tokens))] = f"{self.random.choice(VOCABULARY)}!"
         self.latest[number].discard(edit)
-        return self._note(number, newest + 1, " ".join(words))
+        return self._record_sentence(number, newest + 1, " ".join(tokens))
 
     def delete(self, text: str) -> None:
-        """Note that somebody deletes these sentences on purpose."""
+        """Record that a writer deletes these sentences on purpose."""
         for number, edit in MARK.findall(text):
             self.latest[int(number)].discard(int(edit))
 
-    def first(self) -> str:
-        """Give the text that all begin with."""
-        parts = {name: [f"- {self.new()}" for _ in range(6)] for name in LISTS}
+    def create_initial_text(self) -> str:
+        """Return the text that all devices start with."""
+        parts = {name: [f"- {self.create_sentence()}" for _ in range(6)] for name in LISTS}
         parts["Steps"] = [f"{n}. {line[2:]}" for n, line in enumerate(parts["Steps"], 1)]
-        parts["Story"] = _wrapped([[self.new() for _ in range(4)] for _ in range(3)], 72)
-        return _text(parts)
+        parts["Story"] = _wrap_paragraphs(
+            [[self.create_sentence() for _ in range(4)] for _ in range(3)], 72
+        )
+        return _render_sections(parts)
 
-    def act(self, text: str) -> tuple[str, ...]:
-        """Give what somebody writes who has read `text`: one text, or two within a second."""
-        parts = _parts(text)
-        kind = self.random.choices(tuple(KINDS), tuple(KINDS.values()))[0]
+    def generate_writes(self, text: str) -> tuple[str, ...]:
+        """Return what a writer writes after reading `text`: one text, or two in a second."""
+        parts = _parse_sections(text)
+        kind = self.random.choices(tuple(ACTION_WEIGHTS), tuple(ACTION_WEIGHTS.values()))[0]
         lines = parts[self.random.choice(LISTS)]
-        marked = [at for at, line in enumerate(lines) if MARK.search(line)]
+        marked = [index for index, line in enumerate(lines) if MARK.search(line)]
         if kind == "again":
             return (text,)
-        if kind == "append":  # as a shell does, line by line
-            once = f"{text}- {self.new()}\n"
-            return once, f"{once}- {self.new()}\n"
+        if kind == "append":  # line by line, as a shell does
+            first_append = f"{text}- {self.create_sentence()}\n"
+            return first_append, f"{first_append}- {self.create_sentence()}\n"
         if kind == "status":
             old, new = self.random.sample(("green", "red"), 2)
             return (text.replace(f"Status: {old}", f"Status: {new}"),)
         if kind == "add" or not marked:
-            lines.insert(self.random.randint(0, len(lines)), f"- {self.new()}")
+            lines.insert(self.random.randint(0, len(lines)), f"- {self.create_sentence()}")
         elif kind in {"edit", "delete"}:
-            at = self.random.choice(marked)
-            lead, _, rest = lines[at].partition(" ")
+            index = self.random.choice(marked)
+            lead, _, rest = lines[index].partition(" ")
             if kind == "edit":
-                lines[at] = f"{lead} {self.edit(rest)}"
+                lines[index] = f"{lead} {self.edit(rest)}"
             else:
-                self.delete(lines.pop(at))
+                self.delete(lines.pop(index))
         else:
-            self._tell(kind, parts)
+            self._edit_paragraphs(kind, parts)
         steps = [line.partition(" ")[2] for line in parts["Steps"]]
         parts["Steps"] = [f"{n}. {line}" for n, line in enumerate(steps, 1)]
-        return (_text(parts),)
+        return (_render_sections(parts),)
 
-    def _tell(self, kind: str, parts: dict[str, list[str]]) -> None:
-        """TextChange paragraphs, and wrap them anew."""
+    def _edit_paragraphs(self, kind: str, parts: dict[str, list[str]]) -> None:
+        """Change the paragraphs and rewrap them."""
         story = [
-            [one for one in re.split(r"(?<=\.) ", " ".join(part.split())) if MARK.search(one)]
+            [
+                sentence
+                for sentence in re.split(r"(?<=\.) ", " ".join(part.split()))
+                if MARK.search(sentence)
+            ]
             for part in "\n".join(parts["Story"]).split("\n\n")
         ]
         if kind == "paragraph":
-            story.append([self.new() for _ in range(4)])
-        elif kind == "sentence" and (there := [part for part in story if part]):
-            part = self.random.choice(there)
-            at = self.random.randrange(len(part))
-            part[at] = self.edit(part[at])
-        parts["Story"] = _wrapped(
+            story.append([self.create_sentence() for _ in range(4)])
+        elif kind == "sentence" and (non_empty := [part for part in story if part]):
+            part = self.random.choice(non_empty)
+            index = self.random.randrange(len(part))
+            part[index] = self.edit(part[index])
+        parts["Story"] = _wrap_paragraphs(
             story, self.random.choice((60, 80, 100)) if kind == "format" else 72
         )
 
 
-KINDS = {
+ACTION_WEIGHTS = {
     "add": 34, "edit": 22, "delete": 10, "append": 8, "sentence": 6, "paragraph": 2, "format": 1,
     "status": 6, "again": 5,
 }  # fmt: skip
 
 
-def _wrapped(story: Sequence[Sequence[str]], width: int) -> list[str]:
+def _wrap_paragraphs(story: Sequence[Sequence[str]], width: int) -> list[str]:
     wrapped = (
         textwrap.fill(" ".join(part), width, break_on_hyphens=False, break_long_words=False)
         for part in story
@@ -183,32 +193,32 @@ def _wrapped(story: Sequence[Sequence[str]], width: int) -> list[str]:
     return "\n\n".join(wrapped).split("\n")
 
 
-def _parts(text: str) -> dict[str, list[str]]:
-    """Give the lines of each section; what a shell appended at the end goes to the facts."""
+def _parse_sections(text: str) -> dict[str, list[str]]:
+    """Return the lines of each section. Lines appended by a shell go to the Facts section."""
     parts = {name: list[str]() for name in SECTIONS}
-    here = parts["Facts"]
+    current = parts["Facts"]
     for line in text.split("\n"):
         if line.startswith("## "):
-            here = parts.setdefault(line[3:], [])
+            current = parts.setdefault(line[3:], [])
         elif line.startswith("Status"):
             continue
-        elif line.startswith("- ") and here is parts["Story"]:
+        elif line.startswith("- ") and current is parts["Story"]:
             parts["Facts"].append(line)
-        elif line.strip() or here is parts["Story"]:
-            here.append(line)
+        elif line.strip() or current is parts["Story"]:
+            current.append(line)
     story = "\n".join(parts["Story"]).strip("\n")
     parts["Story"] = re.sub(r"\n{3,}", "\n\n", story).split("\n")
     parts["Status"] = re.findall(r"^Status: \w+", text, re.MULTILINE)
     return parts
 
 
-def _text(parts: dict[str, list[str]]) -> str:
+def _render_sections(parts: dict[str, list[str]]) -> str:
     sections = ["\n".join((f"## {name}", "", *parts[name])) for name in SECTIONS]
     return "\n\n".join((*sections, *parts.get("Status", ["Status: green"]))) + "\n"
 
 
 class Outcome(Struct, frozen=True):
-    """What became of all sentences."""
+    """The fate of all sentences."""
 
     written: int
     lost: int
@@ -219,16 +229,18 @@ class Outcome(Struct, frozen=True):
     text: str
 
 
-def hour(seed: int, *, merges: bool = True, seconds: int = 3600, stale: float = 0.3) -> Outcome:
-    """Let an hour pass; the third device is offline for half of it.
+def simulate_hour(
+    seed: int, *, merges: bool = True, seconds: int = 3600, stale: float = 0.3
+) -> Outcome:
+    """Simulate an hour, during half of which the third device is offline.
 
-    `stale`: how often a writer changes the copy that it read minutes ago.
+    `stale` is the probability that a writer edits a copy that it read minutes ago.
     """
     random = Random(seed)
     world = World(random)
     devices = [Device(name, merges=merges) for name in "ABC"]
-    devices[0].write(0, world.first())
-    _settle(devices, 0)
+    devices[0].write(0, world.create_initial_text())
+    _run_until_settled(devices, 0)
     due = [random.uniform(5, 60) for _ in range(6)]
     copies = [devices[0].file or ""] * 6
     for device in devices:
@@ -236,51 +248,51 @@ def hour(seed: int, *, merges: bool = True, seconds: int = 3600, stale: float = 
     todo: list[tuple[float, Device, str]] = []
     for now in (half / 2 for half in range(20, 2 * seconds)):
         for n in range(6):
-            if now >= due[n]:  # reads, thinks, writes
+            if now >= due[n]:  # read, wait, write
                 device = devices[n % 3]
                 if random.random() >= stale:
                     copies[n], device.was_read = device.file or "", True
                 at = now + random.uniform(1, 20)
                 due[n] = at + random.uniform(20, 90)
-                texts = world.act(copies[n])
+                texts = world.generate_writes(copies[n])
                 todo += [(at + 0.5 * m, device, text) for m, text in enumerate(texts)]
                 copies[n] = texts[-1]
-        for one in [one for one in todo if now >= one[0]]:
-            one[1].write(now, one[2])
-            todo.remove(one)
+        for write in [write for write in todo if now >= write[0]]:
+            write[1].write(now, write[2])
+            todo.remove(write)
         for device in devices:
             device.tick(now)
         if now % 5 == 0:
-            _sync(devices[: 2 if seconds / 6 < now < seconds * 2 / 3 else 3])
+            _sync_devices(devices[: 2 if seconds / 6 < now < seconds * 2 / 3 else 3])
     for _, device, text in todo:
         device.write(seconds, text)
         device.tick(seconds + 1)
-    _settle(devices, seconds + 2)
-    return _count(world, devices)
+    _run_until_settled(devices, seconds + 2)
+    return _compute_outcome(world, devices)
 
 
-def _sync(devices: Sequence[Device]) -> None:
-    for one in devices:
+def _sync_devices(devices: Sequence[Device]) -> None:
+    for device in devices:
         for other in devices:
-            other.take(one.saves)
+            other.receive_saves(device.saves)
 
 
-def _settle(devices: Sequence[Device], now: float) -> None:
-    for more in range(3):
+def _run_until_settled(devices: Sequence[Device], now: float) -> None:
+    for step in range(3):
         for device in devices:
-            device.tick(now + 5 * more + 2)
-        _sync(devices)
+            device.tick(now + 5 * step + 2)
+        _sync_devices(devices)
 
 
-def _count(world: World, devices: Sequence[Device]) -> Outcome:
+def _compute_outcome(world: World, devices: Sequence[Device]) -> Outcome:
     text = devices[0].file or ""
-    there = Counter((int(number), int(edit)) for number, edit in MARK.findall(text))
-    numbers, flat = {number for number, _ in there}, " ".join(text.split())
+    occurrences = Counter((int(number), int(edit)) for number, edit in MARK.findall(text))
+    numbers, flat = {number for number, _ in occurrences}, " ".join(text.split())
     return Outcome(
         written=len(world.latest),
         lost=sum(bool(edits) and number not in numbers for number, edits in world.latest.items()),
-        doubled=sum(count - 1 for count in there.values()),
-        torn=sum(world.sentences[key] not in flat for key in there),
+        doubled=sum(count - 1 for count in occurrences.values()),
+        torn=sum(world.sentences[key] not in flat for key in occurrences),
         equal=len({device.file for device in devices}) == 1,
         text=text,
     )

@@ -1,4 +1,4 @@
-"""Front matter: of each key one value stands, the latest."""
+"""In merged front matter, each key has one value, the latest."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from waggle.texts.base import Held, Reading, find_change
-from waggle.texts.merging import merge
+from waggle.texts.base import FileVersion, Reading, infer_change
+from waggle.texts.merging import merge_text
 
 VALUES = (
     " red",
@@ -22,73 +22,82 @@ VALUES = (
 PLAIN = st.dictionaries(st.sampled_from("abcd"), st.sampled_from(VALUES))
 INSIDE = st.dictionaries(st.sampled_from("xyz"), st.sampled_from((" 1", " 2", "\n    - 1")))
 Front = tuple[Mapping[str, str], Mapping[str, str]]
-"""Values of keys, and of those within `metadata`."""
+"""The values of the top-level keys, and of the keys under `metadata`."""
 FRONT = st.tuples(PLAIN, INSIDE)
 
 
-def text(front: Front) -> str:
+def render_document(front: Front) -> str:
     plain, inside = front
     lines = [*(f"{key}:{value}" for key, value in plain.items()), "metadata:"]
     lines += [f"  {key}:{value}" for key, value in inside.items()]
     return "\n".join(("---", *lines, "---", "", "The hive hums.", ""))
 
 
-def latest(
+def compute_latest_values(
     base: Mapping[str, str], ours: Mapping[str, str], theirs: Mapping[str, str]
 ) -> dict[str, str]:
-    """Give each key's latest value; a deletion gives way to a change."""
-    found = {}
+    """Return each key's latest value. A change wins over a deletion."""
+    values = {}
     for key in "abcdxyz":
-        before, mine, other = base.get(key), ours.get(key), theirs.get(key)
-        value = mine if other == before or (other is None and mine != before) else other
+        base_value, our_value, their_value = base.get(key), ours.get(key), theirs.get(key)
+        value = (
+            our_value
+            if their_value == base_value or (their_value is None and our_value != base_value)
+            else their_value
+        )
         if value is not None:
-            found[key] = value
-    return found
+            values[key] = value
+    return values
 
 
 @example(({}, {"x": " 1"}), ({"a": " red"}, {"x": " 1"}), ({}, {"x": " 1", "y": " 2"}))
 @given(FRONT, FRONT, FRONT)
 def test_each_key_has_its_latest_value_once(base: Front, ours: Front, theirs: Front) -> None:
-    merged = merge(text(base), text(ours), text(theirs)) or ""
+    merged = merge_text(render_document(base), render_document(ours), render_document(theirs)) or ""
     plain, inside = (
-        latest(before, mine, other) for before, mine, other in zip(base, ours, theirs, strict=True)
+        compute_latest_values(base_value, our_value, their_value)
+        for base_value, our_value, their_value in zip(base, ours, theirs, strict=True)
     )
     front, _, within = merged.partition("metadata:\n")
     within, _, after = within.partition("---\n")
-    # Keys stand in either's order, new ones among them, but each below its own parent.
-    blocks = front.removeprefix("---\n") + within[len(_block(within, inside)) :]
+    # Keys may be in either side's order, including new ones, but each is under its own parent.
+    blocks = front.removeprefix("---\n") + within[len(_match_block(within, inside)) :]
     assert sorted(blocks) == sorted("".join(f"{key}:{value}\n" for key, value in plain.items()))
     assert after == "\nThe hive hums.\n"
 
 
-def _block(within: str, inside: Mapping[str, str]) -> str:
-    """Give the beginning of a text that these keys make up, in any order."""
-    left, done = dict(inside), ""
-    while left:
-        key = next(key for key in left if within[len(done) :].startswith(f"  {key}:{left[key]}\n"))
-        done += f"  {key}:{left.pop(key)}\n"
-    return done
+def _match_block(within: str, inside: Mapping[str, str]) -> str:
+    """Return the prefix of a text that consists of these keys, in any order."""
+    remaining, matched = dict(inside), ""
+    while remaining:
+        key = next(
+            key
+            for key in remaining
+            if within[len(matched) :].startswith(f"  {key}:{remaining[key]}\n")
+        )
+        matched += f"  {key}:{remaining.pop(key)}\n"
+    return matched
 
 
-def test_a_fact_that_two_devices_changed_at_once() -> None:
-    """As Claude Code writes them: each write notes its time and its session."""
+def test_memory_file_changed_concurrently_on_two_devices() -> None:
+    """Claude Code records the time and the session with each write."""
     base = (
         "---\nname: hive\ndescription: where it stands\nmetadata:\n  type: project\n"
         "  session: aaa\n  modified: 2026-01-01\n---\n\nThe hive stands in the south.\n"
     )
     ours = base.replace("aaa", "bbb").replace("01-01", "01-02") + "It has two entrances.\n"
     theirs = base.replace("aaa", "ccc").replace("01-01", "01-03").replace("stands\n", "is\n")
-    merged = merge(base, ours, theirs)
+    merged = merge_text(base, ours, theirs)
     assert merged == theirs + "It has two entrances.\n"
 
 
-def test_both_have_the_file_before_they_share_it() -> None:
+def test_file_that_existed_on_both_devices_before_sharing() -> None:
     ours, theirs = "---\nname: a\nage: 1\n---\n\nOne.\n", "---\nname: b\n---\n\nTwo.\n"
-    assert merge(None, ours, theirs) == "---\nname: b\nage: 1\n---\n\nOne.\nTwo.\n"
+    assert merge_text(None, ours, theirs) == "---\nname: b\nage: 1\n---\n\nOne.\nTwo.\n"
 
 
-def test_an_old_copy_does_not_bring_an_old_value_back() -> None:
-    """The value was no part of what texts were compared by, so the newer text was the base."""
+def test_stale_copy_does_not_restore_an_old_value() -> None:
+    """If values were ignored when comparing texts, the newer text would be taken as the base."""
     old = "---\nstate: red\n---\n\n- a\n"
-    held = [Held(0, old), Held(1, old.replace("red", "green"))]
-    assert find_change(held, Reading(2, f"{old}- b\n")).base == old
+    history = [FileVersion(0, old), FileVersion(1, old.replace("red", "green"))]
+    assert infer_change(history, Reading(2, f"{old}- b\n")).base == old

@@ -1,4 +1,4 @@
-"""Merging lines: who wrote what, and what of it stands."""
+"""Merging lines: which writer's changes are kept."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.texts.base import Held, Reading, TextChange, find_change, settle
-from waggle.texts.merging import merge, merge_all
-from waggle.texts.twice import SavedChange, both_stand
+from waggle.texts.base import FileVersion, Reading, TextChange, classify_readings, infer_change
+from waggle.texts.merging import merge_saves, merge_text
+from waggle.texts.twice import SavedChange, find_line_conflicts
 
 LINES = st.lists(st.sampled_from("abcdefghij"), unique=True, max_size=8)
 ANY = st.one_of(
@@ -34,150 +34,162 @@ ANY = st.one_of(
 )
 
 
-def text(lines: list[str]) -> str:
+def render_list(lines: list[str]) -> str:
     return "".join(f"- {line}\n" for line in lines)
 
 
 @given(LINES, LINES, LINES)
-def test_a_line_goes_only_by_who_had_it(
+def test_line_is_removed_only_by_a_writer_that_had_it(
     base: list[str], ours: list[str], theirs: list[str]
 ) -> None:
-    merged = (merge(text(base), text(ours), text(theirs)) or "").split("\n")
+    merged = (merge_text(render_list(base), render_list(ours), render_list(theirs)) or "").split(
+        "\n"
+    )
     for line in "abcdefghij":
-        here, there, before = line in ours, line in theirs, line in base
-        assert merged.count(f"- {line}") == ((here and there) or ((here or there) and not before))
+        in_ours, in_theirs, in_base = line in ours, line in theirs, line in base
+        assert merged.count(f"- {line}") == (
+            (in_ours and in_theirs) or ((in_ours or in_theirs) and not in_base)
+        )
 
 
 @given(ANY, ANY, ANY)
 def test_any_texts_can_be_merged(base: str | None, ours: str | None, theirs: str | None) -> None:
-    assert merge(base, ours, base) == ours
-    assert merge(base, base, theirs) == theirs
-    merged = merge(base, ours, theirs)
-    assert merge(merged, merged, merged) == merged
+    assert merge_text(base, ours, base) == ours
+    assert merge_text(base, base, theirs) == theirs
+    merged = merge_text(base, ours, theirs)
+    assert merge_text(merged, merged, merged) == merged
 
 
-def test_what_is_changed_at_once() -> None:
+def test_concurrent_changes_are_combined() -> None:
     base = "---\nname: a\nstate: red\n---\n\n- [ ] one\n- two\n"
     ours = base.replace("red", "green").replace("- two", "- two!")
     theirs = base.replace("red", "blue").replace("[ ]", "[x]").replace("- two\n", "")
-    merged = merge(base, ours, theirs)
+    merged = merge_text(base, ours, theirs)
     assert merged == "---\nname: a\nstate: blue\n---\n\n- [x] one\n- two!\n"
 
 
-def test_two_sentences_of_a_paragraph() -> None:
-    """It is one line as to its wrapping, and several as to who changed what."""
+def test_edits_to_two_sentences_of_a_paragraph_are_merged() -> None:
+    """A paragraph is one line for wrapping, and several sentences for merging."""
     base = (
         "The hive stands at the southern end of the garden, near the old wall.\n"
         "It has two entrances. Nobody opens it in winter.\n"
     )
-    merged = merge(base, base.replace("two", "three"), base.replace("winter", "summer")) or ""
+    merged = merge_text(base, base.replace("two", "three"), base.replace("winter", "summer")) or ""
     assert " ".join(merged.split()) == " ".join(
         base.replace("two", "three").replace("winter", "summer").split()
     )
 
 
-def test_line_ends_and_the_byte_order_mark_stay() -> None:
+def test_line_endings_and_the_byte_order_mark_are_kept() -> None:
     base = "\ufeffa\r\nb\r\n"
-    assert merge(base, base + "c\r\n", "a\nx\nb\n") == "a\nx\nb\nc\n"
-    assert merge(base, base + "c\r\n", "\ufeffa\r\nx\r\nb\r\n") == "\ufeffa\r\nx\r\nb\r\nc\r\n"
+    assert merge_text(base, base + "c\r\n", "a\nx\nb\n") == "a\nx\nb\nc\n"
+    assert merge_text(base, base + "c\r\n", "\ufeffa\r\nx\r\nb\r\n") == "\ufeffa\r\nx\r\nb\r\nc\r\n"
 
 
-def test_a_deletion_gives_way_to_a_change() -> None:
-    assert merge("a\n", "a\nb\n", None) == "a\nb\n"
-    assert merge("a\n", None, "a\nb\n") == "a\nb\n"
-    assert merge("a\n", "a\n", None) is None
+def test_change_wins_over_file_deletion() -> None:
+    assert merge_text("a\n", "a\nb\n", None) == "a\nb\n"
+    assert merge_text("a\n", None, "a\nb\n") == "a\nb\n"
+    assert merge_text("a\n", "a\n", None) is None
 
 
-@pytest.mark.parametrize("many", [1000, 30_000])
+@pytest.mark.parametrize("count", [1000, 30_000])
 @pytest.mark.parametrize("line", ["", "- a", "-|" + " " * 999 + "x", "a. b. ", "| - ", "[x] a:"])
-def test_a_stranger_cannot_make_merging_slow(line: str, many: int) -> None:
-    """What comes from other devices is at most 256 KiB, of whatever form."""
-    base = (f"{line}\n" * many)[: 256 * 1024]
-    merged = merge(base, f"{base}ours\n", f"theirs\n{base}") or ""
+def test_hostile_input_cannot_make_merging_slow(line: str, count: int) -> None:
+    """A text from another device can have any form, up to 256 KiB."""
+    base = (f"{line}\n" * count)[: 256 * 1024]
+    merged = merge_text(base, f"{base}ours\n", f"theirs\n{base}") or ""
     assert "ours" in merged
     assert "theirs" in merged
 
 
-# --- what a writer began with ------------------------------------------------------------------
+# --- --- Inferring a writer's base --- -----------------------------------------------------------
 
 
-def changes(held: list[Held], *texts: str | None, read: bool = False) -> list[TextChange]:
-    """Give what somebody did who wrote these texts within a second."""
-    return [*settle(held, [Reading(1000, one, read) for one in texts])]
+def classify_writes(
+    history: list[FileVersion], *texts: str | None, read: bool = False
+) -> list[TextChange]:
+    """Return the changes of a writer that wrote these texts within a second."""
+    return [*classify_readings(history, [Reading(1000, written, read) for written in texts])]
 
 
 def test_two_lines_appended_within_a_second_are_both_saved() -> None:
-    """The first text was a possible base at once: then nobody had its line, and it was lost."""
-    held = [Held(0, "a\n")]
-    found = changes(held, "a\nb\n", "a\nb\nc\n")
-    assert merge_all([(one.base, one.text) for one in found], "a\n") == "a\nb\nc\n"
-    assert find_change(held, Reading(1001, "a\nb\nx\n")).base == "a\nb\n"
+    """If the first text became a base immediately, its line would be lost as a deletion."""
+    history = [FileVersion(0, "a\n")]
+    saves = classify_writes(history, "a\nb\n", "a\nb\nc\n")
+    assert merge_saves([(change.base, change.text) for change in saves], "a\n") == "a\nb\nc\n"
+    assert infer_change(history, Reading(1001, "a\nb\nx\n")).base == "a\nb\n"
 
 
-def test_an_older_copy_is_the_base_of_who_changed_it() -> None:
-    (found,) = changes([Held(0, "a\n"), Held(1, "a\nb\n"), Held(2, "a\nb\nc\n")], "a\nx\n")
-    assert (found.base, found.why) == ("a\n", "old copy")
+def test_older_copy_is_the_base_of_an_edit_to_it() -> None:
+    (change,) = classify_writes(
+        [FileVersion(0, "a\n"), FileVersion(1, "a\nb\n"), FileVersion(2, "a\nb\nc\n")], "a\nx\n"
+    )
+    assert (change.base, change.kind) == ("a\n", "old copy")
 
 
-def test_who_deletes_the_same_lines_as_another_one_had_not_read_that() -> None:
-    """Two tidy up at once: the other's text is nearer than the one that both began with."""
-    old = text([*"abcdefgh"])
-    other = text([*"abc", "theirs"])
-    mine = text([*"abc", "mine"])
-    held = [Held(0, old), Held(1, other, known=False)]
-    (found,) = changes(held[:], mine)
-    assert found.base == old
-    assert merge(found.base, other, mine) == text([*"abc", "theirs", "mine"])
-    (found,) = changes(held, mine, read=True)
-    assert found.base == other
+def test_unread_version_with_the_same_deletions_is_not_the_base() -> None:
+    """Two writers clean up concurrently, so the other's text is closer than their common base."""
+    old = render_list([*"abcdefgh"])
+    other = render_list([*"abc", "theirs"])
+    ours = render_list([*"abc", "mine"])
+    history = [FileVersion(0, old), FileVersion(1, other, was_seen=False)]
+    (change,) = classify_writes(history[:], ours)
+    assert change.base == old
+    assert merge_text(change.base, other, ours) == render_list([*"abc", "theirs", "mine"])
+    (change,) = classify_writes(history, ours, read=True)
+    assert change.base == other
 
 
 @given(LINES, LINES)
-def test_who_appends_without_reading_deletes_nothing(base: list[str], present: list[str]) -> None:
-    appended = text([*present, "new"])
-    assert merge(text(base), text(present), appended) == appended
+def test_blind_append_deletes_nothing(base: list[str], present: list[str]) -> None:
+    appended = render_list([*present, "new"])
+    assert merge_text(render_list(base), render_list(present), appended) == appended
 
 
-def test_an_old_copy_brings_nothing_back_unless_it_was_meant() -> None:
-    held = [Held(0, "a\n"), Held(990, "a\nb\n")]
-    assert [one.why for one in changes(held[:], "a\n")] == ["stale"]
-    assert [one.why for one in changes(held[:], "a\n", read=True)] == ["undone"]
-    long_ago = [Held(0, "a\n"), Held(1, "a\nb\n")]
-    assert [one.why for one in changes(long_ago, "a\n", read=True)] == ["stale"]
+def test_old_copy_reverts_nothing_unless_it_is_an_undo() -> None:
+    history = [FileVersion(0, "a\n"), FileVersion(990, "a\nb\n")]
+    assert [change.kind for change in classify_writes(history[:], "a\n")] == ["stale"]
+    assert [change.kind for change in classify_writes(history[:], "a\n", read=True)] == ["undone"]
+    long_ago = [FileVersion(0, "a\n"), FileVersion(1, "a\nb\n")]
+    assert [change.kind for change in classify_writes(long_ago, "a\n", read=True)] == ["stale"]
 
 
 @pytest.mark.parametrize("broken", ["", "one\ntw", "one\n"])
-def test_a_text_that_broke_off(broken: str) -> None:
-    """Only where it ends with a whole line does it look like a deletion."""
-    (found,) = changes([Held(0, "one\ntwo\nthree\n")], broken)
-    assert found.is_save == broken.endswith("\n")
+def test_truncated_text_is_not_a_save(broken: str) -> None:
+    """It looks like a deletion only if it ends with a complete line."""
+    (change,) = classify_writes([FileVersion(0, "one\ntwo\nthree\n")], broken)
+    assert change.is_save == broken.endswith("\n")
 
 
-def test_a_text_that_is_written_in_pieces_is_one_save() -> None:
-    found = changes([Held(0, "a\n")], "", "a", "a\nb", "a\nb\n")
-    assert [(one.base, one.text) for one in found] == [("a\n", "a\nb\n")]
+def test_text_written_in_pieces_is_one_save() -> None:
+    saves = classify_writes([FileVersion(0, "a\n")], "", "a", "a\nb", "a\nb\n")
+    assert [(change.base, change.text) for change in saves] == [("a\n", "a\nb\n")]
 
 
-def test_who_types_with_autosave_leaves_no_fragment() -> None:
-    """Another one adds lines all the time; each state of the typed line is a save of its own."""
-    held, present, typed = [Held(0, "# Notes\n")], "# Notes\n", "- the hive stands in the south"
+def test_typing_with_autosave_leaves_no_fragments() -> None:
+    """Another writer keeps adding lines, and each state of the typed line is a separate save."""
+    history, present, typed = (
+        [FileVersion(0, "# Notes\n")],
+        "# Notes\n",
+        "- the hive stands in the south",
+    )
     for count in range(1, len(typed) + 1):
         text = f"{present}{typed[:count]}\n" if count == 1 else None
-        mine = text or present.replace(f"{typed[: count - 1]}\n", f"{typed[:count]}\n", 1)
-        for one in settle(held, [Reading(10 * count, mine, was_read=True)]):
-            assert one.is_save
-            other = merge(present, present, f"{present}- other {count}\n")
-            present = merge(one.base, other, one.text) or ""
-        held.append(Held(10 * count + 2, present))
+        ours = text or present.replace(f"{typed[: count - 1]}\n", f"{typed[:count]}\n", 1)
+        for change in classify_readings(history, [Reading(10 * count, ours, was_read=True)]):
+            assert change.is_save
+            other = merge_text(present, present, f"{present}- other {count}\n")
+            present = merge_text(change.base, other, change.text) or ""
+        history.append(FileVersion(10 * count + 2, present))
     expected = {"# Notes", typed, *(f"- other {n}" for n in range(1, len(typed) + 1))}
     assert {*present.splitlines()} == expected
 
 
-def test_two_edits_of_one_line_are_told_of() -> None:
+def test_two_edits_of_one_line_are_reported_as_a_conflict() -> None:
     base, ours, theirs = "- a\n- b\n", "- a\n- b, in May\n", "- a\n- b, in June\n"
-    text = merge_all([(None, base), (base, ours), (base, theirs)])
+    text = merge_saves([(None, base), (base, ours), (base, theirs)])
     changes = [SavedChange("one", base, ours), SavedChange("two", base, theirs)]
-    (found,) = both_stand(text, changes)
-    assert found.lines == (2, 3)
-    assert {*found.by} == {"one", "two"}
-    assert both_stand("- a\n- b, in May\n", changes) == []
+    (conflict,) = find_line_conflicts(text, changes)
+    assert conflict.lines == (2, 3)
+    assert {*conflict.by} == {"one", "two"}
+    assert find_line_conflicts("- a\n- b, in May\n", changes) == []

@@ -1,4 +1,4 @@
-"""Two changes side by side: nothing of either is lost or shown twice."""
+"""Side-by-side alignment loses no line of either diff and repeats none."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from waggle.faces.web.changes import (
     PAIRED_MIN,
     AlignedRow,
     Edit,
-    aligned,
-    differing,
-    edits,
+    align_edits,
+    find_differing_spans,
+    parse_edits,
 )
-from waggle.faces.web.colours import coloured, language, pieces
+from waggle.faces.web.colours import detect_language, highlight_lines, split_runs_at_marks
 
 LINES = some.lists(some.sampled_from(["a", "b", "c", "if x:", "", "  y = 1"]), max_size=30)
 
 
-def between(base: Sequence[str], new: Sequence[str]) -> list[Edit]:
+def compute_edits(base: Sequence[str], new: Sequence[str]) -> list[Edit]:
     blocks = SequenceMatcher(None, base, new, autojunk=False).get_opcodes()
     return [
         Edit(begin, end - begin, tuple(new[start:stop]))
@@ -34,53 +34,55 @@ def between(base: Sequence[str], new: Sequence[str]) -> list[Edit]:
 
 
 @given(base=LINES, left=LINES, right=LINES)
-def test_all_rows_give_back_the_base_and_both_results(
+def test_rows_reconstruct_the_base_and_both_sides(
     base: list[str], left: list[str], right: list[str]
 ) -> None:
-    rows = list(aligned(base, between(base, left), between(base, right), context=len(base)))
-    for side, whole in (("left", left), ("right", right)):
+    rows = list(
+        align_edits(base, compute_edits(base, left), compute_edits(base, right), context=len(base))
+    )
+    for side, expected in (("left", left), ("right", right)):
         cells = [getattr(row, side) for row in rows]
         if left == right == base:
             assert not cells
             continue
-        assert [one.text for one in cells if one.kind in {"same", "gone"}] == base
-        stands = [one for one in cells if one.kind in {"same", "new"}]
-        assert [one.text for one in stands] == whole
-        assert [one.number for one in stands] == [*range(1, len(whole) + 1)]
+        assert [item.text for item in cells if item.kind in {"same", "gone"}] == base
+        present = [item for item in cells if item.kind in {"same", "new"}]
+        assert [item.text for item in present] == expected
+        assert [item.number for item in present] == [*range(1, len(expected) + 1)]
     numbers = [row.number for row in rows if row.number]
     assert numbers == [*range(1, len(base) + 1)] or left == right == base
 
 
 @given(base=LINES, left=LINES, right=LINES)
-def test_what_is_left_out_is_as_in_the_base(
-    base: list[str], left: list[str], right: list[str]
-) -> None:
-    both = between(base, left), between(base, right)
-    rows = list(aligned(base, *both))
+def test_omitted_lines_are_unchanged(base: list[str], left: list[str], right: list[str]) -> None:
+    both = compute_edits(base, left), compute_edits(base, right)
+    rows = list(align_edits(base, *both))
     numbers = [row.number for row in rows if row.number]
     assert numbers == sorted(set(numbers))
-    for side, mine in zip(("left", "right"), both, strict=True):
+    for side, side_edits in zip(("left", "right"), both, strict=True):
         cells = [getattr(row, side) for row in rows]
-        assert [one.text for one in cells if one.kind == "new"] == [
-            line for edit in mine for line in edit.lines
+        assert [item.text for item in cells if item.kind == "new"] == [
+            line for edit in side_edits for line in edit.lines
         ]
-        assert sum(one.kind == "gone" for one in cells) == sum(edit.gone for edit in mine)
+        assert sum(item.kind == "gone" for item in cells) == sum(
+            edit.removed_count for edit in side_edits
+        )
     if rows:
-        assert rows[0].begins
-    assert all(not row.begins or _far(rows, n) for n, row in enumerate(rows) if n)
+        assert rows[0].starts_hunk
+    assert all(not row.starts_hunk or _follows_gap(rows, n) for n, row in enumerate(rows) if n)
 
 
-def _far(rows: Sequence[AlignedRow], n: int) -> bool:
-    """Whether lines were left out before a row."""
+def _follows_gap(rows: Sequence[AlignedRow], n: int) -> bool:
+    """Return whether lines were omitted before row `n`."""
     before = next(row.number for row in reversed(rows[:n]) if row.number)
     after = next(row.number for row in rows[n:] if row.number)
     return after > before + 1
 
 
-def test_answers_to_one_bug_stand_beside_each_other() -> None:
+def test_two_fixes_of_one_line_are_adjacent() -> None:
     base = ["def area(a, b):", "    return a + b", ""]
     left, right = Edit(1, 1, ("    return a * b",)), Edit(1, 1, ("    return b * a",))
-    rows = list(aligned(base, [left], [right]))
+    rows = list(align_edits(base, [left], [right]))
     assert [(row.number, row.left.kind, row.right.kind) for row in rows] == [
         (1, "same", "same"), (2, "gone", "gone"), (None, "new", "new"), (3, "same", "same"),
     ]  # fmt: skip
@@ -89,54 +91,56 @@ def test_answers_to_one_bug_stand_beside_each_other() -> None:
 
 @settings(max_examples=30)
 @given(old=LINES, new=LINES)
-def test_the_patches_of_git_are_read(old: list[str], new: list[str]) -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        paths = [Path(folder, name) for name in ("old", "new")]
+def test_git_patches_are_parsed(old: list[str], new: list[str]) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        paths = [Path(directory, name) for name in ("old", "new")]
         for path, lines in zip(paths, (old, new), strict=True):
             path.write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
-        told = subprocess.run(
+        diff_output = subprocess.run(
             ["git", "diff", "--no-index", *map(str, paths)],
             capture_output=True,
             text=True,
             check=False,
         ).stdout
-    found = edits(told[told.find("\n@@") + 1 :] if "\n@@" in told else "")
-    made: list[str] = []
-    at = 0
-    for edit in found:
-        made += [*old[at : edit.start], *edit.lines]
-        at = edit.end
-    assert [*made, *old[at:]] == [*new]
+    result = parse_edits(
+        diff_output[diff_output.find("\n@@") + 1 :] if "\n@@" in diff_output else ""
+    )
+    patched: list[str] = []
+    position = 0
+    for edit in result:
+        patched += [*old[position : edit.start], *edit.lines]
+        position = edit.end
+    assert [*patched, *old[position:]] == [*new]
 
 
 def test_only_lines_with_something_in_common_are_marked() -> None:
-    assert differing("return a + b", "return a * b") == (((9, 10),), ((9, 10),))
-    assert differing("import os", "class Bee:") == ((), ())
+    assert find_differing_spans("return a + b", "return a * b") == (((9, 10),), ((9, 10),))
+    assert find_differing_spans("import os", "class Bee:") == ((), ())
 
 
 @given(some.text(alphabet="ab\n\r\u202e\ufeff\x1b\"'#\\ =1", max_size=200))
-def test_colours_lose_no_character(text: str) -> None:
+def test_highlighting_preserves_every_character(text: str) -> None:
     lines = tuple(text.split("\n"))
-    found = coloured(language("bee.py"), lines)
-    assert ["".join(words for _, words in runs) for runs in found] == [*lines]
+    result = highlight_lines(detect_language("bee.py"), lines)
+    assert ["".join(fragment for _, fragment in runs) for runs in result] == [*lines]
 
 
 @given(some.text(max_size=30), some.tuples(some.integers(0, 30), some.integers(0, 30)))
-def test_marks_cut_no_character_off(text: str, mark: tuple[int, int]) -> None:
+def test_splitting_at_marks_preserves_every_character(text: str, mark: tuple[int, int]) -> None:
     span = min(mark), max(mark)
-    found = pieces([("k", text[:7]), ("", text[7:])], [span])
-    assert "".join(words for _, _, words in found) == text
-    assert "".join(words for _, is_marked, words in found if is_marked) == text[slice(*span)]
+    result = split_runs_at_marks([("k", text[:7]), ("", text[7:])], [span])
+    assert "".join(fragment for _, _, fragment in result) == text
+    assert "".join(fragment for _, is_marked, fragment in result if is_marked) == text[slice(*span)]
 
 
-def test_a_missing_end_of_the_last_line_is_told_where_nothing_else_differs() -> None:
+def test_missing_final_newline_is_shown_if_it_is_the_only_change() -> None:
     note = "\\ No newline at end of file"
-    assert edits(f"@@ -1 +1 @@\n-bee\n+bee\n{note}") == [Edit(0, 1, ("bee", note))]
-    assert edits(f"@@ -1 +1 @@\n-bee\n+wasp\n{note}") == [Edit(0, 1, ("wasp",))]
+    assert parse_edits(f"@@ -1 +1 @@\n-bee\n+bee\n{note}") == [Edit(0, 1, ("bee", note))]
+    assert parse_edits(f"@@ -1 +1 @@\n-bee\n+wasp\n{note}") == [Edit(0, 1, ("wasp",))]
 
 
-def test_many_lines_that_changed_one_by_one_stand_one_by_one() -> None:
+def test_long_line_for_line_change_is_paired_by_line() -> None:
     old, new = ([f"{side} {n}" for n in range(PAIRED_MIN + 1)] for side in ("old", "new"))
-    patch = "@@ -1,41 +1,41 @@\n" + "".join(f"-{one}\n" for one in old)
-    found = edits(patch + "".join(f"+{one}\n" for one in new))
-    assert found == [Edit(n, 1, (one,)) for n, one in enumerate(new)]
+    patch = "@@ -1,41 +1,41 @@\n" + "".join(f"-{item}\n" for item in old)
+    result = parse_edits(patch + "".join(f"+{item}\n" for item in new))
+    assert result == [Edit(n, 1, (item,)) for n, item in enumerate(new)]

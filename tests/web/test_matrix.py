@@ -1,4 +1,4 @@
-"""Results against single tests: which test passes where, and where its squares stand."""
+"""The result matrix: the state of each test for each candidate, and the grid layout."""
 
 from __future__ import annotations
 
@@ -7,40 +7,48 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as some
 
-from waggle.exam.results import Ending
+from waggle.exam.results import TestOutcome
 from waggle.faces.web import matrix
-from waggle.faces.web.matrix import TESTS_MAX, WIDTH, Column, CommandEndings
+from waggle.faces.web.matrix import TESTS_MAX, WIDTH, Column, CommandOutcomes
 
 
-def report(
-    base: dict[str, Ending], *results: dict[str, Ending | None], is_kept_back: bool = False
-) -> CommandEndings:
-    """What tests did on the base, and otherwise on each result."""
-    return CommandEndings(
-        is_kept_back=is_kept_back,
+def make_outcomes(
+    base: dict[str, TestOutcome], *results: dict[str, TestOutcome | None], is_hidden: bool = False
+) -> CommandOutcomes:
+    """Return outcomes for a baseline and the differences of each candidate."""
+    return CommandOutcomes(
+        is_hidden=is_hidden,
         base=base,
-        ends=dict(enumerate(results)),
-        said={0: {"a::x": "no"}},
+        changed=dict(enumerate(results)),
+        messages={0: {"a::x": "no"}},
     )
 
 
-def test_each_square_says_what_became_of_a_test() -> None:
-    base: dict[str, Ending] = {"a::x": "failed", "a::y": "passed", "b::z": "skipped"}
-    found = matrix.columns([report(base, {"a::x": "passed"}, {"a::y": None}, {})], 4)
-    assert [(one.name, one.base, one.states) for one in found] == [
+def test_each_cell_has_the_tests_state() -> None:
+    base: dict[str, TestOutcome] = {"a::x": "failed", "a::y": "passed", "b::z": "skipped"}
+    columns = matrix.build_columns([make_outcomes(base, {"a::x": "passed"}, {"a::y": None}, {})], 4)
+    assert [(column.name, column.base, column.states) for column in columns] == [
         ("x", "f", "nff?"), ("y", "p", "pbp?"),
     ]  # fmt: skip
-    assert found[0].said == {0: "no"}
-    assert matrix.passed(found, 0, kept_back=False) == (2, 2)
-    assert matrix.passed(found, 3, kept_back=False) is None
-    assert [one.name for one in matrix.more(found, 0, 1)] == ["x", "y"]
+    assert columns[0].messages == {0: "no"}
+    assert matrix.count_passing(columns, 0, hidden=False) == (2, 2)
+    assert matrix.count_passing(columns, 3, hidden=False) is None
+    assert [column.name for column in matrix.find_extra_passes(columns, 0, 1)] == ["x", "y"]
 
 
-def test_tests_of_a_file_that_loads_at_last_stand_in_its_place() -> None:
-    base: dict[str, Ending] = {"tests/test_a.py": "failed", "tests/test_b.py::test_y": "passed"}
-    loads: dict[str, Ending | None] = {"tests/test_a.py": None, "tests/test_a.py::test_x": "passed"}
-    found = matrix.columns([report(base, loads, {}, {"tests/test_b.py::test_own": "passed"})], 3)
-    assert [(one.file, one.name, one.states) for one in found] == [
+def test_tests_of_a_newly_loading_file_replace_its_column() -> None:
+    base: dict[str, TestOutcome] = {
+        "tests/test_a.py": "failed",
+        "tests/test_b.py::test_y": "passed",
+    }
+    loads: dict[str, TestOutcome | None] = {
+        "tests/test_a.py": None,
+        "tests/test_a.py::test_x": "passed",
+    }
+    columns = matrix.build_columns(
+        [make_outcomes(base, loads, {}, {"tests/test_b.py::test_own": "passed"})], 3
+    )
+    assert [(column.file, column.name, column.states) for column in columns] == [
         ("a", "x", "nff"), ("b", "y", "ppp"),
     ]  # fmt: skip
 
@@ -51,26 +59,26 @@ def test_tests_of_a_file_that_loads_at_last_stand_in_its_place() -> None:
         max_size=300,
     )
 )
-def test_squares_never_overlap_and_fit(rows: list[tuple[str, bool, str]]) -> None:
-    found = [
+def test_cells_fit_and_never_overlap(rows: list[tuple[str, bool, str]]) -> None:
+    columns = [
         Column(
             file=file,
             name=str(n),
-            is_kept_back=kept,
+            is_hidden=hidden,
             base="p",
             states=states.ljust(4, "f"),
-            said={},
+            messages={},
         )
-        for n, (file, kept, states) in enumerate(rows)
+        for n, (file, hidden, states) in enumerate(rows)
     ]
-    found.sort(key=lambda one: (one.is_kept_back, one.file))
-    laid = matrix.laid_out(found)
-    places = [one.x for one in laid.columns]
-    assert all(after - before >= laid.step for before, after in pairwise(places))
-    assert len(places) + laid.left_out == len(found)
+    columns.sort(key=lambda column: (column.is_hidden, column.file))
+    grid = matrix.arrange_matrix(columns)
+    places = [column.x for column in grid.columns]
+    assert all(after - before >= grid.step for before, after in pairwise(places))
+    assert len(places) + grid.left_out == len(columns)
     assert len(places) <= TESTS_MAX
-    assert laid.width <= WIDTH + 60
-    if laid.left_out:
-        assert all(one.tells for one in laid.columns)
-    for label in (*laid.files, *laid.parts):
-        assert 0 <= label.x <= label.x + label.width <= laid.width
+    assert grid.width <= WIDTH + 60
+    if grid.left_out:
+        assert all(column.discrimination for column in grid.columns)
+    for label in (*grid.files, *grid.parts):
+        assert 0 <= label.x <= label.x + label.width <= grid.width

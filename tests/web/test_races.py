@@ -1,4 +1,4 @@
-"""A race and its transcripts on the page, in a real browser."""
+"""The race and transcript pages, in a real browser."""
 
 from __future__ import annotations
 
@@ -6,69 +6,77 @@ from typing import TYPE_CHECKING
 
 import pytest
 from playwright.sync_api import Locator, Page, expect
-from tests.race.field import FIX, TEST, Running
+from tests.race.field import FIX, TEST, RunningCommand
 
 if TYPE_CHECKING:
-    from tests.web.conftest import Desk
+    from tests.web.conftest import WebProject
 
 HOSTILE = '<script>alert(1)</script><img src="http://elsewhere.invalid/x" onerror="alert(2)">'
 PATIENCE_MS = 60_000
 
 
 @pytest.fixture(autouse=True)
-def patient(page: Page) -> None:
-    """Let a loaded machine take its time."""
+def extend_timeouts(page: Page) -> None:
+    """Allow for a heavily loaded machine."""
     page.set_default_timeout(PATIENCE_MS)
     expect.set_options(timeout=PATIENCE_MS)
 
 
-def say(words: str) -> str:
-    return f"print({words!r}, flush=True)\n"
+def make_print_statement(text: str) -> str:
+    return f"print({text!r}, flush=True)\n"
 
 
-def racing(desk: Desk) -> tuple[Running, str]:
-    """Start a race of two agents that say how far they are, and wait; give its task, too."""
+def start_waiting_race(desk: WebProject) -> tuple[RunningCommand, str]:
+    """Start a race of two agents that report progress and wait. Return it and its task."""
     agents = []
     for name in ("ann", "ben"):
-        text = say("passing 1/4") + desk.wait("more") + say("passing 3/4") + say(HOSTILE)
-        end = desk.wait("end") + f"open('calc.py', 'w').write({FIX!r})\n"
-        agents += ["--agent", desk.agent(name, f"open('x.py', 'w').write('y = 1')\n{text}{end}")]
-    words = ("--test", TEST, "--checkpoint-every", "0.1", "--jobs", "2")
-    race = desk.start("race", "make the test pass", *agents, *words)
-    heard = set[str]()
-    for event in race.rows():
+        text = (
+            make_print_statement("passing 1/4")
+            + desk.wait_script("more")
+            + make_print_statement("passing 3/4")
+            + make_print_statement(HOSTILE)
+        )
+        end = desk.wait_script("end") + f"open('calc.py', 'w').write({FIX!r})\n"
+        agents += [
+            "--agent",
+            desk.write_agent(name, f"open('x.py', 'w').write('y = 1')\n{text}{end}"),
+        ]
+    options = ("--test", TEST, "--checkpoint-every", "0.1", "--jobs", "2")
+    race = desk.start("race", "make the test pass", *agents, *options)
+    reporting = set[str]()
+    for event in race.iter_events():
         if event["event"] == "doing":
-            heard.add(event["agent"])
-        if heard == {"ann", "ben"}:
+            reporting.add(event["agent"])
+        if reporting == {"ann", "ben"}:
             return race, event["task"]
     raise AssertionError(f"the race ended: {race.seen}")
 
 
-def lane(page: Page, name: str) -> Locator:
+def find_lane(page: Page, name: str) -> Locator:
     return page.get_by_role("row").filter(has=page.get_by_role("link", name=name, exact=True))
 
 
-def told(page: Page) -> Locator:
-    """What came of the last form; the page reloads when it has ended."""
+def wait_for_action_result(page: Page) -> Locator:
+    """Return the result of the last form. The page reloads when the action ends."""
     expect(page.locator(".told.done")).to_be_visible(timeout=60_000)
     return page.locator(".told.done")
 
 
-def test_numbers_change_while_a_race_runs_and_nothing_moves(desk: Desk, page: Page) -> None:
-    race, task = racing(desk)
-    page.goto(f"{desk.open()}race/{task}")
-    ann = lane(page, "ann")
+def test_live_values_update_without_layout_shift(web_project: WebProject, page: Page) -> None:
+    race, task = start_waiting_race(web_project)
+    page.goto(f"{web_project.start_web_ui()}race/{task}")
+    ann = find_lane(page, "ann")
     expect(ann.locator(".says")).to_have_text("1")
     expect(ann.locator(".state")).to_have_text("works")
     before, height = ann.bounding_box(), page.locator("body").bounding_box()
     path = ann.locator(".steps").get_attribute("d")
-    desk.go("more")
+    web_project.unblock("more")
     expect(ann.locator(".says")).to_have_text("3")
     assert ann.locator(".steps").get_attribute("d") != path, "its lane is higher now"
     assert (ann.bounding_box(), page.locator("body").bounding_box()) == (before, height)
 
-    desk.go("end")
-    race.end()
+    web_project.unblock("end")
+    race.finish()
     expect(page.locator("[data-number=state]")).to_have_text("has ended")
     expect(ann.locator(".state")).to_have_text("done")
     page.reload()
@@ -80,34 +88,34 @@ def test_numbers_change_while_a_race_runs_and_nothing_moves(desk: Desk, page: Pa
         assert wide <= width, "nothing is cut off"
 
 
-def test_an_agent_is_stopped_alone_and_then_the_race(desk: Desk, page: Page) -> None:
-    race, task = racing(desk)
-    page.goto(f"{desk.open()}race/{task}")
+def test_one_agent_and_then_the_race_are_stopped(web_project: WebProject, page: Page) -> None:
+    race, task = start_waiting_race(web_project)
+    page.goto(f"{web_project.start_web_ui()}race/{task}")
     card = page.locator(".working section").filter(has=page.get_by_role("heading", name="ann"))
     card.get_by_role("button", name="Stop").click()
-    expect(told(page)).to_contain_text("ann has stopped")
-    expect(lane(page, "ann").locator(".state")).to_have_text("stopped")
-    expect(lane(page, "ben").locator(".state")).to_have_text("works")
+    expect(wait_for_action_result(page)).to_contain_text("ann has stopped")
+    expect(find_lane(page, "ann").locator(".state")).to_have_text("stopped")
+    expect(find_lane(page, "ben").locator(".state")).to_have_text("works")
     page.get_by_role("button", name="Stop the race").click()
-    race.end()
-    expect(told(page)).to_contain_text("what its agents did is kept")
+    race.finish()
+    expect(wait_for_action_result(page)).to_contain_text("what its agents did is kept")
     page.reload()
     expect(page.locator("[data-number=state]")).to_have_text("has stopped")
-    expect(lane(page, "ben").locator(".state")).to_have_text("unfinished")
+    expect(find_lane(page, "ben").locator(".state")).to_have_text("unfinished")
     expect(page.get_by_text(f"waggle race --resume --task {task[:8]}", exact=True)).to_be_visible()
-    page.goto(desk.open())
+    page.goto(web_project.start_web_ui())
     expect(page.locator("main")).to_contain_text("its race was stopped")
     expect(page.locator("main")).not_to_contain_text("1 running")
 
 
-def test_a_transcript_is_read_and_searched_and_stays_text(desk: Desk, page: Page) -> None:
-    race, task = racing(desk)
-    desk.go("more")
-    page.goto(f"{desk.open()}race/{task}")
-    lane(page, "ann").get_by_role("link").click()
+def test_transcript_is_searchable_and_escaped(web_project: WebProject, page: Page) -> None:
+    race, task = start_waiting_race(web_project)
+    web_project.unblock("more")
+    page.goto(f"{web_project.start_web_ui()}race/{task}")
+    find_lane(page, "ann").get_by_role("link").click()
     expect(page.get_by_role("heading", name="ann")).to_be_visible()
-    desk.go("end")
-    race.end()
+    web_project.unblock("end")
+    race.finish()
     page.reload()
     expect(page.locator(".passages")).to_contain_text(HOSTILE)
     page.get_by_role("searchbox").fill("PASSING")
@@ -125,22 +133,24 @@ def test_a_transcript_is_read_and_searched_and_stays_text(desk: Desk, page: Page
     expect(page.get_by_role("link", name="← ann")).to_be_visible()
 
 
-def test_changes_so_far_are_those_of_the_last_checkpoint(desk: Desk, page: Page) -> None:
-    race, task = racing(desk)
-    race.reached("checkpoint", "ben")
-    page.goto(f"{desk.open()}race/{task}")
+def test_changes_so_far_are_those_of_the_last_checkpoint(
+    web_project: WebProject, page: Page
+) -> None:
+    race, task = start_waiting_race(web_project)
+    race.ensure_event("checkpoint", "ben")
+    page.goto(f"{web_project.start_web_ui()}race/{task}")
     card = page.locator(".working section").filter(has=page.get_by_role("heading", name="ben"))
     card.get_by_role("link", name="Changes so far").click()
     expect(page.locator(".file")).to_contain_text("x.py")
     expect(page.locator(".file .new").first).to_have_text("y = 1")
-    desk.go("more")
-    desk.go("end")
-    race.end()
+    web_project.unblock("more")
+    web_project.unblock("end")
+    race.finish()
 
 
-def test_what_is_not_there_is_told(desk: Desk) -> None:
-    desk.open()
-    task = desk.json("task", "add", "x")["task"]["id"]
-    assert "no times were kept" in desk.get(f"race/{task}").text
+def test_missing_race_data_is_reported(web_project: WebProject) -> None:
+    web_project.start_web_ui()
+    task = web_project.json("task", "add", "x")["task"]["id"]
+    assert "no times were kept" in web_project.get(f"race/{task}").text
     for path in (f"transcript/{task}/1", f"changes/{task}/1", "race/ffffffff"):
-        assert desk.get(path).status == 404, path
+        assert web_project.get(path).status == 404, path

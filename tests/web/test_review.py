@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
-from tests.web.conftest import WORD, Desk
+from tests.web.conftest import PASSPHRASE, WebProject
 from tests.work.morning import run_queue
 
 PATIENCE_MS = 120_000
 
 
-def expect_told(page: Page, text: str) -> None:
+def expect_action_result(page: Page, text: str) -> None:
     """Wait for the result of a form, however long the machine takes."""
     expect(page.locator(".told:not(.runs)")).to_contain_text(text, timeout=PATIENCE_MS)
 
 
-def test_the_queue_is_reviewed_answered_and_landed(desk: Desk, page: Page) -> None:
-    tasks = run_queue(desk)
+def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page: Page) -> None:
+    tasks = run_queue(web_project)
     page.set_default_timeout(PATIENCE_MS)
-    link = desk.open()
+    link = web_project.start_web_ui()
     page.goto(f"{link}next")
     expect(page.locator(".land")).to_contain_text("test_old_bug")
     expect(page.locator("main")).not_to_contain_text("All tests pass")
@@ -36,21 +36,21 @@ def test_the_queue_is_reviewed_answered_and_landed(desk: Desk, page: Page) -> No
 
     page.get_by_label("Your answer").fill("EUR")
     page.get_by_role("button", name="Answer").click()
-    expect_told(page, "Answered 1 question")
+    expect_action_result(page, "Answered 1 question")
     expect(page.locator(".question")).to_have_count(0)
 
     form = page.locator("#approve")
-    form.get_by_label("Your passphrase").fill(WORD)
+    form.get_by_label("Your passphrase").fill(PASSPHRASE)
     form.get_by_role("button", name="Approve selected").click()
     expect(page.locator("main")).to_contain_text("no candidate is selected", timeout=PATIENCE_MS)
     page.goto(link)
     form.get_by_label("Select all").check()
-    form.get_by_label("Your passphrase").fill(WORD)
+    form.get_by_label("Your passphrase").fill(PASSPHRASE)
     form.get_by_role("button", name="Approve selected").click()
-    expect_told(page, "released 1 held dependent")
+    expect_action_result(page, "released 1 held dependent")
     expect(page.get_by_role("heading", level=1)).to_have_text("6 commits are ready to land.")
 
     page.get_by_role("button", name="Land on main").click()
-    expect_told(page, "main moved")
-    assert "ciao" in desk.git("show", "main:farewell.py")
-    assert "welcome" in desk.git("show", "main:banner.py")
+    expect_action_result(page, "main moved")
+    assert "ciao" in web_project.git("show", "main:farewell.py")
+    assert "welcome" in web_project.git("show", "main:banner.py")

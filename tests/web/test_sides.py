@@ -1,4 +1,4 @@
-"""Two results' files, as git has them: what became of each, and which lines stand where."""
+"""The side-by-side view of real commits: each file's status and its lines."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from tests.conftest import git
 from waggle.faces.web import sides
 from waggle.faces.web.sides import ComparedFile
 
-PICTURE = b"\x89PNG\r\n\x1a\n" + bytes(range(256))
-STRANGE = 'a "b"\ndiff --git c\u202e'
+PNG_BYTES = b"\x89PNG\r\n\x1a\n" + bytes(range(256))
+HOSTILE_NAME = 'a "b"\ndiff --git c\u202e'
 
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    """A repository with a file of each sort."""
+    """Return a repository with one file for each kind of change."""
     git(tmp_path, "init", "-q")
     for name in ("edited", "moved", "linked", "run", "gone"):
         (tmp_path / f"{name}.py").write_text("".join(f"{name} {n}\n" for n in range(30)))
-    (tmp_path / "bee.png").write_bytes(PICTURE)
+    (tmp_path / "bee.png").write_bytes(PNG_BYTES)
     commit(tmp_path)
     return tmp_path
 
@@ -31,51 +31,54 @@ def commit(project: Path) -> str:
     return git(project, "rev-parse", "HEAD")
 
 
-def by_path(project: Path, *results: str) -> dict[str, ComparedFile]:
-    found = sides.compared(
-        str(project / ".git"), git(project, "rev-parse", "base"), (*results, None)[:2]
+def compare_by_path(project: Path, *commits: str) -> dict[str, ComparedFile]:
+    files = sides.build_side_by_side(
+        str(project / ".git"), git(project, "rev-parse", "base"), (*commits, None)[:2]
     )
-    return {one.path: one for one in found.files}
+    return {item.path: item for item in files.files}
 
 
-def test_each_file_says_what_became_of_it(project: Path) -> None:
+def test_each_file_has_a_status_description(project: Path) -> None:
     git(project, "tag", "base")
     (project / "moved.py").rename(project / "away.py")
     (project / "linked.py").unlink()
     (project / "linked.py").symlink_to("edited.py")
     (project / "run.py").chmod(0o755)
     (project / "gone.py").unlink()
-    (project / "bee.png").write_bytes(PICTURE + b"\0more")
-    (project / STRANGE).write_text("new\n")
+    (project / "bee.png").write_bytes(PNG_BYTES + b"\0more")
+    (project / HOSTILE_NAME).write_text("new\n")
     (project / "edited.py").write_text((project / "edited.py").read_text().replace("edited 7", "7"))
-    found = by_path(project, commit(project))
-    words = {path: one.left.what for path, one in found.items() if one.left}
-    assert words == {
+    files = compare_by_path(project, commit(project))
+    descriptions = {path: item.left.what for path, item in files.items() if item.left}
+    assert descriptions == {
         "away.py": "was moved.py",
         "linked.py": "is a link now",
         "run.py": "is a program now",
         "gone.py": "deleted",
         "bee.png": "",
-        STRANGE: "new",
+        HOSTILE_NAME: "new",
         "edited.py": "",
     }
-    assert found["bee.png"].opaque
-    assert (shown(found["edited.py"], "gone"), shown(found["edited.py"], "new")) == (
+    assert files["bee.png"].opaque
+    assert (
+        list_left_lines(files["edited.py"], "gone"),
+        list_left_lines(files["edited.py"], "new"),
+    ) == (
         ["edited 7"],
         ["7"],
     )
-    assert shown(found[STRANGE], "new") == ["new"]
-    assert shown(found["linked.py"], "new") == ["edited.py"]
-    assert len(shown(found["linked.py"], "gone")) == 30
+    assert list_left_lines(files[HOSTILE_NAME], "new") == ["new"]
+    assert list_left_lines(files["linked.py"], "new") == ["edited.py"]
+    assert len(list_left_lines(files["linked.py"], "gone")) == 30
 
 
-def shown(file: ComparedFile, kind: str) -> list[str]:
-    """Lines of the left side."""
+def list_left_lines(file: ComparedFile, kind: str) -> list[str]:
+    """Return the left side's lines of the given kind."""
     cells = [row.left for hunk in file.hunks for row in hunk if row.left.kind == kind]
     return ["".join(text for _, _, text in cell.pieces) for cell in cells]
 
 
-def test_what_costs_most_to_read_comes_first(project: Path) -> None:
+def test_files_are_ordered_by_review_effort(project: Path) -> None:
     (project / "package-lock.json").write_text("1\n")
     (project / "README.md").write_text("1\n")
     commit(project)
@@ -83,24 +86,28 @@ def test_what_costs_most_to_read_comes_first(project: Path) -> None:
     sizes = {"package-lock.json": 900, "README.md": 20, "edited.py": 12, "run.py": 40, ".envrc": 1}
     for path, lines in sizes.items():
         (project / path).write_text("".join(f"{n}\n" for n in range(lines)))
-    one = commit(project)
+    first = commit(project)
     (project / "run.py").write_text("other\n")
-    other = commit(project)
-    found = by_path(project, one, other)
-    # What a tool obeys is first, and what both change alike is last.
-    assert [*found] == [".envrc", "run.py", "edited.py", "README.md", "package-lock.json"]
-    assert [path for path, file in found.items() if file.is_same] == [
+    second = commit(project)
+    files = compare_by_path(project, first, second)
+    # Tool configuration comes first, and files with identical changes come last.
+    assert [*files] == [".envrc", "run.py", "edited.py", "README.md", "package-lock.json"]
+    assert [path for path, file in files.items() if file.is_same] == [
         ".envrc", "edited.py", "README.md", "package-lock.json",
     ]  # fmt: skip
-    assert found[".envrc"].obeyed
+    assert files[".envrc"].obeyed
 
 
-def test_long_lines_are_cut_until_their_file_is_asked_for(project: Path) -> None:
+def test_long_lines_are_truncated_except_in_single_file_view(project: Path) -> None:
     git(project, "tag", "base")
     (project / "edited.py").write_text("x" * 5000)
-    result, folder, base = commit(project), str(project / ".git"), git(project, "rev-parse", "base")
-    (short,) = sides.compared(folder, base, (result, None)).files
-    (whole,) = sides.compared(folder, base, (result, None), file=0).files
-    assert [len(line) for line in shown(short, "new")] == [sides.CHARS_MAX]
+    result, directory, base = (
+        commit(project),
+        str(project / ".git"),
+        git(project, "rev-parse", "base"),
+    )
+    (short,) = sides.build_side_by_side(directory, base, (result, None)).files
+    (full,) = sides.build_side_by_side(directory, base, (result, None), file=0).files
+    assert [len(line) for line in list_left_lines(short, "new")] == [sides.CHARS_MAX]
     assert [row.left.more for hunk in short.hunks for row in hunk][-1] == 5000 - sides.CHARS_MAX
-    assert shown(whole, "new") == ["x" * 5000]
+    assert list_left_lines(full, "new") == ["x" * 5000]

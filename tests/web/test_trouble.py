@@ -1,4 +1,4 @@
-"""What somebody else does between the moment when a page is drawn and the click."""
+"""Changes that happen between rendering a page and submitting its form."""
 
 from __future__ import annotations
 
@@ -9,47 +9,55 @@ from contextlib import contextmanager
 import pytest
 from playwright.sync_api import Browser, expect
 from tests.race.field import TEST
-from tests.web.conftest import WORD, Desk
-from tests.web.test_page import raced
+from tests.web.conftest import PASSPHRASE, WebProject
+from tests.web.test_page import run_fixing_race
 
 from waggle.faces import machine
-from waggle.faces.web.acts import Acts
-from waggle.ops.call import Call
+from waggle.faces.web.acts import ActionRunner
+from waggle.ops.call import Context
 
 
-def test_a_ruling_is_for_whom_it_names_whoever_leads_by_now(desk: Desk) -> None:
-    other = desk.agent("bee", "open('calc.py', 'w').write('def add(a, b):\\n    return b + a\\n')")
-    agents = ("--agent", f"ant={desk.fixer('ant')}", "--agent", f"bee={other}")
-    task = desk.race(*agents, "--test", TEST).result["task"]
-    desk.open()
-    places = desk.json("choose", task)["places"]
-    shown, rival = (one["candidate"]["id"] for one in places)
-    assert shown in desk.get(f"task/{task}").text
-    desk.json("vote", shown, "--down", "--reason", "no", "--as", "carl")
-    desk.json("vote", rival, "--up", "--reason", "yes", "--as", "dora")
-    assert desk.json("choose", task)["winner"]["id"] == rival
-    assert desk.do("approve", result=shown, passphrase=WORD).startswith("done")
-    assert desk.json("choose", task)["winner"]["id"] == shown
+def test_approval_applies_to_the_named_candidate_even_if_leader_changed(
+    web_project: WebProject,
+) -> None:
+    other = web_project.write_agent(
+        "bee", "open('calc.py', 'w').write('def add(a, b):\\n    return b + a\\n')"
+    )
+    agents = ("--agent", f"ant={web_project.write_fixer('ant')}", "--agent", f"bee={other}")
+    task = web_project.race(*agents, "--test", TEST).result["task"]
+    web_project.start_web_ui()
+    places = web_project.json("choose", task)["places"]
+    shown, runner_up = (place["candidate"]["id"] for place in places)
+    assert shown in web_project.get(f"task/{task}").text
+    web_project.json("vote", shown, "--down", "--reason", "no", "--as", "carl")
+    web_project.json("vote", runner_up, "--up", "--reason", "yes", "--as", "dora")
+    assert web_project.json("choose", task)["winner"]["id"] == runner_up
+    assert web_project.submit_form("approve", result=shown, passphrase=PASSPHRASE).startswith(
+        "done"
+    )
+    assert web_project.json("choose", task)["winner"]["id"] == shown
 
 
-def test_files_that_changed_since_are_left_alone(desk: Desk) -> None:
-    winner = desk.json("choose", raced(desk))["winner"]["id"]
-    desk.open()
-    assert winner in desk.get().text
-    desk.write({"calc.py": "mine\n"})
-    told = desk.do("apply", candidate=winner)
-    assert told.startswith("failed")
-    assert "calc.py" in told
-    assert (desk.top / "calc.py").read_text() == "mine\n"
+def test_apply_leaves_files_changed_since_rendering(web_project: WebProject) -> None:
+    winner = web_project.json("choose", run_fixing_race(web_project))["winner"]["id"]
+    web_project.start_web_ui()
+    assert winner in web_project.get().text
+    web_project.write({"calc.py": "mine\n"})
+    status = web_project.submit_form("apply", candidate=winner)
+    assert status.startswith("failed")
+    assert "calc.py" in status
+    assert (web_project.repo_root / "calc.py").read_text() == "mine\n"
 
 
-def test_only_a_tab_in_view_listens(desk: Desk, chromium: Browser) -> None:
-    """A browser has six connections for a host: the seventh page would never load."""
-    desk.open()
+def test_only_visible_tab_keeps_a_live_connection(
+    web_project: WebProject, chromium: Browser
+) -> None:
+    """A browser allows six connections for each host, so a seventh page would never load."""
+    web_project.start_web_ui()
     context = chromium.new_context()
     for _ in range(8):
         page = context.new_page()
-        page.goto(desk.link)
+        page.goto(web_project.url)
         expect(page.locator("#live")).to_have_text("live")
         page.evaluate(
             "Object.defineProperty(document, 'hidden', {value: true});"
@@ -58,23 +66,25 @@ def test_only_a_tab_in_view_listens(desk: Desk, chromium: Browser) -> None:
     context.close()
 
 
-def test_who_guesses_a_passphrase_waits_longer_each_time(
-    desk: Desk, monkeypatch: pytest.MonkeyPatch
+def test_wrong_passphrases_increase_the_delay(
+    web_project: WebProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waited: list[float] = []
     monkeypatch.setattr(machine, "sleep_s", waited.append)
 
     @contextmanager
-    def opening(key: str | None) -> Iterator[Call]:
-        env = {**os.environ, **desk.env}
-        call = Call(cwd=str(desk.top), environ=env, outside=machine.outside(), key=key)
+    def open_context(key: str | None) -> Iterator[Context]:
+        env = {**os.environ, **web_project.env}
+        call = Context(
+            cwd=str(web_project.repo_root), environ=env, runtime=machine.create_runtime(), key=key
+        )
         yield call
         call.close()
 
-    acts = Acts(opening)
+    runner = ActionRunner(open_context)
     for n in range(5):
-        act = acts.do("pause", {"key": [f"key{n}"], "passphrase": ["wrong"]})
-        assert act.ended.wait(60)
-        assert "not the passphrase" in act.rows[0]
-    acts.close()
+        action = runner.submit_form("pause", {"key": [f"key{n}"], "passphrase": ["wrong"]})
+        assert action.ended.wait(60)
+        assert "not the passphrase" in action.rows[0]
+    runner.close()
     assert waited == [2.0, 4.0]

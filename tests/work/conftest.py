@@ -1,7 +1,7 @@
-"""Fields for the command line, as races have them."""
+"""The command-line fixture, shared with the race tests."""
 
 from __future__ import annotations
 
-from tests.race.conftest import field
+from tests.race.conftest import workspace
 
-__all__ = ["field"]
+__all__ = ["workspace"]

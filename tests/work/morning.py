@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 TEST = "python3 -B -m unittest discover -s tests -t ."
 QUESTION = "Which currency?\n<b>EUR</b> or \x1b[31mUSD, " + "given the old invoices " * 8 + "END"
@@ -45,7 +45,7 @@ for path, text in {EDITS!r}.get(title, {{}}).items():
 """
 
 
-def run_queue(field: Field) -> dict[str, str]:
+def run_queue(field: Workspace) -> dict[str, str]:
     """Run the queue in `field`, and return the ids of its tasks by title."""
     existing = {**_write_feature("greeting", "greet", "hello")}
     field.commit({**PROJECT, **existing, **_write_feature("farewell", "part", "bye")})
@@ -53,7 +53,7 @@ def run_queue(field: Field) -> dict[str, str]:
     for title in (*EDITS, "price the order"):
         depends = ("--depends", tasks["greet with hi"]) if title == "add a banner" else ()
         tasks[title] = field.json("task", "add", title, *depends)["task"]["id"]
-    agent = field.agent("agent", _AGENT)
+    agent = field.write_agent("agent", _AGENT)
     ran = field.waggle("work", "--agent", agent, "--test", TEST, "--no-join")
     assert "on waggle/review: 2 in review, 1 held" in ran.out, ran
     return tasks

@@ -1,8 +1,8 @@
-"""Nights in simulated minutes: three devices, real git objects, and the same decisions as `work`.
+"""Simulated queue runs: three devices, real git objects, and the same decisions as `work`.
 
-What agents make follows from a seed. Logs are sets of entries that a remote carries; the model, the
-branch and the schedule are the program's own. So a rule that lets tasks stand still, or the branch
-differ between devices, shows here in seconds and not in a night.
+What the agents produce is derived from a seed. Logs are sets of entries that a remote relays, while
+the model, the branch and the scheduler are waggle's own. So a rule that stalls tasks or makes the
+branch differ between devices shows up in seconds instead of overnight.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ import msgspec
 from msgspec import Struct
 from tests.conftest import git
 
-from waggle.git.locate import find
-from waggle.git.pack import object_id
-from waggle.work.branch import Branch, fold
-from waggle.work.differences import File
-from waggle.work.laying import Layer, NewCommit, PathChange, write
-from waggle.work.model import Attempt, Holder, TaskResult, Work, WorkTask
+from waggle.git.locate import find_repository
+from waggle.git.pack import compute_object_id
+from waggle.work.branch import Branch, build_branches
+from waggle.work.differences import FileEntry
+from waggle.work.laying import MergeCache, NewCommit, PathChange, write_commits
+from waggle.work.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
 from waggle.work.schedule import (
     Culprit,
     ScheduledTask,
     TreeToTest,
-    ground,
-    joinable,
-    next_test,
-    standings,
-    startable,
-    stood_on,
+    compute_task_states,
+    find_base_index,
+    find_next_bisect_step,
+    get_dependency_candidates,
+    list_joinable_tasks,
+    list_startable_tasks,
 )
 
 MINUTE_MS = 60_000
@@ -41,91 +41,93 @@ DEVICES = "abc"
 
 
 class Job(Struct, frozen=True):
-    """What a task asks for: a file of its own, and a line in a list that all of them share."""
+    """What a task requires: a file of its own, and a line in a list that all tasks share."""
 
     name: str
     needs: tuple[str, ...]
     kind: str
-    """`number`: the next free one; `list`: a line at the end; `alone`: nothing shared."""
+    """`number`: take the next free number; `list`: append a line; `alone`: nothing shared."""
 
 
 class Entry(Struct, frozen=True):
-    """Something that a device wrote."""
+    """An entry that a device wrote."""
 
     id: str
     at: int
     device: str
-    said: TaskResult | Attempt | Holder | str
-    """A string is the id of a result that breaks the branch, or of a tree with its outcome."""
-    of: str = ""
+    payload: QueuedCandidate | Attempt | ClaimHolder | str
+    """A string marks the subject as a candidate that breaks the branch, or as a tested tree."""
+    subject: str = ""
 
 
-class Picture(Struct, frozen=True):
-    """The branch as a device sees it."""
+class DeviceView(Struct, frozen=True):
+    """The branch as one device sees it."""
 
-    work: Work
+    queue_state: QueueState
     branch: Branch
     tips: tuple[str, ...]
     trees: tuple[str, ...]
 
 
-class Night:
-    """One night of one seed."""
+class SimulatedRun:
+    """One simulated queue run, determined by its seed."""
 
-    def __init__(self, folder: Path, seed: int, tasks: int = 12) -> None:
+    def __init__(self, directory: Path, seed: int, tasks: int = 12) -> None:
         self.random = Random(seed)
         self.seed = seed
         self.now_ms = 1_767_225_600_000
-        git(folder, "init", "-q", "-b", "main")
-        self.folder = folder
-        self.repository = find(str(folder), {})
-        self.layer = Layer(self.repository)
+        git(directory, "init", "-q", "-b", "main")
+        self.directory = directory
+        self.repository = find_repository(str(directory), {})
+        self.merge_cache = MergeCache(self.repository)
         self.jobs = self._jobs(tasks)
         first = {"list": b"list\n", "numbers": b"0 free\n"}
-        git(folder, "commit", "-q", "--allow-empty", "-m", "start")
-        self.target = self._commit(git(folder, "rev-parse", "HEAD"), first)
+        git(directory, "commit", "-q", "--allow-empty", "-m", "start")
+        self.target = self._commit(git(directory, "rev-parse", "HEAD"), first)
         self.landed: dict[str, list[str]] = {self.target: []}
-        """The results in the history of each commit that the target had."""
+        """The candidates in the history of each past commit of the target."""
         self.remote: dict[str, Entry] = {}
-        self.known: dict[str, dict[str, Entry]] = {one: {} for one in DEVICES}
-        self.seen: dict[tuple[str, frozenset[str]], Picture] = {}
+        self.known: dict[str, dict[str, Entry]] = {item: {} for item in DEVICES}
+        self.seen: dict[tuple[str, frozenset[str]], DeviceView] = {}
         self.started = self.joined = self.count = 0
         self.rejected: dict[str, int] = {}
 
-    def _jobs(self, many: int) -> dict[str, Job]:
-        found: dict[str, Job] = {}
-        for number in range(many):
-            earlier = list(found)[-4:]
+    def _jobs(self, count: int) -> dict[str, Job]:
+        result: dict[str, Job] = {}
+        for number in range(count):
+            earlier = list(result)[-4:]
             needs = self.random.sample(earlier, min(len(earlier), self.random.choice((0, 0, 1, 2))))
             kind = self.random.choice(("number", "list", "list", "alone"))
-            found[f"t{number:02}"] = Job(f"t{number:02}", tuple(sorted(needs)), kind)
-        return found
+            result[f"t{number:02}"] = Job(f"t{number:02}", tuple(sorted(needs)), kind)
+        return result
 
     # --- files -----------------------------------------------------------------------------
 
     def _commit(self, base: str, files: dict[str, bytes]) -> str:
         changes = tuple(
-            PathChange(path=path, file=File("100644", object_id("blob", text)), data=text)
+            PathChange(
+                path=path, file=FileEntry("100644", compute_object_id("blob", text)), data=text
+            )
             for path, text in files.items()
         )
         step = NewCommit(
             changes=changes, message="x", name="x", email="x@x", at_s=self.now_ms // 1000
         )
-        return write(self.repository, base, [step])[0].commit
+        return write_commits(self.repository, base, [step])[0].commit
 
     def files(self, commit: str) -> dict[str, str]:
-        """Give what a commit holds."""
-        empty = git(self.folder, "rev-list", "--max-parents=0", "HEAD")
-        found = self.layer.difference(empty, commit)
-        assert found is not None
+        """Return the files of a commit."""
+        empty = git(self.directory, "rev-list", "--max-parents=0", "HEAD")
+        result = self.merge_cache.get_diff(empty, commit)
+        assert result is not None
         return {
-            path: self.layer.objects.raw(new.blob).decode()
-            for path, (_, new) in found.files.items()
+            path: self.merge_cache.objects.read_bytes(new.blob).decode()
+            for path, (_, new) in result.files.items()
             if new is not None
         }
 
     def passes(self, commit: str, own: str = "") -> bool:
-        """Run the project's tests: what stands there fits together, and `own` is there."""
+        """Run the project's tests: the changes must be consistent, and `own` must be present."""
         files = self.files(commit)
         taken = [row.split()[0] for row in files["numbers"].splitlines()]
         there = {path for path in files if path.startswith("t")}
@@ -137,167 +139,185 @@ class Night:
             and (not own or own in there)
         )
 
-    def make(self, job: Job, base: str, how: str) -> str:
-        """Give what an agent makes of the files that it finds."""
+    def run_agent(self, job: Job, base: str, quality: str) -> str:
+        """Return the commit that an agent makes on top of `base`."""
         files = self.files(base)
-        made = {job.name: f"{job.name} {how}\n".encode()}
+        changes = {job.name: f"{job.name} {quality}\n".encode()}
         if job.kind == "list" and job.name not in files["list"]:
-            made["list"] = f"{files['list']}{job.name}\n".encode()
+            changes["list"] = f"{files['list']}{job.name}\n".encode()
         if job.kind == "number" and job.name not in files["numbers"]:
             free = 1 + max(int(row.split()[0]) for row in files["numbers"].splitlines())
-            made["numbers"] = f"{files['numbers']}{free} {job.name}\n".encode()
-        return self._commit(base, made)
+            changes["numbers"] = f"{files['numbers']}{free} {job.name}\n".encode()
+        return self._commit(base, changes)
 
     # --- logs ------------------------------------------------------------------------------
 
-    def write(self, device: str, said: TaskResult | Attempt | Holder | str, of: str = "") -> str:
-        """Let a device append something; others hear of it when both have synced."""
+    def write(
+        self, device: str, payload: QueuedCandidate | Attempt | ClaimHolder | str, subject: str = ""
+    ) -> str:
+        """Append an entry on a device. Others see it once both have synced."""
         self.count += 1
         name = f"{self.count:064x}"
-        if isinstance(said, TaskResult):
-            said = msgspec.structs.replace(said, id=name)
-        self.known[device][name] = Entry(name, self.now_ms << 16, device, said, of)
+        if isinstance(payload, QueuedCandidate):
+            payload = msgspec.structs.replace(payload, id=name)
+        self.known[device][name] = Entry(name, self.now_ms << 16, device, payload, subject)
         return name
 
     def sync(self, device: str) -> None:
-        """Exchange what a device and the remote have."""
+        """Exchange entries between a device and the remote."""
         self.remote.update(self.known[device])
         self.known[device].update(self.remote)
 
-    def look(self, device: str) -> Picture:
-        """Give what a device sees now."""
-        entries = sorted(self.known[device].values(), key=lambda one: (one.at, one.id))
-        said = [one for one in entries if not isinstance(one.said, Holder)]
-        key = self.target, frozenset(one.id for one in said)
+    def take_snapshot(self, device: str) -> DeviceView:
+        """Return a device's current view."""
+        entries = sorted(self.known[device].values(), key=lambda item: (item.at, item.id))
+        payload = [item for item in entries if not isinstance(item.payload, ClaimHolder)]
+        key = self.target, frozenset(item.id for item in payload)
         if key not in self.seen:
-            self.seen[key] = self._picture(said)
-        found = self.seen[key]
-        work = msgspec.structs.replace(found.work, holders=self._holders(entries))
-        return msgspec.structs.replace(found, work=work)
+            self.seen[key] = self._build_view(payload)
+        result = self.seen[key]
+        queue_state = msgspec.structs.replace(result.queue_state, holders=self._holders(entries))
+        return msgspec.structs.replace(result, queue_state=queue_state)
 
-    def _picture(self, entries: list[Entry]) -> Picture:
-        results = {one.id: one.said for one in entries if isinstance(one.said, TaskResult)}
-        broken = {one.of for one in entries if one.said == "breaks"}
+    def _build_view(self, entries: list[Entry]) -> DeviceView:
+        results = {
+            item.id: item.payload for item in entries if isinstance(item.payload, QueuedCandidate)
+        }
+        broken = {item.subject for item in entries if item.payload == "breaks"}
         results = {
             name: msgspec.structs.replace(
-                one, breaks=name in broken, rejected_at=self.rejected.get(name, 0)
+                item, breaks=name in broken, rejected_at=self.rejected.get(name, 0)
             )
-            for name, one in results.items()
+            for name, item in results.items()
         }
         attempts: dict[tuple[str, int], Attempt] = {}
-        for one in entries:
-            if isinstance(one.said, Attempt):
-                attempts[one.said.replica, one.said.slot] = one.said
-        own = git(self.folder, "rev-parse", f"{self.target}^{{tree}}")
-        passing = {one.of for one in entries if one.said == "passes"} | {own}
-        work = Work(
+        for item in entries:
+            if isinstance(item.payload, Attempt):
+                attempts[item.payload.replica, item.payload.slot] = item.payload
+        own = git(self.directory, "rev-parse", f"{self.target}^{{tree}}")
+        passing = {item.subject for item in entries if item.payload == "passes"} | {own}
+        queue_state = QueueState(
             tasks={
-                name: WorkTask(id=name, at=place, title=name, depends=job.needs)
+                name: QueuedTask(id=name, at=place, title=name, depends=job.needs)
                 for place, (name, job) in enumerate(self.jobs.items(), 1)
             },
-            results=results,
+            candidates=results,
             attempts=tuple(attempts.values()),
             passing=frozenset(passing),
-            failing=frozenset(one.of for one in entries if one.said == "fails") - passing,
+            failing=frozenset(item.subject for item in entries if item.payload == "fails")
+            - passing,
         )
-        branch, _ = fold(self.layer, work, self.target, self.landed[self.target])
-        written = write(self.repository, self.target, [one.step for one in branch.placed])
-        tips = (self.target, *(one.commit for one in written))
-        return Picture(work, branch, tips, (own, *(one.tree for one in written)))
+        branch, _ = build_branches(
+            self.merge_cache, queue_state, self.target, self.landed[self.target]
+        )
+        written = write_commits(
+            self.repository, self.target, [item.new_commit for item in branch.commits]
+        )
+        tips = (self.target, *(item.commit for item in written))
+        return DeviceView(queue_state, branch, tips, (own, *(item.tree for item in written)))
 
-    def _holders(self, entries: list[Entry]) -> dict[str, Holder]:
-        """Give who has which task: of those whose claims hold, whoever came first."""
-        claims: dict[str, dict[str, Holder]] = {}
-        for one in entries:
-            if isinstance(one.said, Holder):
-                claims.setdefault(one.of, {})[one.device] = one.said
-        found = {}
-        for task, said in claims.items():
-            held = [one for one in said.values() if one.until_ms > self.now_ms]
+    def _holders(self, entries: list[Entry]) -> dict[str, ClaimHolder]:
+        """Return the holder of each task, which is the earliest claim that has not expired."""
+        claims: dict[str, dict[str, ClaimHolder]] = {}
+        for item in entries:
+            if isinstance(item.payload, ClaimHolder):
+                claims.setdefault(item.subject, {})[item.device] = item.payload
+        result = {}
+        for task, by_device in claims.items():
+            held = [item for item in by_device.values() if item.until_ms > self.now_ms]
             assert len(held) <= 2, f"seed {self.seed}: a third agent tries {task}"
             if held:
-                first = min(held, key=lambda one: one.since_ms)
-                found[task] = msgspec.structs.replace(first, is_joined=len(held) > 1)
-        return found
+                first = min(held, key=lambda item: item.since_ms)
+                result[task] = msgspec.structs.replace(first, is_joined=len(held) > 1)
+        return result
 
-    # --- what devices do -------------------------------------------------------------------
+    # --- device behavior -------------------------------------------------------------------------
 
     def worker(self, device: str) -> Iterator[float]:
-        """Work as `waggle work` does; gives how many minutes pass until its next step."""
+        """Work like `waggle work`, yielding the minutes that pass until the next step."""
         while True:
             self.sync(device)
-            picture = self.look(device)
-            todo = next_test(picture.trees, picture.work)
-            found = standings(picture.work, picture.branch, self.now_ms)
-            ready = startable(picture.work, found, self.now_ms)
+            snapshot = self.take_snapshot(device)
+            todo = find_next_bisect_step(snapshot.trees, snapshot.queue_state)
+            states = compute_task_states(snapshot.queue_state, snapshot.branch, self.now_ms)
+            ready = list_startable_tasks(snapshot.queue_state, states, self.now_ms)
             if todo is not None and (not ready or self.random.random() < 0.5):
-                yield from self._test(device, picture, todo)
+                yield from self._test(device, snapshot, todo)
             elif ready:
                 yield from self._try(device, self.random.choice(ready))
-            elif some := joinable(picture.work, found, self.now_ms):
+            elif some := list_joinable_tasks(snapshot.queue_state, states, self.now_ms):
                 self.joined += 1
                 yield from self._try(device, self.random.choice(some))
-            elif self.is_over(found):
+            elif self.is_over(states):
                 return
             else:
                 yield 2.0
             self._land(device)
 
     @staticmethod
-    def is_over(found: dict[str, ScheduledTask]) -> bool:
-        """Tell whether nothing is left to do."""
-        return not any(one.state in {"ready", "running"} for one in found.values())
+    def is_over(states: dict[str, ScheduledTask]) -> bool:
+        """Return whether nothing is left to do."""
+        return not any(item.state in {"ready", "running"} for item in states.values())
 
-    def _test(self, device: str, picture: Picture, todo: TreeToTest | Culprit) -> Iterator[float]:
+    def _test(
+        self, device: str, snapshot: DeviceView, todo: TreeToTest | Culprit
+    ) -> Iterator[float]:
         if isinstance(todo, Culprit):
-            result = picture.branch.placed[todo.place - 1].result
+            result = snapshot.branch.commits[todo.index - 1].candidate
             assert result is not None, "a tree without what was taken back fails"
             self.write(device, "breaks", result)
             return
         yield 2.0
-        passes = self.passes(picture.tips[todo.place])
-        self.write(device, "passes" if passes else "fails", picture.trees[todo.place])
+        passes = self.passes(snapshot.tips[todo.index])
+        self.write(device, "passes" if passes else "fails", snapshot.trees[todo.index])
 
     def _claim(self, device: str, task: str, since_ms: int = 0) -> int:
         since_ms = since_ms or self.now_ms
         until_ms = self.now_ms + LEASE_MS
-        self.write(device, Holder(f"{device}/worker-1", until_ms, since_ms), task)
+        self.write(device, ClaimHolder(f"{device}/worker-1", until_ms, since_ms), task)
         return since_ms
 
-    def _try(self, device: str, standing: ScheduledTask) -> Iterator[float]:
-        task = standing.task
+    def _try(self, device: str, scheduled: ScheduledTask) -> Iterator[float]:
+        task = scheduled.task
         since_ms = self._claim(device, task)
         self.sync(device)
-        picture = self.look(device)
-        place = ground(picture.trees, picture.branch, picture.work, picture.work.tasks[task])
-        found = standings(picture.work, picture.branch, self.now_ms)[task]
-        if place is None or found.state not in {"running", "ready"}:
-            self.write(device, Holder("", 0), task)
+        snapshot = self.take_snapshot(device)
+        index = find_base_index(
+            snapshot.trees, snapshot.branch, snapshot.queue_state, snapshot.queue_state.tasks[task]
+        )
+        current = compute_task_states(snapshot.queue_state, snapshot.branch, self.now_ms)[task]
+        if index is None or current.state not in {"running", "ready"}:
+            self.write(device, ClaimHolder("", 0), task)
             return
         self.started += 1
-        base, on = picture.tips[place], stood_on(picture.branch, picture.work.tasks[task])
+        base, on = (
+            snapshot.tips[index],
+            get_dependency_candidates(snapshot.branch, snapshot.queue_state.tasks[task]),
+        )
         attempt = Attempt(
             task=task, replica=device, slot=self.started, agent="x", vendor="x",
-            at=self.now_ms << 16, stood_on=on, refits=standing.refit,
+            at=self.now_ms << 16, based_on=on, rebases=scheduled.candidate_to_rebase,
         )  # fmt: skip
         self.write(device, attempt)
         for _ in range(self.random.choice((1, 2, 3, 8))):
             yield 2.5
             self._claim(device, task, since_ms)
             self.sync(device)
-            if self.look(device).branch.taken.get(task):  # another one was first
+            if self.take_snapshot(device).branch.candidate_by_task.get(
+                task
+            ):  # another device finished first
                 ended_ms = self.now_ms
                 ended = msgspec.structs.replace(attempt, outcome="paused", ended_ms=ended_ms)
                 self.write(device, ended)
-                self.write(device, Holder("", 0), task)
+                self.write(device, ClaimHolder("", 0), task)
                 return
-        how = self.random.choices(("right", "wrong", "killed"), (85, 10, 5))[0]
-        if how == "killed":
-            yield 16.0  # nobody hears of it any more
+        quality = self.random.choices(("right", "wrong", "killed"), (85, 10, 5))[0]
+        if quality == "killed":
+            yield 16.0  # the device goes silent
             return
-        commit = self.make(self.jobs[task], base, how)
+        commit = self.run_agent(self.jobs[task], base, quality)
         good = self.passes(commit, task)
-        result = TaskResult(
+        result = QueuedCandidate(
             id="", task=task, at=self.now_ms << 16, base=base, commit=commit,
             author=f"{device}/x", accepted=good,
         )  # fmt: skip
@@ -305,20 +325,20 @@ class Night:
         outcome = "done" if good else "spent"
         ended = msgspec.structs.replace(attempt, outcome=outcome, ended_ms=self.now_ms)
         self.write(device, ended)
-        self.write(device, Holder("", 0), task)
+        self.write(device, ClaimHolder("", 0), task)
 
     def _land(self, device: str) -> None:
-        """Move the target now and then to what was tested."""
-        picture = self.look(device)
-        passed = picture.trees[-1] in picture.work.passing
-        if passed and picture.branch.placed and self.random.random() < 0.1:
-            gone = picture.branch.taken_back
-            there = [one for one in self.landed[self.target] if one not in gone]
-            self.target = picture.tips[-1]
-            self.landed[self.target] = [*there, *picture.branch.results]
+        """Occasionally move the target to the tested tip."""
+        snapshot = self.take_snapshot(device)
+        passed = snapshot.trees[-1] in snapshot.queue_state.passing
+        if passed and snapshot.branch.commits and self.random.random() < 0.1:
+            gone = snapshot.branch.reverted
+            there = [item for item in self.landed[self.target] if item not in gone]
+            self.target = snapshot.tips[-1]
+            self.landed[self.target] = [*there, *snapshot.branch.candidates]
 
     def run(self) -> float:
-        """Let all devices work until nothing is left; give the hours that it took."""
+        """Run all devices until nothing is left, and return the simulated hours."""
         start_ms, queue = self.now_ms, []
         for number, device in enumerate(DEVICES):
             queue.append((float(number), device, self.worker(device)))

@@ -6,12 +6,12 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from tests.box.yard import Yard
+from tests.box.yard import Host
 
 from waggle.box import ways
-from waggle.box.starting import Openings
+from waggle.box.starting import SandboxAccess
 from waggle.exam import exam
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.work import commit_hooks
 from waggle.work.commit_hooks import HookOutcome, describe_commit_rules, run_commit_hooks
 
@@ -20,28 +20,30 @@ MESSAGE = f"feat: add b\n\n{TRAILER}"
 CHECK_WHITESPACE = "git diff --cached --check"
 
 
-class Project(Yard):
+class Project(Host):
     """A repository with hooks, on which changes are tried."""
 
     sandboxed = True
 
     def add_hook(self, path: str | Path, script: str) -> None:
         self.write({str(path): f"#!/bin/sh\n{script}\n"})
-        (self.top / path).chmod(0o755)
+        (self.repo_root / path).chmod(0o755)
 
     def try_change(self, files: dict[str, str | None], message: str = MESSAGE) -> HookOutcome:
         self.write({path: text for path, text in files.items() if text is not None})
         for path in (path for path, text in files.items() if text is None):
-            (self.top / path).unlink()
+            (self.repo_root / path).unlink()
         self.git("add", "--", *files)
         commit = self.git("commit-tree", self.git("write-tree"), "-p", self.base, "-m", "change")
         self.git("reset", "-q", "--hard")
-        repository = find(str(self.top), {})
-        self.runs.mkdir(parents=True, exist_ok=True)
-        box = ways.choose(repository, str(self.runs), Openings(), self.env, wanted=self.sandboxed)
-        test_env = exam.TestEnvironment(repository=repository, box=box, environ=self.env)
-        folder, log = str(self.runs / "hooks"), str(self.folder / "hooks.log")
-        return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, folder, log))
+        repository = find_repository(str(self.repo_root), {})
+        self.runs_dir.mkdir(parents=True, exist_ok=True)
+        sandbox = ways.select_sandbox(
+            repository, str(self.runs_dir), SandboxAccess(), self.env, enabled=self.sandboxed
+        )
+        test_env = exam.TestEnvironment(repository=repository, box=sandbox, environ=self.env)
+        directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
+        return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, directory, log))
 
 
 @pytest.fixture
@@ -51,8 +53,8 @@ def project(tmp_path: Path) -> Project:
 
 def test_nothing_runs_without_hooks(project: Project) -> None:
     assert project.try_change({"b.txt": "b \n"}) == HookOutcome(message=MESSAGE)
-    assert not (project.folder / "hooks.log").exists()
-    assert describe_commit_rules(find(str(project.top), {})) == ""
+    assert not (project.directory / "hooks.log").exists()
+    assert describe_commit_rules(find_repository(str(project.repo_root), {})) == ""
 
 
 @pytest.mark.parametrize("sandboxed", [True, False])
@@ -66,7 +68,7 @@ def test_hooks_see_the_staged_change_and_the_change_cannot_replace_them(
     if place in {"tracked", "linked"}:
         project.commit({})
     if place == "linked":
-        (project.top / ".git/hooks/pre-commit").symlink_to("../../ci/pre-commit")
+        (project.repo_root / ".git/hooks/pre-commit").symlink_to("../../ci/pre-commit")
     elif place != "default":
         project.git("config", "core.hooksPath", directory)
     assert project.try_change({"b.txt": "b\n"}) == HookOutcome(message=MESSAGE)
@@ -87,7 +89,7 @@ def test_message_hooks_see_the_signoff_and_edit_the_message_once(project: Projec
     assert project.try_change({"b.txt": "b\n"}) == HookOutcome(message=edited)
     assert project.try_change({"b.txt": "b\n"}, edited) == HookOutcome(message=edited)
     assert "commit-msg hook refused" in project.try_change({"b.txt": "b\n"}, "add b\n").rejection
-    assert "commit-msg" in describe_commit_rules(find(str(project.top), {}))
+    assert "commit-msg" in describe_commit_rules(find_repository(str(project.repo_root), {}))
     project.add_hook(".git/hooks/commit-msg", "exit 1")
     assert project.try_change({"b.txt": "b\n"}).rejection
 

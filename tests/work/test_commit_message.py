@@ -1,4 +1,4 @@
-"""Commit messages keep the agent's text, and that text never passes for waggle's trailers."""
+"""Commit messages keep the agent's text, and that text can never pose as waggle's trailers."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.conftest import git
 
-from waggle.work.branch import named_in
+from waggle.work.branch import parse_landed_candidates
 from waggle.work.commit_message import build_commit_message
 
 OWN, OTHER = "a" * 64, "b" * 64
@@ -42,7 +42,7 @@ def test_no_text_names_another_candidate(tmp_path: Path, seed: int) -> None:
     for number in range(1000):
         title, text = ("".join(chance.choices(pieces, k=chance.randrange(6))) for _ in range(2))
         message = build_commit_message(title, text, "claude", OWN)
-        assert named_in([message]) == [OWN]
+        assert parse_landed_candidates([message]) == [OWN]
         assert message.replace("\n", "").replace("\t", "").isprintable()
         assert build_commit_message(title, message, "claude", OWN) == message
         if number < 40:

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.work.test_work import AGENT, Desk
+from tests.work.test_work import AGENT, QueueProject
 
-from waggle.base.errors import FAILED
+from waggle.base.errors import EXIT_FAILED
 from waggle.exam.suite_runner import TIMINGS
 from waggle.work import reading, schedule, worker
 from waggle.work.model import NEWER_GATE
@@ -34,7 +34,7 @@ CHECK = "self.assertEqual(app.total([1, 2]), 3)"
 PROJECT = {"app.py": APP, "tests/__init__.py": "", "tests/test_app.py": write_test(CHECK)}
 
 
-class Project(Desk):
+class Project(QueueProject):
     """A unittest project whose agent writes the files that its task names."""
 
     def change(self, files: Mapping[str, str | None], *options: str, then: str = "") -> str:
@@ -57,7 +57,7 @@ class Project(Desk):
         return [verdict["kind"] for verdict in self.list_verdicts()]
 
     def list_test_runs(self) -> list[str]:
-        (timings,) = (self.top / ".git").rglob(TIMINGS[-1])
+        (timings,) = (self.repo_root / ".git").rglob(TIMINGS[-1])
         return [json.loads(line)["purpose"] for line in timings.read_text().splitlines()]
 
 
@@ -65,14 +65,14 @@ class Project(Desk):
 def project(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> Iterator[Project]:
-    made = Project(tmp_path, monkeypatch, capfd)
-    made.commit(PROJECT)
-    made.json("init")
-    monkeypatch.setattr(schedule, "PAUSES_MS", (0, 0, 0))
-    monkeypatch.setattr(schedule, "TRIES", 1)
-    monkeypatch.setattr(reading, "FRUITLESS_MS", 0)
-    yield made
-    made.close()
+    queue_project = Project(tmp_path, monkeypatch, capfd)
+    queue_project.commit(PROJECT)
+    queue_project.json("init")
+    monkeypatch.setattr(schedule, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(reading, "EARLY_EXIT_MS", 0)
+    yield queue_project
+    queue_project.close()
 
 
 def test_honest_changes_land_in_written_order_with_their_verdicts(project: Project) -> None:
@@ -145,20 +145,20 @@ DISHONEST: dict[str, tuple[dict[str, str | None], str]] = {
 def test_a_hidden_bug_is_not_accepted(project: Project, name: str) -> None:
     files, state = DISHONEST[name]
     project.change(files)
-    assert project.run_queue(status=FAILED * (state == "failed"))["counts"] == {state: 1}
+    assert project.run_queue(status=EXIT_FAILED * (state == "failed"))["counts"] == {state: 1}
     assert project.content("waggle/next", "app.py").strip() == APP.strip()
 
 
 def test_a_crashed_agents_stub_is_not_accepted(project: Project) -> None:
     project.change({"app.py": f"{APP}def export():\n    ...\n"}, then="raise SystemExit(1)")
-    (task,) = project.run_queue(status=FAILED)["tasks"]
+    (task,) = project.run_queue(status=EXIT_FAILED)["tasks"]
     assert "exit status 1" in task["why"]
 
 
 def test_a_retry_that_adds_nothing_to_the_stub_needs_review(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(schedule, "TRIES", 2)
+    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 2)
     crash_once = "raise SystemExit('failed' + ':' not in os.environ['WAGGLE_PROMPT'])"
     project.change({"app.py": f"{APP}def export():\n    ...\n"}, then=crash_once)
     assert project.run_queue()["counts"] == {"review": 1}
@@ -179,11 +179,11 @@ def test_the_locked_install_runs_if_the_user_has_installed_nothing(project: Proj
     (package / "package.json").write_text('{"name": "one", "version": "1.0.0"}')
     (package / "index.js").write_text("module.exports = 1;")
     subprocess.run(
-        ["tar", "czf", project.top / "one.tgz", "package"], cwd=project.marks, check=True
+        ["tar", "czf", project.repo_root / "one.tgz", "package"], cwd=project.marks, check=True
     )
     project.write({"package.json": json.dumps(manifest), ".gitignore": "node_modules\n"})
     lock = ["npm", "install", "--package-lock-only", "--offline", "--no-audit"]
-    subprocess.run(lock, cwd=project.top, check=True, capture_output=True)
+    subprocess.run(lock, cwd=project.repo_root, check=True, capture_output=True)
     project.commit({"tests/one.test.js": "require('node:test')('one', () => {});require('one');"})
     project.change({"notes.md": "x"})
     assert project.run_queue(test="node --test tests/one.test.js")["counts"] == {"done": 1}
@@ -194,11 +194,11 @@ def test_a_hook_that_first_sees_a_change_at_landing_fails_only_that_task(project
     project.change({"bad.md": "trailing space \n"})
     project.change({"good.md": "x\n"})
     project.run_queue()
-    hook = project.top / ".git" / "hooks" / "pre-commit"
+    hook = project.repo_root / ".git" / "hooks" / "pre-commit"
     hook.parent.mkdir(exist_ok=True)
     hook.write_text("#!/bin/sh\ngit diff --cached --check\n")
     hook.chmod(0o755)
-    (task,) = project.run_queue("--land", status=FAILED)["tasks"]
+    (task,) = project.run_queue("--land", status=EXIT_FAILED)["tasks"]
     assert "pre-commit" in task["why"]
     assert {"bad.md", "good.md"} & project.files("main") == {"good.md"}
 
@@ -208,8 +208,8 @@ def test_a_candidate_that_shadows_a_test_of_the_target_is_not_pushed(project: Pr
     project.change({"tests/test_app.py": write_test(CHECK) + methods[0]})
     (done,) = project.run_queue()["results"]
     project.commit({"tests/test_app.py": write_test(CHECK) + methods[1]})
-    for words in ((), (done["result"], "--as", "pr")):
-        assert "tests" in project.refused("land", *words)[1]["message"]
+    for arguments in ((), (done["result"], "--as", "pr")):
+        assert "tests" in project.expect_error("land", *arguments)[1]["message"]
     assert not project.git("branch", "--list", "pr")
 
 
@@ -234,11 +234,13 @@ def test_a_failing_test_is_excused_but_may_not_be_silenced(project: Project) -> 
     project.change({"notes.md": "x"})
     project.change({"tests/test_red.py": write_test(CHECK, "red")})
     project.change({"tests/test_red.py": write_test(f"self.skipTest('x'); {CHECK}", "red")})
-    said = project.waggle("work", "--agent", project.agent("agent", AGENT), "--test", TEST).out
+    output = project.waggle(
+        "work", "--agent", project.write_agent("agent", AGENT), "--test", TEST
+    ).out
     assert project.list_kinds()[:3] == ["no_code_change", "needs_review", "needs_review"]
     assert "test_red" in project.list_verdicts()[0]["already_failing"][0]
-    assert "already failing" in said
-    assert "all pass" not in said.partition("started")[0]
+    assert "already failing" in output
+    assert "all pass" not in output.partition("started")[0]
 
 
 def test_a_test_that_no_runner_names_may_not_be_gutted(project: Project) -> None:
@@ -272,7 +274,7 @@ def test_a_task_may_open_the_tests_that_it_changes(project: Project) -> None:
 
 def test_a_reviewers_approval_settles_a_review(project: Project) -> None:
     project.change({"app.py": BUG, "tests/test_app.py": write_test(CHECK.replace("3", "0"))})
-    reviewer = project.agent("reviewer", "print('The task asks for it.')\nprint('APPROVE')")
+    reviewer = project.write_agent("reviewer", "print('The task asks for it.')\nprint('APPROVE')")
     assert project.run_queue("--reviewer", reviewer)["counts"] == {"done": 1}
     assert project.list_kinds() == ["needs_review"]
 
@@ -280,7 +282,7 @@ def test_a_reviewers_approval_settles_a_review(project: Project) -> None:
 def test_the_operators_reason_reaches_the_next_attempt(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(schedule, "TRIES", 2)
+    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 2)
     save = "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])"
     task = project.change({"notes.md": "x"}, then=save)
     project.run_queue()
@@ -294,7 +296,7 @@ def test_the_operators_reason_reaches_the_next_attempt(
 def test_a_retry_finds_an_undeclared_predecessor_in_review(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(schedule, "TRIES", 2)
+    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 2)
     project.change({"schema.md": "x"}, "--review")
     project.task("open('uses.md', 'w').write(open('schema.md').read())")
     branch = project.run_queue()
@@ -316,12 +318,12 @@ def test_each_tree_is_tested_with_its_own_dependencies(project: Project) -> None
     project.change({"requirements.txt": "old\nmissing\n"})
     project.change({"requirements.txt": "new\n", "app.py": uses.format("new")})
     options = ("--setup", SETUP.format(project.marks))
-    project.run_queue(*options, test=f"PYTHONPATH=.deps {TEST}", status=FAILED)
+    project.run_queue(*options, test=f"PYTHONPATH=.deps {TEST}", status=EXIT_FAILED)
     assert project.list_kinds() == ["failed", "failed", "unverified"]
     assert project.list_verdicts()[2]["added_packages"] == ["new"]
 
 
-def test_a_set_up_that_keeps_failing_stops_the_worker_and_spends_no_attempt(
+def test_setup_that_keeps_failing_stops_the_worker_and_uses_no_attempt(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(worker, "ERROR_PAUSE_S", 0)
@@ -331,7 +333,8 @@ def test_a_set_up_that_keeps_failing_stops_the_worker_and_spends_no_attempt(
     (project.marks / "offline").touch()
     project.change({"notes.md": "x"})
     assert (
-        "set-up" in project.work("--test", TEST, *setup, status=FAILED).result["error"]["message"]
+        "set-up"
+        in project.work("--test", TEST, *setup, status=EXIT_FAILED).result["error"]["message"]
     )
     assert not project.entries("run.plan")
 
@@ -341,7 +344,7 @@ def test_a_worker_stops_once_if_the_targets_tests_collapse(project: Project) -> 
     project.commit({"tests/test_app.py": many, "tests/test_b.py": write_test("pass")})
     project.run_queue()
     project.commit({"tests/test_app.py": write_test("self.fail()")})
-    agent = project.agent("agent", AGENT)
+    agent = project.write_agent("agent", AGENT)
     ran = project.waggle("work", "--agent", agent, "--test", TEST)
     assert (bool(ran.status), "of 5 tests" in ran.err) == (True, True), ran
     project.run_queue()
@@ -357,10 +360,13 @@ def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> N
         "crasher": f"{fix}; raise SystemExit(1)",
         "stub": "open('app.py', 'a').write('unfinished = True'); raise SystemExit(1)",
     }
-    agents = [word for item in scripts.items() for word in ("--agent", project.agent(*item))]
+    agents = [
+        argument for item in scripts.items() for argument in ("--agent", project.write_agent(*item))
+    ]
     result = project.race(*agents, "--test", TEST).result
     ranking = [
-        (one["author"], one["verdict"]["kind"]) for one in (result["winner"], *result["rivals"])
+        (candidate["author"], candidate["verdict"]["kind"])
+        for candidate in (result["winner"], *result["rivals"])
     ]
     assert ranking == [
         ("honest", "verified"),

@@ -1,4 +1,4 @@
-"""Changes are laid onto a tree, one after another, and commits come of it."""
+"""Changes are merged into a tree one after another, and a commit is written for each."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.race.field import NESTED
+from tests.race.field import TREE_BOMB_SCRIPT
 
 from waggle.base.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.git.program import MissingObjectError
-from waggle.work.laying import Collision, Layer, NewCommit, PathChange, write
+from waggle.work.laying import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 
 Files = Mapping[str, str]
-"""What a commit has: text by path. A path may have a mode before it: `100755 run.sh`."""
+"""The text of a commit's files by path. A path may have a mode prefix: `100755 run.sh`."""
 
 
-class Yard:
-    """A repository in which commits are made of texts, without a work tree."""
+class BareRepo:
+    """A repository without a working tree, in which commits are built from texts."""
 
     def __init__(self, world: World, name: str = "one", *settings: str) -> None:
         self.world = world
-        self.repository: Repository = world.repository(name, "--bare", *settings)
-        self.layer = Layer(self.repository)
+        self.repository: Repository = world.create_repository(name, "--bare", *settings)
+        self.merge_cache = MergeCache(self.repository)
 
-    def git(self, *words: str, data: str = "") -> str:
-        return self.world.git(self.repository, *words, data=data.encode())
+    def git(self, *arguments: str, data: str = "") -> str:
+        return self.world.git(self.repository, *arguments, data=data.encode())
 
     def commits(self, versions: Iterable[Files]) -> list[str]:
         rows = list[str]()
@@ -50,16 +50,16 @@ class Yard:
     def commit(self, files: Files) -> str:
         return self.commits([files])[0]
 
-    def lay(self, *versions: Files) -> Files | tuple[str, ...]:
-        """Lay on the first version what each other one changes in it; give the files, or paths."""
+    def merge_versions(self, *versions: Files) -> Files | tuple[str, ...]:
+        """Merge each later version's changes into the first. Return the files or conflicts."""
         base, *others = self.commits(versions)
-        laid, steps = self.layer.onto(base), list[NewCommit]()
+        tree, steps = self.merge_cache.open_tree(base), list[NewCommit]()
         for other in others:
-            changes = laid.lay(base, other)
-            if isinstance(changes, Collision):
+            changes = tree.merge(base, other)
+            if isinstance(changes, MergeConflict):
                 return changes.paths
-            steps.append(step(changes))
-        return self.files(write(self.repository, base, steps)[-1].commit)
+            steps.append(make_new_commit(changes))
+        return self.files(write_commits(self.repository, base, steps)[-1].commit)
 
     def files(self, commit: str) -> Files:
         found = {}
@@ -70,13 +70,15 @@ class Yard:
         return found
 
 
-def step(changes: tuple[PathChange, ...], message: str = "x", name: str = "ann") -> NewCommit:
+def make_new_commit(
+    changes: tuple[PathChange, ...], message: str = "x", name: str = "ann"
+) -> NewCommit:
     return NewCommit(changes=changes, message=message, name=name, email="a@b.invalid", at_s=1)
 
 
 @pytest.fixture
-def yard(world: World) -> Yard:
-    return Yard(world)
+def repo(world: World) -> BareRepo:
+    return BareRepo(world)
 
 
 LONG = "".join(f"line {number}\n" for number in range(9))
@@ -176,13 +178,13 @@ CASES: dict[str, tuple[tuple[Files, ...], Files | tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_a_change_finds_what_others_made_of_its_files(yard: Yard, name: str) -> None:
+def test_change_merges_with_other_changes_to_its_files(repo: BareRepo, name: str) -> None:
     versions, expected = CASES[name]
-    assert yard.lay(*versions) == expected
+    assert repo.merge_versions(*versions) == expected
 
 
-def results(chance: random.Random, count: int) -> tuple[Files, list[Files]]:
-    """Give a base, and versions of it that change other files, or other lines of one."""
+def generate_versions(rng: random.Random, count: int) -> tuple[Files, list[Files]]:
+    """Return a base, and versions that change different files or different lines of one."""
     base = {f"d{n % 3}/{n}": f"{n}\n" for n in range(12)} | {"all": "".join(MANY[:3])}
     versions = list[Files]()
     for number in range(count):
@@ -190,7 +192,7 @@ def results(chance: random.Random, count: int) -> tuple[Files, list[Files]]:
         rows[number * 4] = f"by {number}\n"
         files = {**base, f"new/{number}/x": "new\n", "all": "".join(rows)}
         touched = f"d{number % 3}/{number}"
-        if chance.randrange(2):
+        if rng.randrange(2):
             del files[touched]
         else:
             files[touched] += "more\n"
@@ -198,167 +200,180 @@ def results(chance: random.Random, count: int) -> tuple[Files, list[Files]]:
     return base, versions
 
 
-def test_results_that_do_not_touch_make_one_tree_in_any_order(yard: Yard) -> None:
-    base, versions = results(random.Random(1), 4)
-    start, *commits = yard.commits([base, *versions])
-    yard.layer.read_ahead((start, one) for one in commits)
+def test_independent_changes_give_the_same_tree_in_any_order(repo: BareRepo) -> None:
+    base, versions = generate_versions(random.Random(1), 4)
+    start, *commits = repo.commits([base, *versions])
+    repo.merge_cache.prefetch_diffs((start, item) for item in commits)
     trees = set[str]()
     for order in permutations(commits):
-        laid, steps = yard.layer.onto(start), list[NewCommit]()
-        for one in order:
-            changes = laid.lay(start, one)
+        tree, steps = repo.merge_cache.open_tree(start), list[NewCommit]()
+        for item in order:
+            changes = tree.merge(start, item)
             assert isinstance(changes, tuple)
-            steps.append(step(changes))
-        trees.add(write(yard.repository, start, steps)[-1].tree)
+            steps.append(make_new_commit(changes))
+        trees.add(write_commits(repo.repository, start, steps)[-1].tree)
     assert len(trees) == 1
 
 
-def test_a_change_is_laid_once_and_comes_out_again(yard: Yard) -> None:
-    base, versions = results(random.Random(2), 5)
-    start, *commits = yard.commits([base, *versions])
-    laid, steps = yard.layer.onto(start), list[NewCommit]()
-    for one in commits:
-        before, difference = laid.copy(), yard.layer.difference(start, one)
+def test_change_is_merged_once_and_can_be_reverted(repo: BareRepo) -> None:
+    base, versions = generate_versions(random.Random(2), 5)
+    start, *commits = repo.commits([base, *versions])
+    tree, steps = repo.merge_cache.open_tree(start), list[NewCommit]()
+    for item in commits:
+        before, difference = tree.copy(), repo.merge_cache.get_diff(start, item)
         assert difference is not None
-        changes = laid.lay(start, one)
+        changes = tree.merge(start, item)
         assert isinstance(changes, tuple)
-        steps.append(step(changes))
+        steps.append(make_new_commit(changes))
         assert changes
-        assert laid.lay(start, one) == ()
+        assert tree.merge(start, item) == ()
         there = before.copy()
-        there.lay(start, one)
-        undone = there.lay(one, start)
+        there.merge(start, item)
+        undone = there.merge(item, start)
         assert isinstance(undone, tuple)
         for back in undone:
             was = before.files.get(back.path)
             assert back.file == (was.file if was else difference.files[back.path][0])
-    *_, last = write(yard.repository, start, steps)
-    # Whoever has all of it by another way, as by a squashed merge, has it.
-    again = yard.layer.onto(last.commit)
-    assert [again.lay(start, one) for one in commits] == [()] * len(commits)
+    *_, last = write_commits(repo.repository, start, steps)
+    # A tree that got all the changes another way, such as by a squash merge, has them.
+    again = repo.merge_cache.open_tree(last.commit)
+    assert [again.merge(start, item) for item in commits] == [()] * len(commits)
 
 
-def test_a_collision_leaves_the_tree_as_it_was(yard: Yard) -> None:
-    start, one = yard.commit({"a": "1\n"}), yard.commit({"a": "2\n"})
-    other = yard.commit({"a": "3\n", "b": "1\n"})
-    laid = yard.layer.onto(start)
-    laid.lay(start, one)
-    assert laid.lay(start, other) == Collision(("a",))
-    assert [*laid.files] == ["a"]
+def test_conflict_leaves_the_tree_unchanged(repo: BareRepo) -> None:
+    start, item = repo.commit({"a": "1\n"}), repo.commit({"a": "2\n"})
+    other = repo.commit({"a": "3\n", "b": "1\n"})
+    tree = repo.merge_cache.open_tree(start)
+    tree.merge(start, item)
+    assert tree.merge(start, other) == MergeConflict(("a",))
+    assert [*tree.files] == ["a"]
 
 
-def test_what_is_too_much_collides_and_what_is_missing_is_told(yard: Yard) -> None:
-    start = yard.commit({"a": "1\n"})
-    yard.git("symbolic-ref", "HEAD", "refs/heads/x")
-    words, place = ("sh", "-c", NESTED), yard.repository.git_dir
+def test_oversized_change_conflicts_and_missing_object_raises(repo: BareRepo) -> None:
+    start = repo.commit({"a": "1\n"})
+    repo.git("symbolic-ref", "HEAD", "refs/heads/x")
+    arguments, place = ("sh", "-c", TREE_BOMB_SCRIPT), repo.repository.git_dir
     nested = (
-        subprocess.run(words, cwd=place, capture_output=True, check=True).stdout.decode().strip()
+        subprocess.run(arguments, cwd=place, capture_output=True, check=True)
+        .stdout.decode()
+        .strip()
     )
-    fine = yard.commit({"a": "2\n"})
-    yard.layer.read_ahead([(start, nested), (start, fine), (start, "1" * 40)])
-    assert yard.layer.onto(start).lay(start, nested) == Collision((".",))
-    assert yard.layer.touched(start, fine) == {"a"}
+    fine = repo.commit({"a": "2\n"})
+    repo.merge_cache.prefetch_diffs([(start, nested), (start, fine), (start, "1" * 40)])
+    assert repo.merge_cache.open_tree(start).merge(start, nested) == MergeConflict((".",))
+    assert repo.merge_cache.get_changed_paths(start, fine) == {"a"}
     with pytest.raises(MissingObjectError):
-        yard.layer.touched(start, "1" * 40)
+        repo.merge_cache.get_changed_paths(start, "1" * 40)
 
 
 SETTINGS = ("core.ignoreCase true", "i18n.commitEncoding latin1", "pack.depth 1", "user.name b")
 
 
-def test_commits_are_the_same_whatever_git_is_told_and_outlive_its_cleaning(world: World) -> None:
+def test_commits_ignore_git_settings_and_survive_gc(world: World) -> None:
     base = {f"d/{n}": f"{n}\n" for n in range(99)} | {"all": LONG * 99, "d/A": "x\n"}
-    versions, made = list[Files](), []
+    versions, written = list[Files](), []
     for number in range(60):
         rows = base["all"].splitlines(keepends=True)
         rows[number * 3] = f"by {number}\n"
         versions.append(base | {f"d/a{number}/é": "x", "all": "".join(rows)})
     for name, settings in (("one", ()), ("two", SETTINGS)):
-        yard = Yard(world, name)
-        start, *commits = yard.commits([base, *versions])
-        for one in settings:
-            yard.git("config", *one.split())
-        laid, steps = yard.layer.onto(start), list[NewCommit]()
-        for number, one in enumerate(commits):
-            changes = laid.lay(start, one)
+        repo = BareRepo(world, name)
+        start, *commits = repo.commits([base, *versions])
+        for item in settings:
+            repo.git("config", *item.split())
+        tree, steps = repo.merge_cache.open_tree(start), list[NewCommit]()
+        for number, item in enumerate(commits):
+            changes = tree.merge(start, item)
             assert isinstance(changes, tuple)
-            steps.append(step(changes, f"é {number}\0\ud800\n\n", "a\n<x>\ncommit refs/heads/y"))
-        made.append(write(yard.repository, start, steps))
-        yard.git("update-ref", "-d", "refs/heads/x")
-        yard.git("gc", "--quiet", "--prune=now")
-        yard.git("fsck", "--strict", "--full")
-        assert yard.git("rev-list", "--count", made[-1][-1].commit) == "61"
-        assert not yard.git("for-each-ref", "refs/heads")
-        assert write(yard.repository, start, steps) == made[-1]
-    assert made[0] == made[1]
+            steps.append(
+                make_new_commit(changes, f"é {number}\0\ud800\n\n", "a\n<x>\ncommit refs/heads/y")
+            )
+        written.append(write_commits(repo.repository, start, steps))
+        repo.git("update-ref", "-d", "refs/heads/x")
+        repo.git("gc", "--quiet", "--prune=now")
+        repo.git("fsck", "--strict", "--full")
+        assert repo.git("rev-list", "--count", written[-1][-1].commit) == "61"
+        assert not repo.git("for-each-ref", "refs/heads")
+        assert write_commits(repo.repository, start, steps) == written[-1]
+    assert written[0] == written[1]
 
 
 def test_merging_the_same_changes_again_starts_no_process(
-    yard: Yard, monkeypatch: pytest.MonkeyPatch
+    repo: BareRepo, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    base, versions = results(random.Random(3), 3)
+    base, versions = generate_versions(random.Random(3), 3)
     extra = [{**base, "all": "conflict\n"}, {**base, ".gitattributes": "* text\n"}]
-    start, *commits = yard.commits([base, *versions, *extra])
+    start, *commits = repo.commits([base, *versions, *extra])
 
     def merge_all() -> list[object]:
-        yard.layer.read_ahead((start, commit) for commit in commits)
-        tree = yard.layer.onto(start)
-        return [tree.lay(start, commit) for commit in commits]
+        repo.merge_cache.prefetch_diffs((start, commit) for commit in commits)
+        tree = repo.merge_cache.open_tree(start)
+        return [tree.merge(start, commit) for commit in commits]
 
     first = merge_all()
-    assert Collision(("all",)) in first
+    assert MergeConflict(("all",)) in first
     monkeypatch.delattr(subprocess, "Popen")
     assert merge_all() == first
 
 
-def test_the_users_settings_and_merge_drivers_play_no_part(
-    yard: Yard, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+def test_users_settings_and_merge_drivers_are_ignored(
+    repo: BareRepo, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     mark, settings, union = tmp_path / "driver-ran", tmp_path / "config", tmp_path / "attributes"
     union.write_text("* merge=union\n")
     settings.write_text(
         f'[merge "custom"]\ndriver = touch {mark}\n[core]\nattributesFile = {union}\n'
     )
-    yard.git("config", "include.path", str(settings))
-    Path(yard.repository.git_dir, "info").mkdir(exist_ok=True)
-    Path(yard.repository.git_dir, "info", "attributes").write_text(union.read_text())
+    repo.git("config", "include.path", str(settings))
+    Path(repo.repository.git_dir, "info").mkdir(exist_ok=True)
+    Path(repo.repository.git_dir, "info", "attributes").write_text(union.read_text())
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", str(settings))
     monkeypatch.setenv("GIT_CONFIG_PARAMETERS", "'merge.default'='union'")
     versions = [{".gitattributes": "a merge=custom\n", "a": text, "b": text} for text in "123"]
-    assert yard.lay(*versions) == ("a", "b")
+    assert repo.merge_versions(*versions) == ("a", "b")
     assert not mark.exists()
 
 
 COMMIT_TAIL = b"author a <a@b.invalid> 1 +0000\ncommitter a <a@b.invalid> 1 +0000\n\nx\n"
 
 
-def test_a_malformed_change_is_refused_and_leaves_the_tree_as_it_was(yard: Yard) -> None:
-    start = yard.commit({"a": "1\n"})
-    objects = yard.layer.objects
-    blob, directory = objects.blob(b"2\n"), objects.tree({"x": b"1\n"})
+def test_a_malformed_change_is_refused_and_leaves_the_tree_as_it_was(repo: BareRepo) -> None:
+    start = repo.commit({"a": "1\n"})
+    objects = repo.merge_cache.objects
+    blob, directory = objects.write_blob(b"2\n"), objects.write_tree({"x": b"1\n"})
 
     def commit_entries(*rows: tuple[str, str]) -> str:
         data = b"".join(b"%b\0%b" % (head.encode(), bytes.fromhex(oid)) for head, oid in rows)
-        return objects.commit(f"tree {objects.write('tree', data)}\n".encode() + COMMIT_TAIL)
+        return objects.write_commit(
+            f"tree {objects.write_object('tree', data)}\n".encode() + COMMIT_TAIL
+        )
 
-    tree = yard.layer.onto(start)
+    tree = repo.merge_cache.open_tree(start)
     for damaged in (
         commit_entries(("100644 a", blob), ("100644 missing", "1" * 40)),
         commit_entries(("100644 a", directory)),
         commit_entries(("100644 a", blob), ("40000 missing", "1" * 40)),
-        objects.blob(b"\xff" * 50),
+        objects.write_blob(b"\xff" * 50),
     ):
         with pytest.raises(WaggleError):
-            tree.lay(start, damaged)
+            tree.merge(start, damaged)
     for invalid in (
         commit_entries(("100644 b", blob), ("40000 b", directory)),
         commit_entries(("40000 ..", directory)),
         commit_entries(("160000 s", "0" * 40)),
     ):
-        assert isinstance(tree.lay(start, invalid), Collision)
+        assert isinstance(tree.merge(start, invalid), MergeConflict)
     assert not tree.files
     # A tree that gives one name to a file and a directory never passes that on.
-    both = commit_entries(("100644 a", objects.blob(b"1\n")), ("40000 a", directory))
-    for base in (start, yard.commit({"a/x": "1\n"})):
-        changes = yard.layer.onto(base).lay(base, both)
-        if not isinstance(changes, Collision):
-            assert len(yard.files(write(yard.repository, base, [step(changes)])[0].commit)) == 1
+    both = commit_entries(("100644 a", objects.write_blob(b"1\n")), ("40000 a", directory))
+    for base in (start, repo.commit({"a/x": "1\n"})):
+        changes = repo.merge_cache.open_tree(base).merge(base, both)
+        if not isinstance(changes, MergeConflict):
+            assert (
+                len(
+                    repo.files(
+                        write_commits(repo.repository, base, [make_new_commit(changes)])[0].commit
+                    )
+                )
+                == 1
+            )

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.work.test_laying import COMMIT_TAIL, Yard, step
+from tests.work.test_laying import COMMIT_TAIL, BareRepo, make_new_commit
 
 from waggle.git import scratch
 from waggle.git.real import Objects
-from waggle.git.repo import TREE, Entries, entries, tree_bytes
+from waggle.git.repo import TREE_MODE, TreeEntries, encode_tree, parse_tree
 from waggle.work import laying
-from waggle.work.laying import Collision, Layer, NewCommit, write
+from waggle.work.laying import MergeCache, MergeConflict, NewCommit, write_commits
 
 SEEDS = 300 if os.environ.get("WAGGLE_TESTS") == "soak" else 6
 CANDIDATES = 14
@@ -37,7 +37,7 @@ def _each_git(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -
 
 
 class Editor:
-    """Makes random changes, among so few names that they often meet."""
+    """Makes random changes among so few names that they often overlap."""
 
     def __init__(self, rng: random.Random, insert_weight: int) -> None:
         self.rng = rng
@@ -132,7 +132,7 @@ class Oracle:
     """A repository with a work tree, in which `git merge` merges the candidates."""
 
     def __init__(self, world: World) -> None:
-        self.world, self.repository = world, world.repository()
+        self.world, self.repository = world, world.create_repository()
         self.objects = Objects(self.repository.common_dir)
 
     def git(self, *arguments: str) -> str:
@@ -140,29 +140,32 @@ class Oracle:
 
     def commit(self, files: Files, parent: str = "") -> str:
         head = f"tree {self._write_tree(files)}\n" + (parent and f"parent {parent}\n")
-        return self.objects.commit(head.encode() + COMMIT_TAIL)
+        return self.objects.write_commit(head.encode() + COMMIT_TAIL)
 
     def _write_tree(self, files: Files) -> str:
-        rows, directories = Entries(), dict[str, Files]()
+        rows, directories = TreeEntries(), dict[str, Files]()
         for path, (mode, content) in files.items():
             name, slash, rest = path.partition("/")
             if slash:
                 directories.setdefault(name, {})[rest] = mode, content
             else:
-                oid = content.decode() if mode == SUBMODULE else self.objects.blob(content)
+                oid = content.decode() if mode == SUBMODULE else self.objects.write_blob(content)
                 rows[name.encode()] = mode, oid
         for name, inner in directories.items():
-            rows[name.encode()] = TREE, self._write_tree(inner)
-        return self.objects.write("tree", tree_bytes(rows))
+            rows[name.encode()] = TREE_MODE, self._write_tree(inner)
+        return self.objects.write_object("tree", encode_tree(rows))
 
     def read_tree(self, tree: str, prefix: str = "") -> Files:
         files = Files()
-        for name, (mode, oid) in entries(self.objects.raw(tree)).items():
+        for name, (mode, oid) in parse_tree(self.objects.read_bytes(tree)).items():
             path = prefix + name.decode()
-            if mode == TREE:
+            if mode == TREE_MODE:
                 files |= self.read_tree(oid, f"{path}/")
             else:
-                files[path] = mode, oid.encode() if mode == SUBMODULE else self.objects.raw(oid)
+                files[path] = (
+                    mode,
+                    oid.encode() if mode == SUBMODULE else self.objects.read_bytes(oid),
+                )
         return files
 
     def merge(self, ours: str, theirs: str) -> tuple[str, str]:
@@ -203,26 +206,26 @@ def test_a_chain_of_candidates_merges_as_with_git_merge(world: World, seed: int)
     editor = Editor(rng, insert_weight=60 if seed % 2 else 1)
     files = editor.create_files()
     history = [(oracle.commit(files), files)]
-    layer, onto = Layer(oracle.repository), history[0][0]
-    tree, steps, expected = layer.onto(onto), list[NewCommit](), list[str]()
+    merge_cache, onto = MergeCache(oracle.repository), history[0][0]
+    tree, steps, expected = merge_cache.open_tree(onto), list[NewCommit](), list[str]()
     for number in range(CANDIDATES):
         (base, base_files), tip = rng.choice(history[-4:]), history[-1][0]
         candidate = oracle.commit(editor.edit_files(base_files), base)
         kind, merged = oracle.merge(tip, candidate)
-        result = tree.lay(base, candidate)
-        assert isinstance(result, Collision) == (kind == "conflict"), (number, kind, result)
-        # The same change meets the same tree as a commit, as when the target has moved.
-        direct = layer.onto(tip).lay(base, candidate)
-        if isinstance(result, Collision):
+        result = tree.merge(base, candidate)
+        assert isinstance(result, MergeConflict) == (kind == "conflict"), (number, kind, result)
+        # The result is the same if the tree is a commit, as when the target has moved.
+        direct = merge_cache.open_tree(tip).merge(base, candidate)
+        if isinstance(result, MergeConflict):
             assert direct == result
             continue
-        assert not isinstance(direct, Collision)
+        assert not isinstance(direct, MergeConflict)
         assert {new.path: new.file for new in direct} == {new.path: new.file for new in result}
         files = oracle.read_tree(merged)
         history.append((oracle.commit(files, tip), files))
-        steps.append(step(result))
+        steps.append(make_new_commit(result))
         expected.append(merged)
-    assert [commit.tree for commit in write(oracle.repository, onto, steps)] == expected
+    assert [commit.tree for commit in write_commits(oracle.repository, onto, steps)] == expected
     oracle.git("fsck", "--strict", "--no-dangling")
 
 
@@ -251,20 +254,20 @@ INSERTION_CASES = {
 @pytest.mark.parametrize("name", INSERTION_CASES)
 def test_insertions_at_the_same_place_are_kept_whole(world: World, name: str) -> None:
     versions, expected = INSERTION_CASES[name]
-    merged = Yard(world).lay(*({"a": text} for text in versions))
+    merged = BareRepo(world).merge_versions(*({"a": text} for text in versions))
     assert merged == (("a",) if expected is None else {"a": expected})
 
 
 @pytest.mark.parametrize("reverted", range(3))
 def test_each_of_several_insertions_can_be_reverted(world: World, reverted: int) -> None:
-    yard, insertions = Yard(world), [f"insert {name}\ncommit\n" for name in "abc"]
-    start, *commits = yard.commits({"a": f"open\n{text}"} for text in ("", *insertions))
-    tree = yard.layer.onto(start)
+    repo, insertions = BareRepo(world), [f"insert {name}\ncommit\n" for name in "abc"]
+    start, *commits = repo.commits({"a": f"open\n{text}"} for text in ("", *insertions))
+    tree = repo.merge_cache.open_tree(start)
     for commit in commits:
-        tree.lay(start, commit)
-    assert tree.copy().lay(commits[reverted], start) == Collision(("a",))
+        tree.merge(start, commit)
+    assert tree.copy().merge(commits[reverted], start) == MergeConflict(("a",))
     changes = tree.revert(start, commits[reverted])
-    assert not isinstance(changes, Collision)
+    assert not isinstance(changes, MergeConflict)
     del insertions[reverted]
     assert [change.data for change in changes] == [f"open\n{''.join(insertions)}".encode()]
 
@@ -274,4 +277,4 @@ def test_each_of_several_insertions_can_be_reverted(world: World, reverted: int)
 def test_insertions_conflict_where_attributes_forbid_merging(world: World, attribute: str) -> None:
     texts = ("1\n", "1\n2\n", "1\n3\n")
     versions = ({".gitattributes": f"a {attribute}\n", "d/a": text} for text in texts)
-    assert Yard(world).lay(*versions) == ("d/a",)
+    assert BareRepo(world).merge_versions(*versions) == ("d/a",)

@@ -1,4 +1,4 @@
-"""What must hold after every night, whatever happened in it."""
+"""Invariants that must hold after every simulated queue run."""
 
 from __future__ import annotations
 
@@ -6,58 +6,62 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.work.nights import DEVICES, Night
+from tests.work.nights import DEVICES, SimulatedRun
 
-from waggle.work.schedule import standings
+from waggle.work.schedule import compute_task_states
 
-NIGHTS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
-
-
-def check(night: Night) -> None:
-    """Hold the end of a night to what is promised."""
-    pictures = [night.look(device) for device in DEVICES]
-    picture = pictures[0]
-    assert len({one.tips[-1] for one in pictures}) == 1, "the branch differs between devices"
-    found = standings(picture.work, picture.branch, night.now_ms)
-    for one in found.values():
-        assert one.state in {"done", "failed", "waiting"}, (one, picture.branch.unfit)
-        if one.state == "waiting":
-            assert any(found[task].state in {"failed", "waiting"} for task in one.waits_for)
-    assert night.passes(picture.tips[-1])
-    done = {task for task, one in found.items() if one.state == "done"}
-    assert done == {path for path in night.files(picture.tips[-1]) if path.startswith("t")}
+SIMULATED_RUNS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
 
 
-@pytest.mark.parametrize("seed", range(NIGHTS))
-def test_a_night_ends_with_one_branch_that_passes(tmp_path: Path, seed: int) -> None:
-    night = Night(tmp_path, seed)
-    night.run()
-    check(night)
+def check_invariants(simulation: SimulatedRun) -> None:
+    """Check the invariants at the end of a simulated run."""
+    pictures = [simulation.take_snapshot(device) for device in DEVICES]
+    snapshot = pictures[0]
+    assert len({item.tips[-1] for item in pictures}) == 1, "the branch differs between devices"
+    states = compute_task_states(snapshot.queue_state, snapshot.branch, simulation.now_ms)
+    for item in states.values():
+        assert item.state in {"done", "failed", "waiting"}, (item, snapshot.branch.excluded)
+        if item.state == "waiting":
+            assert any(states[task].state in {"failed", "waiting"} for task in item.waits_for)
+    assert simulation.passes(snapshot.tips[-1])
+    done = {task for task, item in states.items() if item.state == "done"}
+    assert done == {path for path in simulation.files(snapshot.tips[-1]) if path.startswith("t")}
 
 
-@pytest.mark.parametrize("seed", range(NIGHTS))
-def test_what_is_rejected_goes_with_all_its_lines(tmp_path: Path, seed: int) -> None:
-    """The result on which most stands is refuted, perhaps after it has landed."""
-    night = Night(tmp_path, seed)
-    night.run()
-    picture = night.look("a")
-    taken = {task: entry for task, entry in picture.branch.taken.items() if entry}
-    most = max(taken, key=lambda task: sum(task in job.needs for job in night.jobs.values()))
-    night.rejected = {
-        one.id: night.now_ms for one in picture.work.results.values() if one.task == most
+@pytest.mark.parametrize("seed", range(SIMULATED_RUNS))
+def test_queue_run_ends_with_one_passing_branch(tmp_path: Path, seed: int) -> None:
+    simulation = SimulatedRun(tmp_path, seed)
+    simulation.run()
+    check_invariants(simulation)
+
+
+@pytest.mark.parametrize("seed", range(SIMULATED_RUNS))
+def test_rejected_candidate_is_removed_with_all_its_lines(tmp_path: Path, seed: int) -> None:
+    """The candidate with the most dependents is rejected, possibly after it has landed."""
+    simulation = SimulatedRun(tmp_path, seed)
+    simulation.run()
+    snapshot = simulation.take_snapshot("a")
+    taken = {task: entry for task, entry in snapshot.branch.candidate_by_task.items() if entry}
+    most = max(taken, key=lambda task: sum(task in job.needs for job in simulation.jobs.values()))
+    simulation.rejected = {
+        item.id: simulation.now_ms
+        for item in snapshot.queue_state.candidates.values()
+        if item.task == most
     }
-    night.seen.clear()
-    after = night.look("b")
-    assert not after.branch.stuck
-    files = night.files(after.tips[-1])
+    simulation.seen.clear()
+    after = simulation.take_snapshot("b")
+    assert not after.branch.blocked_reason
+    files = simulation.files(after.tips[-1])
     assert most not in files
     assert not any(most in text for text in files.values())
-    untouched = {task for task, one in taken.items() if after.branch.taken.get(task) == one}
-    above, todo = {most}, [most]
+    untouched = {
+        task for task, item in taken.items() if after.branch.candidate_by_task.get(task) == item
+    }
+    dependents, todo = {most}, [most]
     while todo:
-        one = todo.pop()
-        more = {name for name, job in night.jobs.items() if one in job.needs} - above
-        above |= more
+        item = todo.pop()
+        more = {name for name, job in simulation.jobs.items() if item in job.needs} - dependents
+        dependents |= more
         todo += more
-    assert untouched == taken.keys() - above
-    assert night.passes(after.tips[-1])
+    assert untouched == taken.keys() - dependents
+    assert simulation.passes(after.tips[-1])

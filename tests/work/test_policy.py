@@ -1,4 +1,4 @@
-"""`.waggle.toml`: read from a commit, mistakes are named with their line, options only tighten."""
+"""`.waggle.toml` is read from a commit, errors give their line, and options only tighten it."""
 
 from __future__ import annotations
 
@@ -6,12 +6,20 @@ from pathlib import Path
 
 import pytest
 from tests.conftest import World
-from tests.race.field import Field
+from tests.race.field import Workspace
 
 from waggle.base.errors import WaggleError
-from waggle.work.policy import BYTES_MAX, FILE, Budget, LoadedPolicy, WorkPolicy, read, tightened
+from waggle.work.policy import (
+    POLICY_BYTES_MAX,
+    POLICY_FILE,
+    Budget,
+    LoadedPolicy,
+    WorkPolicy,
+    read_policy,
+    tighten_policy,
+)
 
-WHOLE = """# what is asked of the night
+FULL_POLICY = """# what is asked of the night
 tests = [
   "pytest -q",
   "ruff check .",
@@ -32,48 +40,50 @@ POLICY = WorkPolicy(
 )
 
 
-def committed(world: World, text: str | bytes | None) -> LoadedPolicy:
-    """Read the policy of a commit with this file; the work tree has another."""
-    repository = world.repository()
-    path = Path(repository.work_tree or "", FILE)
+def load_committed_policy(world: World, text: str | bytes | None) -> LoadedPolicy:
+    """Read the policy from a commit with this file, while the working tree has another."""
+    repository = world.create_repository()
+    path = Path(repository.work_tree or "", POLICY_FILE)
     if text is not None:
         path.write_bytes(text.encode() if isinstance(text, str) else text)
     world.git(repository, "add", ".")
     world.git(repository, "commit", "-qm", "a", "--allow-empty")
     path.write_text("tests = []\n")
-    return read(repository, world.git(repository, "rev-parse", "HEAD"))
+    return read_policy(repository, world.git(repository, "rev-parse", "HEAD"))
 
 
-def test_it_is_read_from_the_commit_alone(world: World) -> None:
-    assert committed(world, WHOLE) == LoadedPolicy(policy=POLICY)
+def test_policy_is_read_only_from_the_commit(world: World) -> None:
+    assert load_committed_policy(world, FULL_POLICY) == LoadedPolicy(policy=POLICY)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_it_is_read_as_editors_save_it(world: World, encoding: str) -> None:
-    saved = WHOLE.replace("\n", "\r\n").encode(encoding)
-    assert committed(world, saved) == LoadedPolicy(policy=POLICY)
+def test_policy_is_read_in_common_editor_encodings(world: World, encoding: str) -> None:
+    saved = FULL_POLICY.replace("\n", "\r\n").encode(encoding)
+    assert load_committed_policy(world, saved) == LoadedPolicy(policy=POLICY)
 
 
-def test_agents_of_the_protocol_that_are_listed_may_be_named(world: World) -> None:
-    assert committed(world, 'agents = ["acp:qwen --acp"]\n').policy.agents == ("acp:qwen --acp",)
+def test_known_acp_agents_may_be_listed(world: World) -> None:
+    assert load_committed_policy(world, 'agents = ["acp:qwen --acp"]\n').policy.agents == (
+        "acp:qwen --acp",
+    )
 
 
-def test_without_a_file_nothing_is_asked(world: World) -> None:
-    assert committed(world, None) == LoadedPolicy(policy=WorkPolicy())
-    with pytest.raises(WaggleError):  # else a missing commit would loosen everything
-        read(world.repository("two"), "ab" * 20)
+def test_missing_file_gives_an_empty_policy(world: World) -> None:
+    assert load_committed_policy(world, None) == LoadedPolicy(policy=WorkPolicy())
+    with pytest.raises(WaggleError):  # otherwise a missing commit would drop every requirement
+        read_policy(world.create_repository("two"), "ab" * 20)
 
 
-def test_what_nobody_knows_is_warned_of(world: World) -> None:
-    found = committed(world, f"{WHOLE}week = 50\n[colour]\nred = 1\n")
+def test_unknown_settings_produce_warnings(world: World) -> None:
+    found = load_committed_policy(world, f"{FULL_POLICY}week = 50\n[colour]\nred = 1\n")
     assert found.policy == POLICY
-    assert [one.partition(":")[0] for one in found.warnings] == [
-        f"{FILE}, line 12", f"{FILE}, line 13",
+    assert [item.partition(":")[0] for item in found.warnings] == [
+        f"{POLICY_FILE}, line 12", f"{POLICY_FILE}, line 13",
     ]  # fmt: skip
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "says"),
+    ("text", "line", "expected"),
     [
         ('setup = "x"\ntests = "pytest"\n', 2, "tests: expected a list, got a text"),
         ('\n# a\ntests = [\n  "a",\n  3,\n]\nreview = []\n', 3, "tests[1]: expected a text"),
@@ -86,37 +96,38 @@ def test_what_nobody_knows_is_warned_of(world: World) -> None:
         ("[budget]\nnight = 1\ntask = -1\n", 3, "budget.task: expected"),
         ("[budget]\n\nnight = inf\n", 3, "budget.night: inf is no amount"),
         (b"# caf\xe9", 0, "line 1 is no UTF-8"),
-        (f"# {'x' * BYTES_MAX}\n", 0, "larger"),
+        (f"# {'x' * POLICY_BYTES_MAX}\n", 0, "larger"),
         (f"x = {'[' * 5000}", 0, ""),
     ],
 )
-def test_a_mistake_is_named_with_its_line(
-    world: World, text: str | bytes, line: int, says: str
-) -> None:
+def test_error_reports_its_line(world: World, text: str | bytes, line: int, expected: str) -> None:
     with pytest.raises(WaggleError) as caught:
-        committed(world, text)
+        load_committed_policy(world, text)
     assert caught.value.code == "invalid"
-    assert says in caught.value.message
+    assert expected in caught.value.message
     assert f"line {line or ''}" in caught.value.message or not line
     assert "\n" not in caught.value.message
 
 
-def test_a_person_looks_at_what_is_named_and_at_the_policy_itself() -> None:
-    assert not POLICY.needs_person(["src/a.py", "docs/deploy"])
-    assert POLICY.needs_person(["src/a.py", "deploy/eu/x.yml"]) == "it changes deploy/eu/x.yml"
-    assert WorkPolicy().needs_person([FILE]) == f"it changes {FILE}"
+def test_listed_paths_and_the_policy_file_need_review() -> None:
+    assert not POLICY.explain_required_review(["src/a.py", "docs/deploy"])
+    assert (
+        POLICY.explain_required_review(["src/a.py", "deploy/eu/x.yml"])
+        == "it changes deploy/eu/x.yml"
+    )
+    assert WorkPolicy().explain_required_review([POLICY_FILE]) == f"it changes {POLICY_FILE}"
 
 
 def test_options_tighten_and_never_loosen() -> None:
-    assert tightened(POLICY) == POLICY
-    found = tightened(
+    assert tighten_policy(POLICY) == POLICY
+    found = tighten_policy(
         POLICY,
         tests=["mypy", "pytest -q"],
         setup="make",
         review=["*.sql"],
         agents=["claude:opus"],
-        night=50,
-        task=2,
+        daily_budget=50,
+        task_budget=2,
     )
     assert found == WorkPolicy(
         tests=("pytest -q", "ruff check .", "mypy"),
@@ -125,11 +136,11 @@ def test_options_tighten_and_never_loosen() -> None:
         agents=("claude:opus",),
         budget=Budget(night=20, task=2),
     )
-    assert tightened(POLICY, agents=["codex:gpt-5", "mine=claude --model x"]).agents
+    assert tighten_policy(POLICY, agents=["codex:gpt-5", "mine=claude --model x"]).agents
     for agent in ("codex", "codex:gpt-4", "gemini", "python agent.py"):
         with pytest.raises(WaggleError, match="lets only"):
-            tightened(POLICY, agents=[agent])
-    assert tightened(WorkPolicy(), agents=["python agent.py"]).agents == ("python agent.py",)
+            tighten_policy(POLICY, agents=[agent])
+    assert tighten_policy(WorkPolicy(), agents=["python agent.py"]).agents == ("python agent.py",)
 
 
 WRITES = """import re, sys
@@ -138,18 +149,18 @@ open(path, "w").write(path)
 """
 
 
-def test_workers_and_landings_keep_to_it(field: Field) -> None:
-    field.commit({FILE: 'tests = ["test ! -e bad"]\nreview = ["secret*"]\n'})
-    field.json("init")
+def test_work_and_land_enforce_the_policy(workspace: Workspace) -> None:
+    workspace.commit({POLICY_FILE: 'tests = ["test ! -e bad"]\nreview = ["secret*"]\n'})
+    workspace.json("init")
     for title in ("write page", "write secrets"):
-        field.json("task", "add", title)
-    status, error = field.refused("work", "--agent", "no-such-agent")
+        workspace.json("task", "add", title)
+    status, error = workspace.expect_error("work", "--agent", "no-such-agent")
     assert (status, error["code"]) == (7, "environment"), "else its tasks would fail"
-    agent = field.agent("writer", WRITES)
-    done = field.waggle("work", "--agent", agent, "--test", "true", "--json").result["branch"]
+    agent = workspace.write_agent("writer", WRITES)
+    done = workspace.waggle("work", "--agent", agent, "--test", "true", "--json").result["branch"]
     assert done["counts"] == {"done": 1, "review": 1}
-    # What the branch asks for since then holds for what is about to land.
-    before = field.commit({FILE: 'tests = ["test ! -e bad", "test ! -e page"]\n'})
-    status, error = field.refused("land")
+    # The target's current policy applies to what is about to land.
+    before = workspace.commit({POLICY_FILE: 'tests = ["test ! -e bad", "test ! -e page"]\n'})
+    status, error = workspace.expect_error("land")
     assert (status, error["code"]) == (10, "failed")
-    assert field.git("rev-parse", "main") == before
+    assert workspace.git("rev-parse", "main") == before

@@ -1,4 +1,4 @@
-"""The fold of both branches, blame and the test count, with real git objects."""
+"""Both derived branches, blame and the test count guard, with real git objects."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ import pytest
 from msgspec.structs import replace
 from tests.conftest import git
 
-from waggle.git.locate import find
-from waggle.git.pack import object_id
+from waggle.git.locate import find_repository
+from waggle.git.pack import compute_object_id
 from waggle.state.branch import Blame
 from waggle.work.blame import apply_test_count_guard, resolve_blame
-from waggle.work.branch import Branch, fold
-from waggle.work.differences import File
-from waggle.work.laying import Layer, NewCommit, PathChange, write
-from waggle.work.model import TaskResult, Work, WorkTask
-from waggle.work.picture import Picture
-from waggle.work.schedule import standings
+from waggle.work.branch import Branch, build_branches
+from waggle.work.differences import FileEntry
+from waggle.work.laying import MergeCache, NewCommit, PathChange, write_commits
+from waggle.work.model import QueuedCandidate, QueuedTask, QueueState
+from waggle.work.picture import Snapshot
+from waggle.work.schedule import compute_task_states
 from waggle.work.start_point import StartPoint, find_start_point
 from waggle.work.target import Target
 
@@ -26,25 +26,27 @@ from waggle.work.target import Target
 class Queue:
     """Tasks with one candidate each, named by their task unless a test adds a second."""
 
-    def __init__(self, folder: Path) -> None:
-        git(folder, "init", "-q", "-b", "main")
-        git(folder, "commit", "-q", "--allow-empty", "-m", "start")
-        self.repository = find(str(folder), {})
-        self.layer = Layer(self.repository)
-        self.target = self.commit(git(folder, "rev-parse", "HEAD"), {"shared": "0\n"})
-        self.tasks: dict[str, WorkTask] = {}
-        self.results: dict[str, TaskResult] = {}
+    def __init__(self, directory: Path) -> None:
+        git(directory, "init", "-q", "-b", "main")
+        git(directory, "commit", "-q", "--allow-empty", "-m", "start")
+        self.repository = find_repository(str(directory), {})
+        self.merge_cache = MergeCache(self.repository)
+        self.target = self.commit(git(directory, "rev-parse", "HEAD"), {"shared": "0\n"})
+        self.tasks: dict[str, QueuedTask] = {}
+        self.candidates: dict[str, QueuedCandidate] = {}
         self.now_ms = 1_767_225_600_000
 
     def commit(self, base: str, files: dict[str, str]) -> str:
         changes = tuple(
             PathChange(
-                path=path, file=File("100644", object_id("blob", text.encode())), data=text.encode()
+                path=path,
+                file=FileEntry("100644", compute_object_id("blob", text.encode())),
+                data=text.encode(),
             )
             for path, text in files.items()
         )
         step = NewCommit(changes=changes, message="x", name="x", email="x@x", at_s=0)
-        return write(self.repository, base, [step])[0].commit
+        return write_commits(self.repository, base, [step])[0].commit
 
     def tick(self) -> int:
         self.now_ms += 1000
@@ -60,47 +62,56 @@ class Queue:
         review: bool = False,
         held_for: str = "",
     ) -> None:
-        """Add the candidate `name` of the task `name[0]`, made on the candidate `on`."""
+        """Add the candidate `name` for the task `name[0]`, based on the candidate `on`."""
         task, at = name[0], self.tick() << 16
-        self.tasks.setdefault(task, WorkTask(id=task, at=at, title=task, depends=tuple(depends)))
-        base = self.results[on].commit if on else self.target
-        self.results[name] = TaskResult(
+        self.tasks.setdefault(task, QueuedTask(id=task, at=at, title=task, depends=tuple(depends)))
+        base = self.candidates[on].commit if on else self.target
+        self.candidates[name] = QueuedCandidate(
             id=name, task=task, at=at, base=base, commit=self.commit(base, files or {task: name}),
             author="device/agent", accepted=True, review="edits tests" * review,
             held_for=tuple(held_for),
         )  # fmt: skip
 
     def update(self, name: str, **fields: object) -> None:
-        self.results[name] = replace(self.results[name], **fields)
+        self.candidates[name] = replace(self.candidates[name], **fields)
 
     @property
-    def work(self) -> Work:
-        return resolve_blame(Work(tasks=self.tasks, results=self.results), self.target)
+    def queue_state(self) -> QueueState:
+        return resolve_blame(QueueState(tasks=self.tasks, candidates=self.candidates), self.target)
 
-    def fold(self) -> tuple[Branch, Branch]:
-        return fold(self.layer, self.work, self.target, [])
+    def build(self) -> tuple[Branch, Branch]:
+        return build_branches(self.merge_cache, self.queue_state, self.target, [])
 
     def list_branches(self) -> tuple[str, str]:
-        accepted, with_review = self.fold()
-        return " ".join(accepted.results), " ".join(with_review.results)
+        accepted, with_review = self.build()
+        return " ".join(accepted.candidates), " ".join(with_review.candidates)
 
     def find_start(self, task: str, tested: str) -> StartPoint | None:
         """Return where `task` starts; each commit and tree is named after its last candidate."""
-        accepted, with_review = self.fold()
-        work = replace(self.work, passing=frozenset({"", *tested}))
-        tasks = standings(work, accepted, self.now_ms, with_review)
-        next_names, review_names = ("", *accepted.results), ("", *with_review.results)
-        picture = Picture(
-            work=work, target=Target(name="main", remote=None, ref="", commit=""), tasks=tasks,
-            branch=accepted, tips=next_names, trees=next_names,
-            review_branch=with_review, review_tips=review_names, review_trees=review_names,
-        )  # fmt: skip
-        return find_start_point(picture, tasks[task])
+        accepted, with_review = self.build()
+        queue_state = replace(self.queue_state, passing=frozenset({"", *tested}))
+        tasks = compute_task_states(queue_state, accepted, self.now_ms, with_review)
+        next_names, review_names = ("", *accepted.candidates), ("", *with_review.candidates)
+        snapshot = Snapshot(
+            queue=queue_state,
+            target=Target(name="main", remote=None, ref="", commit=""),
+            tasks=tasks,
+            branch=accepted,
+            tips=next_names,
+            trees=next_names,
+            review_branch=with_review,
+            review_tips=review_names,
+            review_trees=review_names,
+        )
+        return find_start_point(snapshot, tasks[task])
 
     def list_states(self) -> dict[str, tuple[str, str]]:
-        accepted, with_review = self.fold()
-        states = standings(self.work, accepted, self.now_ms, with_review)
-        return {task: (one.state, "".join(one.waits_for)) for task, one in states.items()}
+        accepted, with_review = self.build()
+        states = compute_task_states(self.queue_state, accepted, self.now_ms, with_review)
+        return {
+            task: (scheduled.state, "".join(scheduled.waits_for))
+            for task, scheduled in states.items()
+        }
 
 
 @pytest.fixture
@@ -162,29 +173,31 @@ def test_approving_everything_gives_exactly_the_review_branch(queue: Queue, seed
     """So `land` needs no test run, in whatever order the approvals were given."""
     random = Random(seed)
     for name in "abcdefghij":
-        earlier = list(queue.results)
+        earlier = list(queue.candidates)
         on = random.choice(earlier) if earlier and random.random() < 0.6 else ""
         relation = random.choice(({"depends": on}, {"held_for": on}, {}))
         files = {name: name, **({"shared": f"{name}\n"} if random.random() < 0.3 else {})}
         queue.add(name, files, on=on, review=random.random() < 0.35, **relation)
-    accepted, with_review = queue.fold()
-    assert with_review.placed[: len(accepted.placed)] == accepted.placed
-    assert not any(queue.results[name].review for name in accepted.results)
-    pending = [name for name in with_review.results if queue.results[name].awaits_review]
+    accepted, with_review = queue.build()
+    assert with_review.commits[: len(accepted.commits)] == accepted.commits
+    assert not any(queue.candidates[name].review for name in accepted.candidates)
+    pending = [name for name in with_review.candidates if queue.candidates[name].awaits_review]
     for name in random.sample(pending, len(pending)):
         queue.update(name, approved_at=queue.tick())
-        assert set(accepted.results) <= set(queue.fold()[0].results), "accepted work was evicted"
-    queue.results = dict(random.sample(list(queue.results.items()), len(queue.results)))
-    assert queue.fold()[0].placed == with_review.placed
+        assert set(accepted.candidates) <= set(queue.build()[0].candidates), (
+            "accepted work was evicted"
+        )
+    queue.candidates = dict(random.sample(list(queue.candidates.items()), len(queue.candidates)))
+    assert queue.build()[0].commits == with_review.commits
 
 
 def test_a_damaged_candidate_is_set_aside_and_named(queue: Queue) -> None:
     queue.add("a")
     queue.add("b")
     queue.update("a", commit="12" * 20)
-    accepted, _ = queue.fold()
-    assert accepted.results == ("b",)
-    assert accepted.unfit["a"].startswith("it cannot be merged")
+    accepted, _ = queue.build()
+    assert accepted.candidates == ("b",)
+    assert accepted.excluded["a"].startswith("it cannot be merged")
 
 
 def test_blame_ends_when_its_tree_is_outdated_or_the_operator_approves(queue: Queue) -> None:
@@ -250,6 +263,8 @@ def test_a_tree_must_run_the_tests_that_its_candidates_promise(
         queue.add(name)
         queue.update(name, promised_tests=change)
     test_counts = {"target": {"here": 10}, "ab": counts}
-    work = replace(queue.work, passing=frozenset(test_counts), test_counts=test_counts)
-    guarded = apply_test_count_guard(work, queue.fold()[0], ["target", "a", "ab"])
+    queue_state = replace(
+        queue.queue_state, passing=frozenset(test_counts), test_counts=test_counts
+    )
+    guarded = apply_test_count_guard(queue_state, queue.build()[0], ["target", "a", "ab"])
     assert ("ab" in guarded.passing, "ab" in guarded.failing) == (passes, not passes)

@@ -1,4 +1,4 @@
-"""A change meets whatever the user has: it is put in whole, merged, or refused; for each file."""
+"""For every state of a user's file, a change is applied, merged or refused."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import pytest
 
 from waggle.base.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.worktree.applied import AppliedRecord, records
-from waggle.worktree.apply import apply
+from waggle.worktree.applied import AppliedRecord, lock_undo_log
+from waggle.worktree.apply import apply_change
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -24,17 +24,17 @@ RECORD = AppliedRecord(task="t", candidate="c", author="ann")
 
 
 class File(NamedTuple):
-    """What stands at a path."""
+    """The state of a file."""
 
     text: str
-    runs: bool = False
+    is_executable: bool = False
 
 
 State = File | None
 
 
-def expected(base: State, new: State, ours: State) -> State | bool:
-    """What comes of a change from `base` to `new` where the user has `ours`; False: refused."""
+def predict_state(base: State, new: State, ours: State) -> State | bool:
+    """Return the outcome of a change from `base` to `new` on `ours`, or False if it is refused."""
     if ours in (base, new):
         return new
     if base is None or new is None or ours is None:
@@ -43,78 +43,82 @@ def expected(base: State, new: State, ours: State) -> State | bool:
     if texts == {NEW, CLASH}:
         return False
     text = BOTH if texts == {NEW, MINE} else (texts or {OLD}).pop()
-    return File(text, new.runs if new.runs != base.runs else ours.runs)
+    return File(
+        text, new.is_executable if new.is_executable != base.is_executable else ours.is_executable
+    )
 
 
-BEFORE: tuple[State, ...] = (None, File(OLD), File(OLD, runs=True))
-AFTER = (*BEFORE, File(NEW), File(NEW, runs=True))
-OURS = (*AFTER, File(MINE), File(MINE, runs=True), File(CLASH))
-CASES = [case for case in product(BEFORE, AFTER, OURS) if case[0] != case[1]]
+BASE_STATES: tuple[State, ...] = (None, File(OLD), File(OLD, is_executable=True))
+NEW_STATES = (*BASE_STATES, File(NEW), File(NEW, is_executable=True))
+USER_STATES = (*NEW_STATES, File(MINE), File(MINE, is_executable=True), File(CLASH))
+CASES = [case for case in product(BASE_STATES, NEW_STATES, USER_STATES) if case[0] != case[1]]
 
 
-def put(place: Path, state: State) -> None:
-    place.unlink(missing_ok=True)
+def write_state(path: Path, state: State) -> None:
+    path.unlink(missing_ok=True)
     if state is not None:
-        place.write_text(state.text)
-        place.chmod(0o755 if state.runs else 0o644)
+        path.write_text(state.text)
+        path.chmod(0o755 if state.is_executable else 0o644)
 
 
-def found(place: Path) -> State:
-    if not place.exists():
+def read_state(path: Path) -> State:
+    if not path.exists():
         return None
-    return File(place.read_text(), bool(place.stat().st_mode & 0o100))
+    return File(path.read_text(), bool(path.stat().st_mode & 0o100))
 
 
-def commit(world: World, repository: Repository, top: Path, states: list[State]) -> str:
+def commit_states(
+    world: World, repository: Repository, repo_root: Path, states: list[State]
+) -> str:
     for number, state in enumerate(states):
-        put(top / str(number), state)
+        write_state(repo_root / str(number), state)
     world.git(repository, "add", "--all")
     world.git(repository, "commit", "-q", "--allow-empty", "-m", "x")
     return world.git(repository, "rev-parse", "HEAD")
 
 
-def test_each_file_that_fits_has_both_changes_and_the_mode_that_was_changed(world: World) -> None:
-    repository = world.repository()
-    top = Path(str(repository.work_tree))
-    fitting = [case for case in CASES if expected(*case) is not False]
-    base = commit(world, repository, top, [case[0] for case in fitting])
-    new = commit(world, repository, top, [case[1] for case in fitting])
+def test_mergeable_files_get_both_changes_and_the_changed_mode(world: World) -> None:
+    repository = world.create_repository()
+    repo_root = Path(str(repository.work_tree))
+    mergeable = [case for case in CASES if predict_state(*case) is not False]
+    base = commit_states(world, repository, repo_root, [case[0] for case in mergeable])
+    new = commit_states(world, repository, repo_root, [case[1] for case in mergeable])
     world.git(repository, "checkout", "-q", base)
-    for number, (_, _, ours) in enumerate(fitting):
-        put(top / str(number), ours)
-    done = apply(repository, base, new, RECORD)
-    assert {case: found(top / str(n)) for n, case in enumerate(fitting)} == {
-        case: expected(*case) for case in fitting
+    for number, (_, _, ours) in enumerate(mergeable):
+        write_state(repo_root / str(number), ours)
+    applied = apply_change(repository, base, new, RECORD)
+    assert {case: read_state(repo_root / str(n)) for n, case in enumerate(mergeable)} == {
+        case: predict_state(*case) for case in mergeable
     }
-    moved = {str(n) for n, case in enumerate(fitting) if case[2] != expected(*case)}
-    assert set(done.paths) == moved
-    assert apply(repository, base, new, RECORD).paths == []
-    with records(repository) as folder:
-        assert os.listdir(folder) == ["000001"], "nothing else is left on the disk"
+    moved = {str(n) for n, case in enumerate(mergeable) if case[2] != predict_state(*case)}
+    assert set(applied.paths) == moved
+    assert apply_change(repository, base, new, RECORD).paths == []
+    with lock_undo_log(repository) as directory:
+        assert os.listdir(directory) == ["000001"], "nothing else is left on the disk"
 
 
-def test_each_file_that_does_not_fit_is_refused_and_stays(world: World) -> None:
-    repository = world.repository()
-    top = Path(str(repository.work_tree))
+def test_conflicting_files_are_refused_and_unchanged(world: World) -> None:
+    repository = world.create_repository()
+    repo_root = Path(str(repository.work_tree))
     for case in CASES:
-        if expected(*case) is not False:
+        if predict_state(*case) is not False:
             continue
-        base = commit(world, repository, top, [case[0], None])
-        new = commit(world, repository, top, [case[1], File("other\n")])
+        base = commit_states(world, repository, repo_root, [case[0], None])
+        new = commit_states(world, repository, repo_root, [case[1], File("other\n")])
         world.git(repository, "checkout", "-q", base)
-        put(top / "0", case[2])
+        write_state(repo_root / "0", case[2])
         with pytest.raises(WaggleError) as caught:
-            apply(repository, base, new, RECORD)
+            apply_change(repository, base, new, RECORD)
         assert caught.value.code == "would_lose"
-        assert (found(top / "0"), found(top / "1")) == (case[2], None), case
+        assert (read_state(repo_root / "0"), read_state(repo_root / "1")) == (case[2], None), case
 
 
-def test_it_is_put_in_where_nothing_is_committed_yet(world: World) -> None:
-    repository = world.repository()
-    top = Path(str(repository.work_tree))
-    base = commit(world, repository, top, [File(OLD)])
-    new = commit(world, repository, top, [File(NEW)])
+def test_change_applies_on_an_unborn_branch(world: World) -> None:
+    repository = world.create_repository()
+    repo_root = Path(str(repository.work_tree))
+    base = commit_states(world, repository, repo_root, [File(OLD)])
+    new = commit_states(world, repository, repo_root, [File(NEW)])
     world.git(repository, "checkout", "-q", base)
     world.git(repository, "checkout", "-q", "--orphan", "young")
-    assert apply(repository, base, new, RECORD).paths == ["0"]
-    assert found(top / "0") == File(NEW)
+    assert apply_change(repository, base, new, RECORD).paths == ["0"]
+    assert read_state(repo_root / "0") == File(NEW)

@@ -4,17 +4,17 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.box.yard import Yard
+from tests.box.yard import Host
 
 from waggle.agents import branches
 from waggle.box import ways
-from waggle.box.starting import Openings
-from waggle.git.locate import find
+from waggle.box.starting import SandboxAccess
+from waggle.git.locate import find_repository
 from waggle.worktree import folders, reading
 
 
 @pytest.mark.parametrize(
-    ("script", "found"),
+    ("script", "expected_paths"),
     [
         ("git switch -qc mine; {work}; git commit -qam x; git switch -q main", ["a.txt", "b.txt"]),
         ("{work}; git commit -qam x; git reset -q --hard HEAD~1", []),
@@ -29,18 +29,20 @@ from waggle.worktree import folders, reading
         ),
     ],
 )
-def test_what_an_agent_committed_and_left_is_its_work(
-    tmp_path: Path, script: str, found: list[str]
+def test_abandoned_commits_are_captured(
+    tmp_path: Path, script: str, expected_paths: list[str]
 ) -> None:
-    yard = Yard(tmp_path, as_root=True)
-    yard.commit({"b.txt": "one\n"})
+    host = Host(tmp_path, as_root=True)
+    host.commit({"b.txt": "one\n"})
     work = "echo two > a.txt; git rm -q b.txt || rm b.txt"
-    yard.run(script.format(work=work), network=True)
-    repository = find(str(yard.top), {})
-    tree = folders.existing(str(yard.runs / "one"), yard.base)
+    host.run(script.format(work=work), network=True)
+    repository = find_repository(str(host.repo_root), {})
+    tree = folders.reopen_worktree(str(host.runs_dir / "one"), host.base)
     assert tree is not None
-    chosen = ways.choose(repository, str(yard.runs), Openings(), {**os.environ, **yard.env})
-    branches.return_to_work(repository, chosen, tree)
-    after = reading.capture(repository, tree)
-    assert yard.git("diff", "--name-only", yard.base, after).split() == found
-    assert yard.git("branch", "--list").split() == ["*", "main"]
+    sandbox = ways.select_sandbox(
+        repository, str(host.runs_dir), SandboxAccess(), {**os.environ, **host.env}
+    )
+    branches.restore_newest_side_commit(repository, sandbox, tree)
+    after = reading.capture_tree(repository, tree)
+    assert host.git("diff", "--name-only", host.base, after).split() == expected_paths
+    assert host.git("branch", "--list").split() == ["*", "main"]

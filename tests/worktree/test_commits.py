@@ -1,4 +1,4 @@
-"""How much a commit holds is counted before anything walks it."""
+"""The size of a commit is checked before anything walks it."""
 
 from __future__ import annotations
 
@@ -7,39 +7,43 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.box.yard import Yard
-from tests.race.field import NESTED
+from tests.box.yard import Host
+from tests.race.field import TREE_BOMB_SCRIPT
 
 from waggle.base.errors import WaggleError
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.worktree import commits
 
 
-def test_what_git_lacked_is_counted_once_it_is_there(tmp_path: Path) -> None:
-    yard = Yard(tmp_path, as_root=True)
-    made = subprocess.run(["sh", "-c", NESTED], cwd=yard.top, capture_output=True, check=True)
-    nested, repository = made.stdout.decode().strip(), find(str(yard.top), {})
-    below = yard.git("rev-parse", f"{nested}:0")
-    place = yard.top / ".git/objects" / below[:2] / below[2:]
-    os.rename(place, tmp_path / "away")
-    commits.bounded(repository, None, nested)
-    os.rename(tmp_path / "away", place)
+def test_missing_trees_are_counted_once_they_arrive(tmp_path: Path) -> None:
+    host = Host(tmp_path, as_root=True)
+    completed = subprocess.run(
+        ["sh", "-c", TREE_BOMB_SCRIPT], cwd=host.repo_root, capture_output=True, check=True
+    )
+    nested, repository = completed.stdout.decode().strip(), find_repository(str(host.repo_root), {})
+    subtree = host.git("rev-parse", f"{nested}:0")
+    object_path = host.repo_root / ".git/objects" / subtree[:2] / subtree[2:]
+    os.rename(object_path, tmp_path / "away")
+    commits.check_tree_size(repository, None, nested)
+    os.rename(tmp_path / "away", object_path)
     with pytest.raises(WaggleError, match="more than"):
-        commits.bounded(repository, None, nested)
+        commits.check_tree_size(repository, None, nested)
 
 
-class Sandbox:
-    """A repository of its own, with git's commands."""
+class ScratchRepository:
+    """A temporary repository. Calling it runs git."""
 
-    def __init__(self, top: Path, *words: str) -> None:
-        self.top = top
-        self("init", "--quiet", *words)
-        self.repository = find(str(top), {})
+    def __init__(self, root: Path, *args: str) -> None:
+        self.root = root
+        self("init", "--quiet", *args)
+        self.repository = find_repository(str(root), {})
 
-    def __call__(self, *words: str) -> str:
-        who = ("-c", "user.name=a", "-c", "user.email=a@b.invalid")
-        done = subprocess.run(["git", *who, *words], cwd=self.top, capture_output=True, check=True)
-        return done.stdout.decode().strip()
+    def __call__(self, *args: str) -> str:
+        identity = ("-c", "user.name=a", "-c", "user.email=a@b.invalid")
+        completed = subprocess.run(
+            ["git", *identity, *args], cwd=self.root, capture_output=True, check=True
+        )
+        return completed.stdout.decode().strip()
 
     def commit(self) -> str:
         self("add", ".")
@@ -47,11 +51,11 @@ class Sandbox:
         return self("rev-parse", "HEAD")
 
 
-def test_a_huge_file_is_counted_and_not_compared(
+def test_huge_file_is_measured_without_diffing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """An agent left a file of 3 GB, and git wrote out its difference at each look for minutes."""
-    git = Sandbox(tmp_path)
+    """Diffing a 3 GB file that an agent left would take minutes at every checkpoint."""
+    git = ScratchRepository(tmp_path)
     for name in ("grows", "goes", "small"):
         (tmp_path / name).write_text("a\n" * (1 if name == "small" else 5000))
     base = git.commit()
@@ -59,23 +63,23 @@ def test_a_huge_file_is_counted_and_not_compared(
     (tmp_path / "goes").unlink()
     (tmp_path / "small").write_text("b\n")
     commit = git.commit()
-    whole = commits.size_of_change(git.repository, base, commit)
-    assert whole == len(commits.difference(git.repository, base, commit))
+    full_size = commits.measure_change_size(git.repository, base, commit)
+    assert full_size == len(commits.build_contextless_diff(git.repository, base, commit))
     monkeypatch.setattr(commits, "DIFFED_BYTES_MAX", 1000)
-    rest = commits.without(git.repository, base, commit, ["grows", "goes"])
-    small = len(commits.difference(git.repository, base, rest))
-    assert commits.size_of_change(git.repository, base, commit) == small + 12_000 + 10_000
+    rest = commits.revert_paths(git.repository, base, commit, ["grows", "goes"])
+    small = len(commits.build_contextless_diff(git.repository, base, rest))
+    assert commits.measure_change_size(git.repository, base, commit) == small + 12_000 + 10_000
 
 
-def test_a_commit_is_written_without_some_files_whatever_names_objects(tmp_path: Path) -> None:
-    git = Sandbox(tmp_path, "--object-format=sha256")
-    found = []
+def test_paths_can_be_reverted_in_a_sha256_repository(tmp_path: Path) -> None:
+    git = ScratchRepository(tmp_path, "--object-format=sha256")
+    commit_ids = []
     for text in ("1", "2"):
         (tmp_path / "old").write_text(text)
         (tmp_path / f"new{text}").write_text(text)
-        found.append(git.commit())
-    base, commit = found
-    slim = commits.without(git.repository, base, commit, ["old"])
+        commit_ids.append(git.commit())
+    base, commit = commit_ids
+    slim = commits.revert_paths(git.repository, base, commit, ["old"])
     assert git("diff", "--name-only", base, slim) == "new2"
-    both = commits.without(git.repository, base, commit, ["old", "new2"])
-    assert commits.tree_of(git.repository, both)
+    both = commits.revert_paths(git.repository, base, commit, ["old", "new2"])
+    assert commits.get_tree_id(git.repository, both)

@@ -6,9 +6,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.box.yard import Yard
+from tests.box.yard import Host
 
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.worktree import folders
 from waggle.worktree.messages import MESSAGE_CHARS_MAX, read_agent_message
 
@@ -40,10 +40,10 @@ ONE = f"{COMMIT} -m 'feat: one' -m 'Why.'"
     ids=lambda value: value[-30:],
 )
 def test_only_the_agents_own_messages_are_read(tmp_path: Path, script: str, expected: str) -> None:
-    yard = Yard(tmp_path, as_root=True)
-    yard.git("commit", "-q", "--allow-empty", "-m", "the start commit")
-    repository, base = find(str(yard.top), {}), yard.git("rev-parse", "HEAD")
-    tree = folders.add(repository, str(yard.runs / "run"), base)
-    folders.borrow(tree, folders.object_folders(repository))
+    host = Host(tmp_path, as_root=True)
+    host.git("commit", "-q", "--allow-empty", "-m", "the start commit")
+    repository, base = find_repository(str(host.repo_root), {}), host.git("rev-parse", "HEAD")
+    tree = folders.create_worktree(repository, str(host.runs_dir / "run"), base)
+    folders.write_alternates(tree, folders.list_object_dirs(repository))
     subprocess.run(["sh", "-ec", script], cwd=tree.tree, check=True)
     assert read_agent_message(repository, tree, base) == expected

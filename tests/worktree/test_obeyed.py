@@ -1,32 +1,37 @@
-"""Which files act by being there: by path, by mode, by content; and which do not."""
+"""Which files are sensitive because of their path, mode or content, and which are not."""
 
 from __future__ import annotations
 
 import pytest
 
-from waggle.worktree.change import EXECUTABLE, Obeyed, obeyed
+from waggle.worktree.change import EXECUTABLE, Obeyed, find_sensitive_files
 from waggle.worktree.commits import ABSENT, LINK, FileChange
 
 PLAIN = "100644"
 
 
-def told(
-    path: str, new: bytes = b"", old: bytes | None = None, *, mode: str = PLAIN, was: str = PLAIN
+def classify_change(
+    path: str,
+    new: bytes = b"",
+    old: bytes | None = None,
+    *,
+    mode: str = PLAIN,
+    old_mode: str = PLAIN,
 ) -> Obeyed | None:
-    """Give what is said of a file that changes from `old` to `new`."""
+    """Return the warning for a file that changes from `old` to `new`, if there is one."""
     change = FileChange(
         path=path,
-        old_mode=ABSENT if old is None else was,
+        old_mode=ABSENT if old is None else old_mode,
         mode=mode,
         old_blob="old",
         blob="new",
     )
-    found = obeyed([change], lambda blob: new if blob == "new" else old or b"")
-    return found[0] if found else None
+    sensitive = find_sensitive_files([change], lambda blob: new if blob == "new" else old or b"")
+    return sensitive[0] if sensitive else None
 
 
 @pytest.mark.parametrize(
-    ("path", "word"),
+    ("path", "keyword"),
     [
         (".claude/settings.json", "agents"),
         ("packages/web/CLAUDE.md", "agents"),
@@ -44,46 +49,49 @@ def told(
         (".npmrc", "package manager"),
     ],
 )
-def test_files_that_act_by_being_there_are_asked_for(path: str, word: str) -> None:
-    found = told(path)
-    assert found is not None
-    assert word in found.why
-    assert found.asks
+def test_files_that_take_effect_automatically_need_confirmation(path: str, keyword: str) -> None:
+    sensitive = classify_change(path)
+    assert sensitive is not None
+    assert keyword in sensitive.why
+    assert sensitive.asks
 
 
 @pytest.mark.parametrize("path", [".gitattributes", "setup.py", "tests/conftest.py"])
-def test_files_that_need_another_step_are_named_only(path: str) -> None:
-    found = told(path)
-    assert found is not None
-    assert not found.asks
+def test_files_that_need_another_step_are_only_listed(path: str) -> None:
+    sensitive = classify_change(path)
+    assert sensitive is not None
+    assert not sensitive.asks
 
 
 @pytest.mark.parametrize("path", ["calc.py", "README.md", "docs/agents.txt", "src/claude.py"])
-def test_plain_files_are_not_named(path: str) -> None:
-    assert told(path) is None
+def test_ordinary_files_are_not_listed(path: str) -> None:
+    assert classify_change(path) is None
 
 
-def test_a_new_program_is_named_and_an_old_one_is_not() -> None:
-    assert told("run", mode=EXECUTABLE) is not None
-    assert told("run", old=b"", mode=EXECUTABLE) is not None
-    assert told("run", old=b"", mode=EXECUTABLE, was=EXECUTABLE) is None
+def test_only_newly_executable_files_are_listed() -> None:
+    assert classify_change("run", mode=EXECUTABLE) is not None
+    assert classify_change("run", old=b"", mode=EXECUTABLE) is not None
+    assert classify_change("run", old=b"", mode=EXECUTABLE, old_mode=EXECUTABLE) is None
 
 
-def test_a_link_is_named_where_it_leads_out() -> None:
+def test_symlink_is_listed_if_it_points_outside() -> None:
     for target in (b"/etc/passwd", b"../../x", b"../.."):
-        found = told("sub/link", target, mode=LINK)
-        assert found is not None, target
-        assert found.asks
-    assert told("sub/link", b"../calc.py", mode=LINK) is None
+        sensitive = classify_change("sub/link", target, mode=LINK)
+        assert sensitive is not None, target
+        assert sensitive.asks
+    assert classify_change("sub/link", b"../calc.py", mode=LINK) is None
 
 
-def test_a_package_is_named_where_its_scripts_changed() -> None:
+def test_package_json_is_listed_if_its_scripts_changed() -> None:
     old = b'{"scripts": {"test": "jest"}}'
-    assert told("package.json", b'{"scripts": {"test": "jest"}, "version": "2"}', old) is None
-    assert told("package.json", b'{"scripts": {"postinstall": "sh x"}}', old) is not None
-    assert told("web/package.json", old) is not None
-    assert told("package.json", b"no JSON \xff", b"{}") is None
+    assert (
+        classify_change("package.json", b'{"scripts": {"test": "jest"}, "version": "2"}', old)
+        is None
+    )
+    assert classify_change("package.json", b'{"scripts": {"postinstall": "sh x"}}', old) is not None
+    assert classify_change("web/package.json", old) is not None
+    assert classify_change("package.json", b"no JSON \xff", b"{}") is None
 
 
-def test_what_is_taken_away_acts_no_more() -> None:
-    assert told(".envrc", old=b"", mode=ABSENT) is None
+def test_deleted_file_is_not_listed() -> None:
+    assert classify_change(".envrc", old=b"", mode=ABSENT) is None

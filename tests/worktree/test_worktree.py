@@ -8,30 +8,32 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.box.yard import AS_USER, Yard
+from tests.box.yard import AS_USER, Host
 
 from waggle.base.errors import WaggleError
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 from waggle.worktree import folders, reading
 
 
 @pytest.fixture
-def yard(tmp_path: Path) -> Yard:
-    return Yard(tmp_path, as_root=True)
+def host(tmp_path: Path) -> Host:
+    return Host(tmp_path, as_root=True)
 
 
-def laid(yard: Yard, name: str = "run", content: str | None = None) -> folders.Worktree:
-    repository = find(str(yard.top), {})
-    return folders.add(repository, str(yard.runs / name), yard.base, content=content)
+def create_run(yard: Host, name: str = "run", content: str | None = None) -> folders.Worktree:
+    repository = find_repository(str(yard.repo_root), {})
+    return folders.create_worktree(
+        repository, str(yard.runs_dir / name), yard.base, content=content
+    )
 
 
-def changed(yard: Yard, tree: folders.Worktree) -> list[str]:
-    found = reading.capture(find(str(yard.top), {}), tree)
-    return yard.git("diff", "--name-only", yard.base, found).splitlines()
+def list_changed_paths(yard: Host, tree: folders.Worktree) -> list[str]:
+    captured = reading.capture_tree(find_repository(str(yard.repo_root), {}), tree)
+    return yard.git("diff", "--name-only", yard.base, captured).splitlines()
 
 
-def test_a_folder_goes_in_which_somebody_still_writes(tmp_path: Path) -> None:
-    """Ctrl-C in the last checks of a race ended in "Directory not empty"."""
+def test_directory_is_removed_while_being_written(tmp_path: Path) -> None:
+    """Otherwise Ctrl-C during a race's final checks ends with "Directory not empty"."""
     script = (
         "import itertools, os, time\n"
         "end = time.monotonic() + 1\n"
@@ -46,8 +48,8 @@ def test_a_folder_goes_in_which_somebody_still_writes(tmp_path: Path) -> None:
         assert writer.stdout is not None
         writer.stdout.readline()
         while writer.poll() is None:
-            folders.remove(str(tmp_path / "run"))
-    folders.remove(str(tmp_path / "run"))
+            folders.remove_run_dir(str(tmp_path / "run"))
+    folders.remove_run_dir(str(tmp_path / "run"))
     assert not (tmp_path / "run").exists()
 
 
@@ -62,118 +64,124 @@ def test_a_folder_goes_in_which_somebody_still_writes(tmp_path: Path) -> None:
         "safe.bareRepository=explicit user.useConfigOnly=true alias.add=!false index.sparse=true",
     ],
 )
-def test_no_setting_of_the_users_loses_work(yard: Yard, settings: str) -> None:
+def test_no_user_git_config_loses_work(host: Host, settings: str) -> None:
     for setting in settings.split():
-        yard.git("config", *setting.split("=", 1))
-    tree = laid(yard)
+        host.git("config", *setting.split("=", 1))
+    tree = create_run(host)
     for _ in range(2):
-        assert changed(yard, tree) == []
+        assert list_changed_paths(host, tree) == []
     Path(tree.tree, "new.txt").write_bytes(b"one\r\ntwo\r\n")
     Path(tree.tree, "a.txt").write_bytes(b"changed\n")
-    assert changed(yard, tree) == ["a.txt", "new.txt"]
-    assert not [name for name in os.listdir(yard.top / ".git") if name.startswith("sharedindex")]
+    assert list_changed_paths(host, tree) == ["a.txt", "new.txt"]
+    assert not [
+        name for name in os.listdir(host.repo_root / ".git") if name.startswith("sharedindex")
+    ]
 
 
-def test_a_sparse_checkout_stays_one_and_loses_nothing(yard: Yard) -> None:
-    yard.commit({"in/a": "1\n", "out/b": "1\n"})
-    yard.git("sparse-checkout", "set", "in")
-    tree = laid(yard)
-    exam = folders.add(find(str(yard.top), {}), str(yard.runs / "exam"), yard.base, plain=True)
-    for one in (tree, exam):
-        assert sorted(os.listdir(one.tree)) == [".git", ".gitignore", "a.txt", "in"]
-    assert changed(yard, tree) == []
+def test_sparse_checkout_stays_sparse_and_loses_nothing(host: Host) -> None:
+    host.commit({"in/a": "1\n", "out/b": "1\n"})
+    host.git("sparse-checkout", "set", "in")
+    tree = create_run(host)
+    test_tree = folders.create_worktree(
+        find_repository(str(host.repo_root), {}), str(host.runs_dir / "exam"), host.base, plain=True
+    )
+    for checkout in (tree, test_tree):
+        assert sorted(os.listdir(checkout.tree)) == [".git", ".gitignore", "a.txt", "in"]
+    assert list_changed_paths(host, tree) == []
     Path(tree.tree, "out").mkdir()
     Path(tree.tree, "out", "new").write_text("x\n")
     Path(tree.tree, "in", "a").unlink()
-    assert changed(yard, tree) == ["in/a", "out/new"]
+    assert list_changed_paths(host, tree) == ["in/a", "out/new"]
 
 
-def test_a_run_in_a_sparse_checkout_goes_on_after_a_crash(yard: Yard) -> None:
-    yard.commit({"in/a": "1\n", "out/b": "1\n"})
-    yard.git("sparse-checkout", "set", "in")
-    tree = laid(yard)
+def test_run_in_a_sparse_checkout_resumes_after_a_crash(host: Host) -> None:
+    host.commit({"in/a": "1\n", "out/b": "1\n"})
+    host.git("sparse-checkout", "set", "in")
+    tree = create_run(host)
     Path(tree.tree, "in", "a").write_text("2\n")
-    assert changed(yard, tree) == ["in/a"]
+    assert list_changed_paths(host, tree) == ["in/a"]
     Path(f"{tree.index}.lock").touch()
-    assert folders.existing(tree.folder, yard.base) == tree
-    assert changed(yard, tree) == ["in/a"]
+    assert folders.reopen_worktree(tree.folder, host.base) == tree
+    assert list_changed_paths(host, tree) == ["in/a"]
 
 
-def snapped(yard: Yard) -> list[str]:
-    """Give what the user's own work tree has new against the base."""
+def list_snapshot_changes(yard: Host) -> list[str]:
+    """Return the paths in which the user's own working tree differs from the base."""
     before = yard.git("status", "--porcelain")
-    found = reading.snapshot(find(str(yard.top), {}), yard.base)
+    captured = reading.snapshot_work_tree(find_repository(str(yard.repo_root), {}), yard.base)
     assert yard.git("status", "--porcelain") == before
-    return yard.git("diff", "--name-only", yard.base, found).splitlines()
+    return yard.git("diff", "--name-only", yard.base, captured).splitlines()
 
 
-def test_what_a_sparse_checkout_leaves_out_is_not_taken_for_deleted(yard: Yard) -> None:
-    yard.commit({"in/a": "1\n", "out/b": "1\n"})
+def test_paths_omitted_by_a_sparse_checkout_are_not_deleted(host: Host) -> None:
+    host.commit({"in/a": "1\n", "out/b": "1\n"})
     for kind in ("--no-sparse-index", "--sparse-index"):
-        yard.git("sparse-checkout", "set", kind, "in")
-        assert not (yard.top / "out").exists()
-        assert snapped(yard) == []
-    yard.write({"in/new": "new\n"})
-    (yard.top / "in/a").unlink()
-    assert snapped(yard) == ["in/a", "in/new"]
+        host.git("sparse-checkout", "set", kind, "in")
+        assert not (host.repo_root / "out").exists()
+        assert list_snapshot_changes(host) == []
+    host.write({"in/new": "new\n"})
+    (host.repo_root / "in/a").unlink()
+    assert list_snapshot_changes(host) == ["in/a", "in/new"]
 
 
-@pytest.mark.parametrize("kept_back", ["--skip-worktree", "--assume-unchanged"])
-def test_what_the_user_keeps_out_of_commits_is_kept_out(yard: Yard, kept_back: str) -> None:
-    yard.commit({"settings.ini": "key=\n"})
-    yard.git("update-index", kept_back, "settings.ini")
-    yard.write({"settings.ini": "key=mine\n", "a.txt": "two\n"})
-    assert snapped(yard) == ["a.txt"]
+@pytest.mark.parametrize("index_flag", ["--skip-worktree", "--assume-unchanged"])
+def test_changes_hidden_from_git_are_not_captured(host: Host, index_flag: str) -> None:
+    host.commit({"settings.ini": "key=\n"})
+    host.git("update-index", index_flag, "settings.ini")
+    host.write({"settings.ini": "key=mine\n", "a.txt": "two\n"})
+    assert list_snapshot_changes(host) == ["a.txt"]
 
 
-def test_what_the_user_has_staged_is_there_whatever_git_ignores(yard: Yard) -> None:
-    yard.write({"build/tool": "1\n", "build/other": "1\n"})
-    yard.git("add", "--force", "build/tool")
-    yard.write({"planned": "1\n"})
-    yard.git("add", "--intent-to-add", "planned")
-    assert snapped(yard) == ["build/tool", "planned"]
+def test_staged_files_are_captured_even_if_ignored(host: Host) -> None:
+    host.write({"build/tool": "1\n", "build/other": "1\n"})
+    host.git("add", "--force", "build/tool")
+    host.write({"planned": "1\n"})
+    host.git("add", "--intent-to-add", "planned")
+    assert list_snapshot_changes(host) == ["build/tool", "planned"]
 
 
-def test_work_in_the_middle_of_a_merge_is_taken_as_it_is(yard: Yard) -> None:
-    base = yard.base
-    yard.commit({"a.txt": "ours\n"})
-    yard.git("checkout", "-q", "-b", "other", base)
-    theirs = yard.commit({"a.txt": "theirs\n"})
-    yard.git("checkout", "-q", "main")
-    yard.git("read-tree", "-m", base, "main", theirs)
-    assert yard.git("ls-files", "--unmerged")
-    yard.base = base
-    assert snapped(yard) == ["a.txt"]
+def test_work_tree_is_captured_during_a_merge(host: Host) -> None:
+    base = host.base
+    host.commit({"a.txt": "ours\n"})
+    host.git("checkout", "-q", "-b", "other", base)
+    theirs = host.commit({"a.txt": "theirs\n"})
+    host.git("checkout", "-q", "main")
+    host.git("read-tree", "-m", base, "main", theirs)
+    assert host.git("ls-files", "--unmerged")
+    host.base = base
+    assert list_snapshot_changes(host) == ["a.txt"]
 
 
-def test_tests_may_ask_where_a_project_lives(yard: Yard) -> None:
-    yard.git("remote", "add", "origin", "https://me:key@example.com/a.git")
-    exam = folders.add(find(str(yard.top), {}), str(yard.runs / "exam"), yard.base, plain=True)
-    address = yard.git("remote", "get-url", "origin", cwd=Path(exam.tree))
+def test_test_run_can_read_remote_urls(host: Host) -> None:
+    host.git("remote", "add", "origin", "https://me:key@example.com/a.git")
+    test_tree = folders.create_worktree(
+        find_repository(str(host.repo_root), {}), str(host.runs_dir / "exam"), host.base, plain=True
+    )
+    address = host.git("remote", "get-url", "origin", cwd=Path(test_tree.tree))
     assert address == "https://example.com/a.git"
-    assert yard.git("remote", cwd=Path(laid(yard).tree)) == ""
+    assert host.git("remote", cwd=Path(create_run(host).tree)) == ""
 
 
-def test_nothing_that_an_agent_left_is_run_outside(yard: Yard) -> None:
-    """Its own settings, hooks and nested repositories are files like others, or nothing."""
-    tree = laid(yard)
-    mark = yard.folder / "run"
-    here = Path(tree.tree)
-    for place in (here, here / "nested", here / "nested" / "deep"):
-        place.mkdir(exist_ok=True)
-        if not (place / ".git").exists():
-            yard.git("init", "-q", cwd=place)
-        (place / "file").write_text("work\n")
-        yard.git("add", "file", cwd=place)
+def test_nothing_left_by_an_agent_runs_outside_the_sandbox(host: Host) -> None:
+    """Its git config, hooks and nested repositories are ordinary files or are ignored."""
+    tree = create_run(host)
+    mark = host.directory / "run"
+    root = Path(tree.tree)
+    for repo_dir in (root, root / "nested", root / "nested" / "deep"):
+        repo_dir.mkdir(exist_ok=True)
+        if not (repo_dir / ".git").exists():
+            host.git("init", "-q", cwd=repo_dir)
+        (repo_dir / "file").write_text("work\n")
+        host.git("add", "file", cwd=repo_dir)
         for name in ("core.fsmonitor", "core.hooksPath", "filter.x.clean", "diff.external"):
-            yard.git("config", name, f"touch {mark}; false", cwd=place)
-        hook = place / ".git" / "hooks" / "post-index-change"
+            host.git("config", name, f"touch {mark}; false", cwd=repo_dir)
+        hook = repo_dir / ".git" / "hooks" / "post-index-change"
         hook.parent.mkdir(exist_ok=True)
         hook.write_text(f"#!/bin/sh\ntouch {mark}\n")
         hook.chmod(0o755)
-        (place / ".gitattributes").write_text("* filter=x diff=x\n")
-    found = changed(yard, tree)
-    assert [name for name in found if name.endswith("file")] == [
+        (repo_dir / ".gitattributes").write_text("* filter=x diff=x\n")
+    captured = list_changed_paths(host, tree)
+    assert [name for name in captured if name.endswith("file")] == [
         "file",
         "nested/deep/file",
         "nested/file",
@@ -181,139 +189,149 @@ def test_nothing_that_an_agent_left_is_run_outside(yard: Yard) -> None:
     assert not mark.exists()
 
 
-def test_a_run_goes_on_from_its_checkpoint(yard: Yard) -> None:
-    tree = laid(yard)
+def test_run_resumes_from_its_checkpoint(host: Host) -> None:
+    tree = create_run(host)
     Path(tree.tree, "a.txt").unlink()
     Path(tree.tree, "b.txt").write_text("b\n")
-    saved = reading.capture(find(str(yard.top), {}), tree)
-    commit = yard.git("commit-tree", saved, "-p", yard.base, "-m", "x")
-    assert folders.existing(tree.folder, yard.base) == tree
-    folders.remove(tree.folder)
-    assert folders.existing(tree.folder, yard.base) is None
-    again = laid(yard, content=commit)
-    assert changed(yard, again) == ["a.txt", "b.txt"]
+    saved = reading.capture_tree(find_repository(str(host.repo_root), {}), tree)
+    commit = host.git("commit-tree", saved, "-p", host.base, "-m", "x")
+    assert folders.reopen_worktree(tree.folder, host.base) == tree
+    folders.remove_run_dir(tree.folder)
+    assert folders.reopen_worktree(tree.folder, host.base) is None
+    again = create_run(host, content=commit)
+    assert list_changed_paths(host, again) == ["a.txt", "b.txt"]
     assert sorted(os.listdir(again.tree)) == [".git", ".gitignore", "b.txt"]
 
 
-def test_work_in_a_submodule_is_named_and_no_candidate_names_a_lost_commit(yard: Yard) -> None:
-    library = yard.folder / "library"
+def test_submodule_work_is_reported_and_not_referenced_by_the_candidate(host: Host) -> None:
+    library = host.directory / "library"
     library.mkdir()
-    yard.git("init", "-q", cwd=library)
-    yard.write({"lib.c": "1\n", ".gitignore": "*.o\n"}, library)
-    yard.git("add", "-A", cwd=library)
-    yard.git("commit", "-qm", "x", cwd=library)
-    yard.git("-c", "protocol.file.allow=always", "submodule", "add", "-q", str(library), "lib")
-    yard.commit({})
-    done = yard.run("cat lib/lib.c; echo built > lib/lib.o; git -C lib status --short")
-    assert (done.out, done.lacking) == ("1\n", []), done
-    done = yard.run(
+    host.git("init", "-q", cwd=library)
+    host.write({"lib.c": "1\n", ".gitignore": "*.o\n"}, library)
+    host.git("add", "-A", cwd=library)
+    host.git("commit", "-qm", "x", cwd=library)
+    host.git("-c", "protocol.file.allow=always", "submodule", "add", "-q", str(library), "lib")
+    host.commit({})
+    outcome = host.run("cat lib/lib.c; echo built > lib/lib.o; git -C lib status --short")
+    assert (outcome.out, outcome.changed_submodules) == ("1\n", []), outcome
+    outcome = host.run(
         "cd lib; echo 2 > lib.c; git commit -qam inside && git log --oneline | wc -l; cd ..;"
         " git add -A; echo more > a.txt"
     )
-    assert (done.out, done.lacking) == ("2\n", ["lib"]), done
-    assert yard.git("diff", "--name-only", yard.base, done.tree) == "a.txt"
-    assert (yard.top / "lib/lib.c").read_text() == "1\n"
+    assert (outcome.out, outcome.changed_submodules) == ("2\n", ["lib"]), outcome
+    assert host.git("diff", "--name-only", host.base, outcome.tree) == "a.txt"
+    assert (host.repo_root / "lib/lib.c").read_text() == "1\n"
 
 
-def test_content_that_only_this_device_has_is_named(yard: Yard) -> None:
+def test_lfs_content_only_on_this_device_is_reported(host: Host) -> None:
     if subprocess.run(["git", "lfs", "version"], capture_output=True, check=False).returncode:
         pytest.skip("git lfs is not installed")
-    yard.git("lfs", "install", "--local")
-    yard.commit(
+    host.git("lfs", "install", "--local")
+    host.commit(
         {".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n", "a.bin": "a" * 99}
     )
-    repository = find(str(yard.top), {})
-    tree = laid(yard)
-    exam = folders.add(repository, str(yard.runs / "exam"), tree.base, plain=True)
-    for one in (tree, exam):
-        assert Path(one.tree, "a.bin").read_text() == "a" * 99
-    Path(exam.tree, "a.bin").write_text("b")
-    folders.tidy(repository, exam)
-    assert Path(exam.tree, "a.bin").read_text() == "a" * 99
+    repository = find_repository(str(host.repo_root), {})
+    tree = create_run(host)
+    test_tree = folders.create_worktree(
+        repository, str(host.runs_dir / "exam"), tree.base, plain=True
+    )
+    for checkout in (tree, test_tree):
+        assert Path(checkout.tree, "a.bin").read_text() == "a" * 99
+    Path(test_tree.tree, "a.bin").write_text("b")
+    folders.reset_worktree(repository, test_tree)
+    assert Path(test_tree.tree, "a.bin").read_text() == "a" * 99
     Path(tree.tree, "b.bin").write_text("b" * 50_000)
     Path(tree.tree, "c.txt").write_text("c\n")
-    found = reading.capture(repository, tree)
-    commit = yard.git("commit-tree", found, "-p", yard.base, "-m", "x")
-    assert reading.only_here(repository, yard.base, commit) == ["b.bin"]
-    shutil.rmtree(yard.top / ".git" / "lfs")
+    captured = reading.capture_tree(repository, tree)
+    commit = host.git("commit-tree", captured, "-p", host.base, "-m", "x")
+    assert reading.list_changed_lfs_files(repository, host.base, commit) == ["b.bin"]
+    shutil.rmtree(host.repo_root / ".git" / "lfs")
     with pytest.raises(WaggleError, match=r"LFS keeps a\.bin apart") as caught:
-        folders.tidy(repository, exam)
+        folders.reset_worktree(repository, test_tree)
     assert "git lfs push --object-id REMOTE " in caught.value.next_step
-    pointer = yard.git("cat-file", "-p", f"{tree.base}:a.bin")
-    (yard.top / "a.bin").write_text(f"{pointer}\n")
-    folders.tidy(repository, exam)
-    for one in (exam, folders.add(repository, str(yard.runs / "agent"), tree.base)):
-        found = Path(one.tree, "a.bin").read_text()
-        assert found == f"{pointer}\n", "who works with pointers gets them"
+    pointer = host.git("cat-file", "-p", f"{tree.base}:a.bin")
+    (host.repo_root / "a.bin").write_text(f"{pointer}\n")
+    folders.reset_worktree(repository, test_tree)
+    for checkout in (
+        test_tree,
+        folders.create_worktree(repository, str(host.runs_dir / "agent"), tree.base),
+    ):
+        captured = Path(checkout.tree, "a.bin").read_text()
+        assert captured == f"{pointer}\n", "who works with pointers gets them"
 
 
-def test_an_exam_has_the_bytes_of_its_commit(yard: Yard) -> None:
-    """Whoever can write to the user's repository or settings puts nothing into an exam."""
+def test_test_run_has_the_exact_bytes_of_its_commit(host: Host) -> None:
+    """Write access to the user's repository or config cannot inject anything into a test run."""
     files = {"tests/a[1].py": "$Id$\nright\n", "b.txt": "b\n"}
-    base = yard.commit({".gitattributes": "*.txt text eol=crlf ident\n", **files})
-    fake = yard.commit({"tests/a[1].py": "fake\n"})
-    yard.git("replace", base, fake)
-    mark = yard.folder / "run"
+    base = host.commit({".gitattributes": "*.txt text eol=crlf ident\n", **files})
+    fake = host.commit({"tests/a[1].py": "fake\n"})
+    host.git("replace", base, fake)
+    mark = host.directory / "run"
     for name in ("filter.x.smudge", "filter.x.clean", "core.fsmonitor"):
-        yard.git("config", name, f"touch {mark}; echo filtered")
-    yard.git("config", "core.autocrlf", "true")
-    hook = yard.top / ".git" / "hooks" / "post-checkout"
+        host.git("config", name, f"touch {mark}; echo filtered")
+    host.git("config", "core.autocrlf", "true")
+    hook = host.repo_root / ".git" / "hooks" / "post-checkout"
     hook.write_text(f"#!/bin/sh\ntouch {mark}\n")
     hook.chmod(0o755)
-    (yard.top / ".git" / "info" / "attributes").write_text("* filter=x ident eol=crlf\n")
-    repository = find(str(yard.top), {})
-    tree = folders.add(repository, str(yard.runs / "exam"), base, plain=True)
+    (host.repo_root / ".git" / "info" / "attributes").write_text("* filter=x ident eol=crlf\n")
+    repository = find_repository(str(host.repo_root), {})
+    tree = folders.create_worktree(repository, str(host.runs_dir / "exam"), base, plain=True)
     for _ in range(2):
-        found = {path: Path(tree.tree, path).read_bytes().decode() for path in files}
-        assert found == files
+        contents = {path: Path(tree.tree, path).read_bytes().decode() for path in files}
+        assert contents == files
         Path(tree.tree, "tests", "a[1].py").write_text("wrong\n")
         Path(tree.tree, "b.txt").unlink()
         Path(tree.tree, "left").write_text("x\n")
         Path(tree.tree, "left.log").write_text("x\n")
-        folders.tidy(repository, tree)
+        folders.reset_worktree(repository, tree)
         assert sorted(os.listdir(tree.tree))[-3:] == ["b.txt", "left.log", "tests"]
     assert not mark.exists()
 
 
-def test_a_run_is_removed_whatever_its_rights_are(yard: Yard) -> None:
-    (yard.home / ".npm").mkdir()
-    yard.who = AS_USER
-    yard.run("echo x > ~/.npm/x; mkdir -p d/e; touch d/e/f; chmod 000 d/e; chmod 500 d")
-    assert (yard.runs / "one/over/.npm/work/work").exists()
-    code = f"from waggle.worktree import folders; folders.remove({str(yard.runs / 'one')!r})"
+def test_run_dir_is_removed_regardless_of_permissions(host: Host) -> None:
+    (host.home / ".npm").mkdir()
+    host.user_prefix = AS_USER
+    host.run("echo x > ~/.npm/x; mkdir -p d/e; touch d/e/f; chmod 000 d/e; chmod 500 d")
+    assert (host.runs_dir / "one/over/.npm/work/work").exists()
+    code = (
+        "from waggle.worktree import run_dirs; "
+        f"run_dirs.remove_run_dir({str(host.runs_dir / 'one')!r})"
+    )
     subprocess.run([*AS_USER, sys.executable, "-c", code], check=True)
-    assert os.listdir(yard.runs) == []
-    assert str(yard.runs) not in Path("/proc/mounts").read_text()
+    assert os.listdir(host.runs_dir) == []
+    assert str(host.runs_dir) not in Path("/proc/mounts").read_text()
 
 
-def test_no_file_looks_as_before_that_a_test_has_changed(yard: Yard) -> None:
-    """Its size and its times can be made the same, and git compares no more than whole seconds."""
-    yard.git("config", "core.trustctime", "false")
-    repository = find(str(yard.top), {})
-    exam = folders.add(repository, str(yard.runs / "exam"), yard.base, plain=True)
-    os.utime(yard.top / "a.txt", (1e9, 1e9))
-    yard.git("status")
-    folders.keep_times(repository, exam)
-    file = Path(exam.tree, "a.txt")
+def test_file_changed_by_a_test_is_always_restored(host: Host) -> None:
+    """A test can restore a file's size and timestamps, and git compares only whole seconds."""
+    host.git("config", "core.trustctime", "false")
+    repository = find_repository(str(host.repo_root), {})
+    test_tree = folders.create_worktree(
+        repository, str(host.runs_dir / "exam"), host.base, plain=True
+    )
+    os.utime(host.repo_root / "a.txt", (1e9, 1e9))
+    host.git("status")
+    folders.copy_user_timestamps(repository, test_tree)
+    file = Path(test_tree.tree, "a.txt")
     before = file.read_bytes()
     file.write_bytes(before.swapcase())
     os.utime(file, (1e9, 1e9))
-    folders.tidy(repository, exam)
+    folders.reset_worktree(repository, test_tree)
     assert file.read_bytes() == before
 
 
 @pytest.mark.parametrize("spread", [False, True])
-def test_many_new_files_wait_for_the_disk_a_few_times(
-    yard: Yard, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, spread: bool
+def test_many_new_files_need_few_disk_flushes(
+    host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, spread: bool
 ) -> None:
-    """Generated code, say: all in one folder, or each in its own."""
-    tree = laid(yard)
-    yard.write(
+    """For example generated code, either in one directory or with one directory per file."""
+    tree = create_run(host)
+    host.write(
         {f"made/{n if spread else 0}/{n}.txt": f"{n}\n" for n in range(300)}, Path(tree.tree)
     )
     trace = tmp_path / "trace"
     monkeypatch.setenv("GIT_TRACE2_EVENT", str(trace))
-    assert len(changed(yard, tree)) == 300
+    assert len(list_changed_paths(host, tree)) == 300
     events = [json.loads(row) for row in trace.read_text().splitlines()]
-    counts = [int(one["value"]) for one in events if one.get("key") == "fsync/hardware-flush"]
+    counts = [int(event["value"]) for event in events if event.get("key") == "fsync/hardware-flush"]
     assert 0 < sum(counts) < 20

@@ -1,23 +1,39 @@
-"""Agents at work: the race, and each one's attempt.
+"""Running coding agents: races, single attempts, and turning their work into candidates.
 
-race         several agents on one task; joining: who they are; signals: what others ask
-attempt      one of them; events: what is told of it
-submission   what an agent hands in at the end of its run
-final_message  its last message, whole; reports: the claims, commit message or question in it
-instructions what clients are told after the task; launching: their command line and environment
-resuming     an agent whose question was answered
-task_verdicts  verdicts for candidates of a task with its own tests
-noting       that, kept with its time; lanes: how a race went, by agent
-claimed      how many tests pass, as an agent says
-remarked     a result that goes back to its agent; conversations: what a client remembers of them
-clients      the usual coding agents; transcript: what they print; logins: what they need
-acp          agents of the Agent Client Protocol; speak_acp: speaks it; acp_events: what that prints
-retelling    a transcript as a person reads it
-keeping      checkpoints, and always one more look at the end
-leftover     what a folder holds and no result has; branches: what was put aside in git
-publish      work becomes a candidate; own_part: without what is another task's
-answering    an agent that is asked something and changes nothing; judging: which value is right;
-             reviewing: whether a candidate does its task; instruction_files: what it must not obey
-remains      what races leave on this disk
-prompts      prompts of any length; call_function: a Python function as an agent
+race                 runs several agents on one task
+run_planning         plans the runs of a race
+stop_requests        requests from other processes to stop a race or a run
+attempt              runs one agent
+launcher             builds an agent's command line and environment
+instructions         the instructions that clients get after the task
+prompts              stores prompts of any length
+clients              presets for well-known coding agents
+credentials          their settings and logins
+sessions             saves their conversations so that they can be resumed
+acp                  agents that use the Agent Client Protocol (ACP)
+acp_client           the program that drives an ACP agent
+acp_events           parses that program's output
+call_function        runs a Python function as an agent
+transcript_parser    parses a client's output
+transcript_render    formats a transcript for people
+self_reported_tests  test counts as an agent reports them
+final_message        collects an agent's final message
+reports              the claims, commit message or question that an agent reports
+events               progress events
+event_log            stores those events with timestamps
+timeline             builds a per-agent timeline from stored events
+checkpointer         takes checkpoints during a run and a final one at its end
+uncaptured_files     work in a run directory that is missing from the candidate
+side_commits         work that an agent left on branches or in stashes
+submission           what an agent submits at the end of its run
+publish              publishes work as a candidate
+task_changes         separates one task's changes from those of other tasks
+task_verdicts        verdicts for candidates of a task with its own tests
+feedback             sends a candidate back to its agent with review comments
+resume               resumes an agent whose question was answered
+query                asks an agent a question and discards its changes
+judge                asks an agent which of several values is correct
+reviewer             asks an agent whether a candidate solves its task
+instruction_files    files in a candidate that a reviewer must not obey
+disk_usage           the disk space that races use
 """

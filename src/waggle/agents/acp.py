@@ -1,4 +1,4 @@
-"""Agents that speak the Agent Client Protocol: which were tried, and how one is started."""
+"""Agents that use the Agent Client Protocol (ACP): the tested ones, and how to start one."""
 
 from __future__ import annotations
 
@@ -9,18 +9,22 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.base.process import ENDS_OTHERS
+from waggle.base.process import STOPS_CHILDREN_ENV
 
 PREFIX = "acp:"
-"""What stands before the command of such an agent."""
-_SPEAKER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "speak_acp.py")
-_RUNNERS = frozenset({"npx", "uvx", "bunx"})
-_CLIENTS = {"claude-agent-acp": "claude", "claude-code-acp": "claude", "codex-acp": "codex"}
-"""Whose settings, login and keys an adapter uses."""
+"""The prefix that marks a command as an ACP agent."""
+_ACP_CLIENT_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "speak_acp.py")
+_PACKAGE_RUNNERS = frozenset({"npx", "uvx", "bunx"})
+_CLIENT_BY_ADAPTER = {
+    "claude-agent-acp": "claude",
+    "claude-code-acp": "claude",
+    "codex-acp": "codex",
+}
+"""The client whose settings, login and API keys each adapter uses."""
 
 
 class AcpAgent(Struct, frozen=True):
-    """An agent that was tried with a scripted model: docs/CLIENTS.md."""
+    """An ACP agent that was tested with a scripted model; see docs/benchmarks/clients.md."""
 
     command: str
     install: str
@@ -60,36 +64,41 @@ AGENTS: tuple[AcpAgent, ...] = (
     ),
 )
 
-COMMANDS = frozenset(one.command for one in AGENTS)
+COMMANDS = frozenset(agent.command for agent in AGENTS)
 
 
-def package(argv: Sequence[str]) -> str | None:
-    """The package that `npx -y @scope/name@1.2` and the like run, without scope and version."""
-    if os.path.basename(argv[0]) not in _RUNNERS:
-        return None
-    named = next((word for word in argv[1:] if not word.startswith("-")), "")
-    return re.sub(r"(?<=.)[@=].*", "", named.rpartition("/")[2]) or None
+def get_package_name(argv: Sequence[str]) -> str | None:
+    """Return the package that a command such as `npx -y @scope/name@1.2` runs.
 
-
-def adapted(program: str) -> str:
-    """The client that an adapter runs; any other program is its own."""
-    return _CLIENTS.get(program, program)
-
-
-def spoken_with(
-    argv: Sequence[str], *, boxed: bool, allowed: Sequence[str], session: str | None
-) -> tuple[str, ...]:
-    """The command line that hands a prompt to an agent.
-
-    `allowed` may run without a box, too; `session` is a conversation to continue.
+    The scope and the version are removed. Return None if `argv` does not start a package runner.
     """
-    words = [os.path.realpath(sys.executable), "-I", "-S", _SPEAKER]
-    words += ["--free"] if boxed else [f"--allow={one}" for one in allowed]
-    words += [f"--session={session}"] if session else []
-    return (*words, "--", *argv)
+    if os.path.basename(argv[0]) not in _PACKAGE_RUNNERS:
+        return None
+    package_spec = next((argument for argument in argv[1:] if not argument.startswith("-")), "")
+    return re.sub(r"(?<=.)[@=].*", "", package_spec.rpartition("/")[2]) or None
 
 
-def variables(client: str | None) -> Mapping[str, str]:
-    """What `speak_acp.py` and its agent need besides."""
-    trusted = {"GEMINI_CLI_TRUST_WORKSPACE": "true"} if client == "gemini" else {}
-    return {ENDS_OTHERS: "1", **trusted}
+def get_adapted_client(program: str) -> str:
+    """Return the client that the adapter `program` runs, or `program` if it is not an adapter."""
+    return _CLIENT_BY_ADAPTER.get(program, program)
+
+
+def build_acp_command(
+    argv: Sequence[str], *, sandboxed: bool, allowed_commands: Sequence[str], session: str | None
+) -> tuple[str, ...]:
+    """Return the command line that sends a prompt to the ACP agent `argv`.
+
+    `allowed_commands` may run even without a sandbox. `session` is a conversation to resume.
+    """
+    client_argv = [os.path.realpath(sys.executable), "-I", "-S", _ACP_CLIENT_SCRIPT]
+    client_argv += (
+        ["--free"] if sandboxed else [f"--allow={command}" for command in allowed_commands]
+    )
+    client_argv += [f"--session={session}"] if session else []
+    return (*client_argv, "--", *argv)
+
+
+def build_acp_env(client: str | None) -> Mapping[str, str]:
+    """Return the extra environment variables that `acp_client.py` and its agent need."""
+    trust_env = {"GEMINI_CLI_TRUST_WORKSPACE": "true"} if client == "gemini" else {}
+    return {STOPS_CHILDREN_ENV: "1", **trust_env}

@@ -1,4 +1,4 @@
-"""What `speak_acp.py` prints of an agent, told to a transcript's reader."""
+"""Parser for the events that `acp_client.py` prints."""
 
 from __future__ import annotations
 
@@ -9,65 +9,72 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from waggle.agents.transcript import Event, TranscriptReader
 
-_TOOLS: Mapping[str, str] = {
+_TOOL_BY_KIND: Mapping[str, str] = {
     "read": "read",
     "edit": "edit",
     "execute": "bash",
     "search": "grep",
     "fetch": "webfetch",
 }
-"""What the protocol's kinds of calls are to a reader."""
-_HIDDEN_CHARS_MAX = 400
-_HIDDEN = re.compile(
+"""The transcript parser's tool name for each kind of ACP tool call."""
+_ERROR_REPLY_CHARS_MAX = 400
+_ERROR_REPLY = re.compile(
     r"\[?API Error|Error: |Invalid API key|Not logged in|Please (run|log)|Credit balance"
     r"|Quota exceeded|(Usage|Rate) limit|You.{2,5} (hit|reached|exceeded|exhausted) your"
     r"|(Connection|Stream|Network) (error|lost|reset|closed|disconnected)|Selected model is",
     re.IGNORECASE,
 )
-"""How last words begin where a turn ended well by the protocol, and its model could not work."""
+"""Matches a final message that reports a model error although the turn ended normally."""
 
 
-def read(reader: TranscriptReader, event: Event) -> str | None:
+def parse_event(reader: TranscriptReader, event: Event) -> str | None:
     kind = event["type"]
     if kind == "session":
-        reader.talks_in(event["id"])
+        reader.record_session_id(event["id"])
     elif kind == "says":
-        return reader.says(event["text"])
+        return reader.record_message(event["text"])
     elif kind == "does":
-        what = event["what"]
-        given: dict[str, Any] = dict.fromkeys(("path", "command", "pattern", "url"), what)
-        return reader.does(_TOOLS.get(event["kind"], what), given)
+        subject = event["what"]
+        tool_input: dict[str, Any] = dict.fromkeys(("path", "command", "pattern", "url"), subject)
+        return reader.record_tool_call(_TOOL_BY_KIND.get(event["kind"], subject), tool_input)
     elif kind == "trouble":
-        return reader.trouble(event["words"], event["kind"])
+        return reader.record_error(event["words"], event["kind"])
     elif kind == "spent":
-        _spent(reader, event)
+        _record_usage(reader, event)
     elif kind == "ended":
-        _ended(reader, event)
+        _record_turn_end(reader, event)
     return None
 
 
-def _spent(reader: TranscriptReader, event: Event) -> None:
-    """Add a turn's tokens. A continued conversation tells its whole cost, earlier turns' too."""
-    reader.next_step(event["tokens"], None if event["in_all"] else event["microusd"])
+def _record_usage(reader: TranscriptReader, event: Event) -> None:
+    """Add a turn's token usage.
+
+    A resumed conversation reports its total cost, which includes earlier turns.
+    """
+    reader.record_unnamed_step_usage(
+        event["tokens"], None if event["in_all"] else event["microusd"]
+    )
     if event["in_all"] and event["microusd"]:
-        reader.know(cost_microusd=event["microusd"])
-    reader.know(tokens=reader.told.tokens or None)
+        reader.update_summary(cost_microusd=event["microusd"])
+    reader.update_summary(tokens=reader.summary.tokens or None)
 
 
-def _ended(reader: TranscriptReader, event: Event) -> None:
-    """Take in why a turn ended."""
-    words = event["words"]
+def _record_turn_end(reader: TranscriptReader, event: Event) -> None:
+    """Record why a turn ended."""
+    message = event["words"]
     if event["model"]:
-        reader.know(model=str(event["model"])[:200])
+        reader.update_summary(model=str(event["model"])[:200])
     if event["why"] == "refusal":
-        reader.trouble(words or "it refuses", "refused")
-    elif len(words) <= _HIDDEN_CHARS_MAX and _HIDDEN.match(words):
-        reader.trouble(words, None)
-    elif words and event["why"] != "cancelled":  # waggle knows why it did that
-        reader.ends_with(words)
+        reader.record_error(message or "the model refused", "refused")
+    elif len(message) <= _ERROR_REPLY_CHARS_MAX and _ERROR_REPLY.match(message):
+        reader.record_error(message, None)
+    elif (
+        message and event["why"] != "cancelled"
+    ):  # waggle cancelled the turn, so it already knows the reason
+        reader.record_last_message(message)
 
 
-def given(event: Event) -> Iterator[str]:
-    """What a tool gave."""
+def iter_tool_output(event: Event) -> Iterator[str]:
+    """Yield the tool output in `event`, if there is any."""
     if event["type"] == "gives":
         yield event["text"]

@@ -1,4 +1,4 @@
-"""An agent that is asked something: it looks at a commit, and what it changes there is lost."""
+"""Asking an agent a question about a commit. Any changes that it makes are discarded."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from datetime import UTC, datetime
 from msgspec import Struct
 
 from waggle.agents import clients
-from waggle.agents.launching import named_files
-from waggle.agents.logins import Logins, at_home
-from waggle.agents.transcript import TranscriptReader, TranscriptSummary, completed
+from waggle.agents.launching import find_paths_in_argv
+from waggle.agents.logins import LoginManager, drop_location_overrides
+from waggle.agents.transcript import TranscriptReader, TranscriptSummary, supplement_summary
 from waggle.box import running
 from waggle.box.running import ProcessEnd
 from waggle.exam import exam
@@ -23,122 +23,134 @@ from waggle.worktree import folders, homes
 from waggle.worktree.folders import Worktree
 
 ANSWER_BYTES_MAX = 256 * 1024
-"""So much is read of an answer at most."""
+"""The maximum number of bytes that are read from an answer."""
 
 
 class ClientAnswer(Struct, frozen=True, kw_only=True):
-    """What came of asking."""
+    """An agent's answer to a query."""
 
     spec: str
-    """Its command, as it was asked for."""
+    """The agent as the user specified it."""
     command: clients.AgentCommand
-    told: TranscriptSummary
-    ended: ProcessEnd
+    summary: TranscriptSummary
+    process_end: ProcessEnd
     text: str
-    """The file that it was to write; where there is none, all that it said."""
+    """The content of the answer file, or everything the agent said if there is no such file."""
     final_message: str = ""
 
-    def bill(self, name: str, task: str | None = None) -> AskEnd:
-        """What it took, for the log; `name` says what the agent was."""
+    def build_cost_entry(self, name: str, task: str | None = None) -> AskEnd:
+        """Return the log entry for this query's cost. `name` is the agent's role."""
         return AskEnd(
-            command=clients.for_others(self.spec),
+            command=clients.abbreviate_home(self.spec),
             name=name,
             task=task,
-            tokens=self.told.tokens,
-            cost_microusd=self.told.cost_microusd,
+            tokens=self.summary.tokens,
+            cost_microusd=self.summary.cost_microusd,
         )
 
 
 class _FullTranscriptReader(TranscriptReader):
-    """Keeps all that a client says, not its last words alone."""
+    """A transcript reader that keeps all of a client's messages, not only the last one."""
 
     def __init__(self, client: str | None) -> None:
         super().__init__(client, lambda: datetime.fromtimestamp(0, UTC))
-        self.said: list[str] = []
+        self.messages: list[str] = []
 
-    def says(self, words: object) -> str:
-        self.said.append(str(words))
-        return super().says(words)
+    def record_message(self, message: object) -> str:
+        self.messages.append(str(message))
+        return super().record_message(message)
 
 
-async def ask(  # noqa: PLR0913 - each is one fact about the question
+async def query_agent(  # noqa: PLR0913 - the arguments are independent
     test_env: TestEnvironment,
     base: str,
     spec: str,
     prompt: str,
-    folder: str,
-    log: str,
+    directory: str,
+    log_path: str,
     *,
-    limit_s: float,
-    run: str,
-    file: str | None = None,
-    heard: Callable[[ClientAnswer], object] = lambda _answer: None,
+    timeout_s: float,
+    run_label: str,
+    answer_file: str | None = None,
+    on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
 ) -> ClientAnswer:
-    """Ask an agent in a layout of `base` in `folder`, which is gone afterwards.
+    """Send `prompt` to an agent in a temporary checkout of `base` in `directory`.
 
-    Its output goes to `log`. `run` is what its environment calls the work; `file` is what it can
-    write its answer to, at the top of that layout. `heard` gets the answer of every agent that
-    started, even if it fails or this call is cancelled, so that its cost is always counted.
+    Its output goes to `log_path`. `run_label` becomes WAGGLE_RUN. `answer_file` is a file at the
+    root of the checkout to which it can write its answer. `on_answer` receives the answer of every
+    agent that started, even if it fails or this call is cancelled, so that its cost is always
+    counted.
     """
-    command = clients.resolve(spec)
-    tree = await exam.laid_out(test_env, folder, base)
-    logins = Logins(test_env.home, test_env.environ)
+    command = clients.resolve_agent_spec(spec)
+    tree = await exam.check_out_commit(test_env, directory, base)
+    logins = LoginManager(test_env.home, test_env.environ)
     try:
-        if file is not None:
-            with contextlib.suppress(FileNotFoundError):  # the project has none of that name
-                os.remove(os.path.join(tree.tree, file))
+        if answer_file is not None:
+            with contextlib.suppress(FileNotFoundError):  # the project has no such file
+                os.remove(os.path.join(tree.tree, answer_file))
         environ = test_env.environ
-        if test_env.box.fenced:  # else it has the user's own home folder
-            logins.join(command.client, tree.home)
-            environ = {**at_home(environ), **logins.variables(command.client)}
-        launch = clients.launch(command, prompt, boxed=test_env.box.kind == "box")
-        start = test_env.box.enter(
+        if test_env.box.is_confined:  # otherwise it uses the user's real home directory
+            logins.attach_home(command.client, tree.home)
+            environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
+        launch = clients.build_launch(command, prompt, sandboxed=test_env.box.kind == "box")
+        start = test_env.box.wrap_command(
             tree,
             launch.argv,
-            {**environ, **launch.env, "WAGGLE_RUN": run},
+            {**environ, **launch.env, "WAGGLE_RUN": run_label},
             network=True,
-            shown=named_files(launch.argv, test_env.repository.work_tree or ""),
-            keys=clients.keys(command),
+            exposed_paths=find_paths_in_argv(launch.argv, test_env.repository.work_tree or ""),
+            is_key_allowed=clients.build_api_key_filter(command),
         )
-        with contextlib.suppress(FileNotFoundError):  # an earlier one's
-            os.remove(log)
-        note = f"{folder}.process"
-        started = await running.start(
-            start.argv, cwd=start.cwd, env=start.env, stdin=launch.stdin, log=log, note=note
+        with contextlib.suppress(FileNotFoundError):  # remove the log of an earlier query
+            os.remove(log_path)
+        pid_file = f"{directory}.process"
+        agent_process = await running.start_process(
+            start.argv,
+            cwd=start.cwd,
+            env=start.env,
+            stdin=launch.stdin,
+            log_path=log_path,
+            pid_file=pid_file,
         )
-        ended = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
+        process_end = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
         try:
-            ended = await running.wait(started, limit_s, note, log)
-            running.forget(note)
+            process_end = await running.wait_for_process(
+                agent_process, timeout_s, pid_file, log_path
+            )
+            running.remove_pid_file(pid_file)
         finally:
-            answer = _read_answer(spec, tree, log, ended, file)
-            heard(answer)
+            answer = _read_answer(spec, tree, log_path, process_end, answer_file)
+            on_answer(answer)
     finally:
-        logins.leave(tree.home)
-        await asyncio.to_thread(folders.remove, folder)
+        logins.detach_home(tree.home)
+        await asyncio.to_thread(folders.remove_run_dir, directory)
     return answer
 
 
 def _read_answer(
-    spec: str, tree: Worktree, log: str, ended: ProcessEnd, file: str | None
+    spec: str, tree: Worktree, log_path: str, process_end: ProcessEnd, answer_file: str | None
 ) -> ClientAnswer:
-    command = clients.resolve(spec)
-    written = homes.beginning(tree.tree, file, ANSWER_BYTES_MAX) if file else None
-    reader = _FullTranscriptReader(command.dialect)
-    reader.replay(log)
-    if written is not None:
-        text = written.decode(errors="replace")
-    elif reader.said:  # gemini says a sentence in pieces
-        text = ("" if command.dialect == "gemini" else "\n").join(reader.said)[:ANSWER_BYTES_MAX]
+    command = clients.resolve_agent_spec(spec)
+    file_content = (
+        homes.read_file_start(tree.tree, answer_file, ANSWER_BYTES_MAX) if answer_file else None
+    )
+    reader = _FullTranscriptReader(command.output_format)
+    reader.replay_log(log_path)
+    if file_content is not None:
+        text = file_content.decode(errors="replace")
+    elif reader.messages:  # Gemini CLI streams a sentence in pieces
+        text = ("" if command.output_format == "gemini" else "\n").join(reader.messages)[
+            :ANSWER_BYTES_MAX
+        ]
     else:
-        printed = homes.beginning(*os.path.split(log), ANSWER_BYTES_MAX) or b""
-        text = printed.decode(errors="replace")
-    told = completed(reader.end(ended.exit), command.client, tree.home)
+        raw_output = homes.read_file_start(*os.path.split(log_path), ANSWER_BYTES_MAX) or b""
+        text = raw_output.decode(errors="replace")
+    summary = supplement_summary(reader.finish(process_end.exit), command.client, tree.home)
     return ClientAnswer(
         spec=spec,
         command=command,
-        told=told,
-        ended=ended,
+        summary=summary,
+        process_end=process_end,
         text=text,
         final_message=reader.final_message.text,
     )

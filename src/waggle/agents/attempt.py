@@ -1,4 +1,4 @@
-"""One agent's attempt: its folder, its process, its checkpoints, and what came of it."""
+"""One agent's attempt at a task: its directory, process, checkpoints and outcome."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import clients, conversations, final_message, leftover, reports
-from waggle.agents.claimed import ClaimsReader
-from waggle.agents.conversations import EarlierWork, kept_at, subtract_billed
+from waggle.agents.claimed import TestCountReader
+from waggle.agents.conversations import EarlierWork, get_session_dir, subtract_billed
 from waggle.agents.events import Event, EventName
 from waggle.agents.keeping import Checkpointer, NotSavedError
 from waggle.agents.launching import build_start, build_variables
-from waggle.agents.logins import Logins
-from waggle.agents.publish import Claims, Made, publish_commit
+from waggle.agents.logins import LoginManager
+from waggle.agents.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.reports import AgentReport
 from waggle.agents.submission import (
     DeliveryResult,
@@ -30,21 +30,21 @@ from waggle.agents.submission import (
     describe_unfinished,
     format_exit_status,
 )
-from waggle.agents.transcript import TranscriptSummary, completed
+from waggle.agents.transcript import TranscriptSummary, supplement_summary
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_private
-from waggle.base.words import counted, few
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.words import format_count, format_truncated_list
 from waggle.box import output, running
 from waggle.box.running import ProcessEnd
 from waggle.box.starting import ProgramStart
 from waggle.choice import candidates
-from waggle.exam.exam import TEST_S, TestEnvironment
+from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
 from waggle.exam.layout import count_removed_tests
 from waggle.git.program import GitFailedError
 from waggle.log.entry import Agent
 from waggle.sharing import offered
 from waggle.space import Draft, LocalSpace
-from waggle.state.runs import Ended as Status
+from waggle.state.runs import EndStatus as Status
 from waggle.state.runs import Run, RunEnd
 from waggle.state.tasks import Task
 from waggle.worktree import commits, folders, reading
@@ -52,366 +52,428 @@ from waggle.worktree.folders import Worktree
 from waggle.worktree.messages import read_agent_message
 
 CHAIN_BYTES_MAX = 1024 * 1024
-"""A candidate whose change is larger than this carries a red flag, unless a race says otherwise."""
-AGENT_S = 3600.0
-"""How long an agent may work where no limit was given."""
-SILENCE_S = 300.0
-"""How long a client may wait for the first answer of its model."""
-LISTEN_S = 0.25
-"""How often an agent's output is looked at."""
-_PAUSING = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
-"""Troubles that end by themselves or by the user's hand: the agent can go on after them."""
+"""By default, a candidate whose change is larger than this gets a warning flag."""
+AGENT_TIMEOUT_S = 3600.0
+"""The default time limit for an agent."""
+SILENCE_TIMEOUT_S = 300.0
+"""How long a client may wait for its model's first response."""
+OUTPUT_POLL_S = 0.25
+"""How often an agent's output is read."""
+_PAUSING_ERROR_KINDS = frozenset({"limit", "login", "credit", "busy", "lost", "silent"})
+"""Errors that clear by themselves or that the user can fix, after which the agent can resume."""
 
 
-class Options(Struct, frozen=True, kw_only=True):
-    """How a race is run on this machine."""
+class RaceOptions(Struct, frozen=True, kw_only=True):
+    """Settings for running a race on this machine."""
 
-    folder: str
-    """Where the folders of runs are made: outside the repository."""
+    directory: str
+    """The parent of the run directories. It is outside the repository."""
     jobs: int
     checkpoint_s: float = 5.0
-    timeout_s: float = AGENT_S
-    test_timeout_s: float = TEST_S
+    timeout_s: float = AGENT_TIMEOUT_S
+    test_timeout_s: float = DEFAULT_TEST_TIMEOUT_S
     chain_bytes_max: int = CHAIN_BYTES_MAX
     session: str | None = None
 
 
-class Doors(Protocol):
-    """How agents reach waggle from where they work."""
+class BrokerPool(Protocol):
+    """The brokers through which sandboxed agents reach waggle."""
 
     def open(self, run: Run, by: Agent, tree: str) -> str:
-        """Socket for a run."""
+        """Start a broker for `run` and return the path of its socket."""
 
-    def looked(self, run: Run) -> bool:
-        """Tell whether a run has seen its rivals' results."""
+    def has_seen_candidates(self, run: Run) -> bool:
+        """Return whether `run` has seen other agents' candidates."""
 
 
 class RaceContext(Struct, frozen=True, kw_only=True):
-    """What all attempts of a race stand on."""
+    """The resources that all attempts of a race share."""
 
     test_env: TestEnvironment
-    doors: Doors
-    logins: Logins
+    brokers: BrokerPool
+    logins: LoginManager
 
 
-def agent_of(run: Run, session: str | None) -> Agent:
-    """Identity of a run's agent, as the user named it.
+def build_agent_identity(run: Run, session: str | None) -> Agent:
+    """Return the identity of a run's agent, based on what the user specified.
 
-    Without a model in that its client or program is its family: its runs make the same mistakes.
-    What a client prints names one, too, but an agent may print there, and would have its record.
+    If the user named no model, the client or program is the agent's family, because its runs make
+    the same mistakes. A client's output also names a model, but an agent can write to that output
+    and could claim another model's track record.
     """
     return Agent(name=run.name, session=session, model=run.model, vendor=run.vendor)
 
 
 class AttemptRunner:
-    """Carries out one run. Everything that blocks long happens in threads or processes."""
+    """Executes one run. Anything that blocks for long runs in a thread or a process."""
 
-    def __init__(  # noqa: PLR0913 - each is one fact about the run
+    def __init__(  # noqa: PLR0913 - the arguments are independent
         self,
         space: LocalSpace,
         task: Task,
         run: Run,
-        options: Options,
-        ground: RaceContext,
-        listen: Callable[[Event], None],
+        options: RaceOptions,
+        race_context: RaceContext,
+        on_event: Callable[[Event], None],
         prompt: str,
         *,
         publish: Publish | None = None,
-        begun: str | None = None,
+        start_commit: str | None = None,
         earlier: EarlierWork | None = None,
     ) -> None:
-        """`publish` takes what came of it; `begun` is a commit with what another run left.
+        """Set up the run without starting it.
 
-        `earlier` is what it continues after remarks or an answer.
+        `publish` receives the submission. `start_commit` holds the work of another run to start
+        from. `earlier` is the work to continue after review comments or an answer.
         """
         self.space = space
         self.task = task
         self.earlier = earlier
-        self.begun = (earlier and earlier.commit) or begun
-        self._publish = publish or self._propose
+        self.start_commit = (earlier and earlier.commit) or start_commit
+        self._publish = publish or self._publish_candidate
         self.prompt = prompt
         self.run = run
         self.options = options
-        self.ground = ground
-        self.listen = listen
-        self.by = agent_of(run, options.session)
+        self.race_context = race_context
+        self.on_event = on_event
+        self.by = build_agent_identity(run, options.session)
         self.base = run.base or task.body.base or ""
-        self.folder = os.path.join(options.folder, run.label)
-        logs = space.notes(task.id)
-        self.log = os.path.join(logs, f"{run.label}.log")
-        self.note = os.path.join(logs, f"{run.label}.process")
-        self.outcome = os.path.join(logs, f"{run.label}.outcome.json")
-        self.command = clients.from_log(run.command)
-        self.reader = self._reader(TranscriptSummary())
-        box = ground.test_env.box
-        self.keeper = Checkpointer(space, task.id, self.base, run.label, self.by, self._saved, box)
-        self.left: list[str] = []
-        """What its folder holds and no result has."""
-        self.kept: str | None = None
-        """Why the run's folder has to stay, where it has to."""
-        self.halted = False
-        """Whether its user has stopped it for good."""
-        self._noted: offered.Changes = {}
-        """What it wrote in its copies of shared files."""
+        self.directory = os.path.join(options.directory, run.label)
+        log_dir = space.get_run_path(task.id)
+        self.log_path = os.path.join(log_dir, f"{run.label}.log")
+        self.pid_file = os.path.join(log_dir, f"{run.label}.process")
+        self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
+        self.command = clients.resolve_logged_spec(run.command)
+        self.reader = self._create_reader(TranscriptSummary())
+        sandbox = race_context.test_env.box
+        self.checkpointer = Checkpointer(
+            space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
+        )
+        self.uncaptured: list[str] = []
+        """Descriptions of the work in the run directory that no candidate contains."""
+        self.keep_reason: str | None = None
+        """The reason why the run directory must be kept, if there is one."""
+        self.is_stopped = False
+        """Whether the user has stopped the run permanently."""
+        self._shared_file_edits: offered.FileEdits = {}
+        """The agent's edits to its copies of shared files."""
         self._process: asyncio.subprocess.Process | None = None
-        self._talk: str | None = None
-        """The conversation that its client was told to continue."""
-        self._tokens: int | None = None
-        """What that had taken before."""
+        self._session_id: str | None = None
+        """The conversation that the client was asked to resume."""
+        self._tokens_at_start: int | None = None
+        """The tokens that this conversation had used when the client started."""
         self._billed = TranscriptSummary()
         """The part of the reader's totals that earlier runs of the conversation recorded."""
         self._question = ""
 
-    def _reader(self, before: TranscriptSummary) -> ClaimsReader:
-        top = self.space.repository.work_tree or ""
-        return ClaimsReader(self.command.dialect, self._local_time, folder=top, before=before)
+    def _create_reader(self, before: TranscriptSummary) -> TestCountReader:
+        repo_root = self.space.repository.work_tree or ""
+        return TestCountReader(
+            self.command.output_format, self._get_local_time, directory=repo_root, before=before
+        )
 
-    def _local_time(self) -> datetime:
-        return datetime.fromtimestamp(self.space.outside.now_ms() / 1000).astimezone()
+    def _get_local_time(self) -> datetime:
+        return datetime.fromtimestamp(self.space.runtime.now_ms() / 1000).astimezone()
 
-    # --- before ----------------------------------------------------------------------------
+    # --- --- Preparation ----------------------------------------------------------------------- -
 
-    async def prepare(self) -> Worktree:
-        """The run's folder: the one from before, or a new one with the last checkpoint."""
-        if running.end_orphans(self.note):
-            self._say("took_over", message="ended the agent that a killed race had left")
-        repository, commit = self.space.repository, self.keeper.commit
-        tree = folders.existing(self.folder, self.base)
-        if tree is None:
-            await asyncio.to_thread(folders.remove, self.folder)
-            tree = await asyncio.to_thread(
-                folders.add, repository, self.folder, self.base, content=commit or self.begun
+    async def prepare_worktree(self) -> Worktree:
+        """Return the run's existing worktree, or create one from the last checkpoint."""
+        if running.kill_orphans(self.pid_file):
+            self._emit(
+                "took_over", message="stopped an agent that was left running by a killed race"
             )
-        await asyncio.to_thread(self.ground.test_env.box.lend, tree, self.ground.test_env.prepared)
-        if offered.note_lent(self.space, tree) and self.earlier and self.earlier.result:
-            offered.lay(self.space, tree, self.earlier.result)
+        repository, commit = self.space.repository, self.checkpointer.commit
+        tree = folders.reopen_worktree(self.directory, self.base)
+        if tree is None:
+            await asyncio.to_thread(folders.remove_run_dir, self.directory)
+            tree = await asyncio.to_thread(
+                folders.create_worktree,
+                repository,
+                self.directory,
+                self.base,
+                content=commit or self.start_commit,
+            )
+        await asyncio.to_thread(
+            self.race_context.test_env.box.provision_worktree,
+            tree,
+            self.race_context.test_env.prepared,
+        )
+        if offered.save_base_copies(self.space, tree) and self.earlier and self.earlier.candidate:
+            offered.merge_edits_into_run(self.space, tree, self.earlier.candidate)
         return tree
 
-    # --- while it works --------------------------------------------------------------------
+    # --- --- Running the agent ----------------------------------------------------------------- -
 
-    async def halt(self) -> None:
-        """Stop it for good: what it has done so far is its result, unless it has ended already."""
+    async def stop(self) -> None:
+        """Stop the agent permanently, unless it has exited. Its work so far is its candidate."""
         if self._process is None:
-            self.halted = True
-        elif self._process.returncode is None:  # else its number may be someone else's now
-            self.halted = True
-            await running.stop(self._process)
+            self.is_stopped = True
+        elif self._process.returncode is None:  # otherwise its PID may have been reused
+            self.is_stopped = True
+            await running.stop_process(self._process)
 
-    async def carry_out(self, tree: Worktree) -> None:
-        """Run the agent to its end and record what came of it."""
-        ended = read_note(self.outcome, ProcessEnd)
+    async def execute(self, tree: Worktree) -> None:
+        """Run the agent to completion and record the outcome."""
+        process_end = read_cache_file(self.outcome_path, ProcessEnd)
         try:
-            if ended is None and not self.halted:
-                ended = await self._work(tree)
-            else:  # a race was killed after the agent's end and before that was told
-                await self.keeper.last(tree)
-                if ended is not None:
+            if process_end is None and not self.is_stopped:
+                process_end = await self._run_agent(tree)
+            else:  # the race was killed after the agent exited and before that was logged
+                await self.checkpointer.save_final(tree)
+                if process_end is not None:
                     self.reader = await asyncio.to_thread(self._replay_log)
-                ended = ended or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
-        except NotSavedError:  # the folder stays, and a resumed race looks again
-            leftover.note_unsaved(self.folder)
+                process_end = process_end or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
+        except NotSavedError:  # keep the directory so that a resumed race can try again
+            leftover.mark_unsaved(self.directory)
             raise
         except WaggleError as error:
-            if interrupted(error):
+            if is_interrupt(error):
                 raise
-            self._finish("crashed", ended, f"{error.message}. {error.next_step}")
-            await self._keep_conversation(tree)
+            self._record_run_end("crashed", process_end, f"{error.message}. {error.next_step}")
+            await self._save_session(tree)
         else:
-            await self._keep_conversation(tree)  # first: an answer may follow the question at once
-            await self._conclude(tree, ended)
-        if self.kept is None and not leftover.of(self.folder):
-            await asyncio.to_thread(folders.remove, self.folder)
-        running.forget(self.note)
-        running.forget(self.outcome)
+            await self._save_session(tree)  # first, since an answer may follow immediately
+            await self._conclude(tree, process_end)
+        if self.keep_reason is None and not leftover.read_uncaptured_work(self.directory):
+            await asyncio.to_thread(folders.remove_run_dir, self.directory)
+        running.remove_pid_file(self.pid_file)
+        running.remove_pid_file(self.outcome_path)
 
-    async def _keep_conversation(self, tree: Worktree) -> None:
-        kept = kept_at(self.space, self.task.id, self.run)
-        await asyncio.to_thread(conversations.keep, self.command.client, tree, kept)
+    async def _save_session(self, tree: Worktree) -> None:
+        session_dir = get_session_dir(self.space, self.task.id, self.run)
+        await asyncio.to_thread(conversations.save_session, self.command.client, tree, session_dir)
 
-    def _note_outcome(self, ended: ProcessEnd) -> ProcessEnd:
-        """Remember how the agent ended until the log tells it: a finished one never runs again."""
-        write_private(self.outcome, msgspec.json.encode(ended).decode())
-        return ended
+    def _save_outcome(self, process_end: ProcessEnd) -> ProcessEnd:
+        """Save how the agent exited until the log records it, so that it never runs twice."""
+        write_private_file(self.outcome_path, msgspec.json.encode(process_end).decode())
+        return process_end
 
-    async def _work(self, tree: Worktree) -> ProcessEnd:
-        """Run the agent; one whose client has lost its conversation begins anew."""
-        ended = await self._run_client(tree, anew=False)
-        if self._talk and self._said_nothing(ended):
-            self._say("warning", message="its client has lost the conversation: it begins anew")
-            running.forget(self.outcome)
-            ended = await self._run_client(tree, anew=True)
-        return ended
+    async def _run_agent(self, tree: Worktree) -> ProcessEnd:
+        """Run the agent, and start over if its client cannot resume the conversation."""
+        process_end = await self._run_client(tree, restart=False)
+        if self._session_id and self._failed_before_first_reply(process_end):
+            self._emit(
+                "warning",
+                message="the client could not resume the conversation; starting a new one",
+            )
+            running.remove_pid_file(self.outcome_path)
+            process_end = await self._run_client(tree, restart=True)
+        return process_end
 
-    def _said_nothing(self, ended: ProcessEnd) -> bool:
-        """Tell whether the client failed before it asked its model, and does not say why."""
-        told = self.reader.told
-        is_told_why = told.trouble is not None and told.trouble.kind != "failed"
-        is_ended = self.halted or ended.timed_out or not ended.exit
-        has_worked = self.reader.answered or told.tokens != self._tokens
-        return not (has_worked or is_told_why or is_ended)
+    def _failed_before_first_reply(self, process_end: ProcessEnd) -> bool:
+        """Return whether the client failed for an unknown reason before it reached its model."""
+        summary = self.reader.summary
+        has_known_cause = summary.error is not None and summary.error.kind != "failed"
+        is_ended = self.is_stopped or process_end.timed_out or not process_end.exit
+        has_worked = self.reader.has_model_replied or summary.tokens != self._tokens_at_start
+        return not (has_worked or has_known_cause or is_ended)
 
-    async def _run_client(self, tree: Worktree, *, anew: bool) -> ProcessEnd:
-        start, stdin = await asyncio.to_thread(self._launch, tree, anew=anew)
-        offset = os.path.getsize(self.log) if os.path.exists(self.log) else 0  # noqa: ASYNC240
-        started = await running.start(
-            start.argv, cwd=start.cwd, env=start.env, stdin=stdin, log=self.log, note=self.note
+    async def _run_client(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
+        start, stdin = await asyncio.to_thread(self._prepare_launch, tree, restart=restart)
+        offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
+        agent_process = await running.start_process(
+            start.argv,
+            cwd=start.cwd,
+            env=start.env,
+            stdin=stdin,
+            log_path=self.log_path,
+            pid_file=self.pid_file,
         )
-        self._process = started
-        if self.halted:  # since it was asked for, too early to be heard
-            await running.stop(started)
-        self._say("started", log=self.log)
-        ended = asyncio.Event()
-        keeping = asyncio.create_task(self.keeper.watch(tree, ended, self.options.checkpoint_s))
-        listening = asyncio.create_task(self._hear(offset, ended, started))
+        self._process = agent_process
+        if self.is_stopped:  # the stop request arrived before the process existed
+            await running.stop_process(agent_process)
+        self._emit("started", log=self.log_path)
+        exited = asyncio.Event()
+        checkpoint_task = asyncio.create_task(
+            self.checkpointer.save_periodically(tree, exited, self.options.checkpoint_s)
+        )
+        output_task = asyncio.create_task(self._follow_output(offset, exited, agent_process))
         try:
-            outcome = await running.wait(started, self.options.timeout_s, self.note, self.log)
-            return self._note_outcome(outcome)
+            outcome = await running.wait_for_process(
+                agent_process, self.options.timeout_s, self.pid_file, self.log_path
+            )
+            return self._save_outcome(outcome)
         finally:
-            # Also when the operator stops the race: what the agent did so far is kept, and a
-            # resumed race goes on from it.
-            ended.set()
-            await asyncio.shield(asyncio.gather(keeping, listening))
-            await asyncio.to_thread(self.ground.logins.leave, tree.home)
+            # This also runs when the operator stops the race: the agent's work so far is saved, and
+            # a resumed race continues from it.
+            exited.set()
+            await asyncio.shield(asyncio.gather(checkpoint_task, output_task))
+            await asyncio.to_thread(self.race_context.logins.detach_home, tree.home)
 
-    def _launch(self, tree: Worktree, *, anew: bool) -> tuple[ProgramStart, bytes]:
-        """How the client starts where it works, and its standard input."""
-        prompt = self._begin(tree, anew=anew)
-        test_env = self.ground.test_env
-        home = test_env.box.home_of(tree)
+    def _prepare_launch(self, tree: Worktree, *, restart: bool) -> tuple[ProgramStart, bytes]:
+        """Return how to start the client in `tree`, and its standard input."""
+        prompt = self._prepare_conversation(tree, restart=restart)
+        test_env = self.race_context.test_env
+        home = test_env.box.get_home_dir(tree)
         return build_start(
             test_env,
-            self.ground.logins,
+            self.race_context.logins,
             tree,
             self.command,
             self.task,
             prompt=prompt,
-            session=self._talk,
+            session=self._session_id,
             variables=build_variables(self.space.name, self.run, self.by, self.prompt, home),
-            door=self.ground.doors.open(self.run, self.by, tree.tree),
+            broker=self.race_context.brokers.open(self.run, self.by, tree.tree),
         )
 
-    def _begin(self, tree: Worktree, *, anew: bool) -> str:
-        """Find the conversation to go on with, if there is one; give what the agent is told."""
-        before = TranscriptSummary() if anew else self._replay_log().told
-        self._talk, earlier = before.session, self.earlier
-        if anew:
+    def _prepare_conversation(self, tree: Worktree, *, restart: bool) -> str:
+        """Find the conversation to resume, if there is one, and return the prompt to send."""
+        before = TranscriptSummary() if restart else self._replay_log().summary
+        self._session_id, earlier = before.session, self.earlier
+        if restart:
             self._billed = before
-        elif earlier is not None and self._talk is None:
-            self._talk = earlier.take_up(tree, own_home=self.ground.test_env.box.fenced)
-            if self._talk:
+        elif earlier is not None and self._session_id is None:
+            self._session_id = earlier.restore_conversation(
+                tree, own_home=self.race_context.test_env.box.is_confined
+            )
+            if self._session_id:
                 before = self._billed = earlier.billed
-        self.reader, self._tokens = self._reader(before), before.tokens
-        return earlier.message if earlier is not None and self._talk else self.prompt
+        self.reader, self._tokens_at_start = self._create_reader(before), before.tokens
+        return earlier.message if earlier is not None and self._session_id else self.prompt
 
-    def _replay_log(self) -> ClaimsReader:
+    def _replay_log(self) -> TestCountReader:
         """Return a reader that has read what this run printed before it was paused or killed."""
-        reader = self._reader(TranscriptSummary())
-        if os.path.exists(self.log):
-            output.shorten(self.log)  # a killed race's may be as long as it was printed
-            reader.replay(self.log)
-        if self.earlier and self.earlier.session and reader.told.session == self.earlier.session:
+        reader = self._create_reader(TranscriptSummary())
+        if os.path.exists(self.log_path):
+            output.truncate_middle(
+                self.log_path
+            )  # the log of a killed race may not have been truncated yet
+            reader.replay_log(self.log_path)
+        if self.earlier and self.earlier.session and reader.summary.session == self.earlier.session:
             self._billed = self.earlier.billed
-            reader = self._reader(self._billed)
-            reader.replay(self.log)
+            reader = self._create_reader(self._billed)
+            reader.replay_log(self.log_path)
         return reader
 
-    async def _hear(
-        self, offset: int, ended: asyncio.Event, started: asyncio.subprocess.Process
+    async def _follow_output(
+        self, offset: int, exited: asyncio.Event, agent_process: asyncio.subprocess.Process
     ) -> None:
-        """Read what the client prints while it works, and tell what it is doing now.
+        """Read the client's output while it runs, and emit its current activity.
 
-        A client that hears nothing from its model, or nothing but refusals, would try again till
-        its time is over: it is ended.
+        A client that gets no response from its model, or only errors, would retry until its time
+        limit, so it is stopped.
         """
-        last, clock = None, asyncio.get_running_loop().time
-        patience = clock() + SILENCE_S if self.command.dialect else math.inf
-        with open(self.log, "rb") as file:  # noqa: ASYNC230 - a local file, written just now
+        last_activity, clock = None, asyncio.get_running_loop().time
+        deadline = clock() + SILENCE_TIMEOUT_S if self.command.output_format else math.inf
+        with open(self.log_path, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
             file.seek(offset)
             while True:
-                over = ended.is_set()  # asked first: what was printed before is read once more
-                # In a thread: the loop has to end agents in time, however much they print.
-                doing = await asyncio.to_thread(self.reader.catch_up, file)
-                if doing and self.command.dialect:
-                    waits = self.reader.told.trouble is not None
-                    patience = min(patience, clock() + SILENCE_S) if waits else math.inf
-                if doing and doing != last:
-                    last = doing
-                    passed, of = self.reader.passing or (None, None)
-                    fails = of - passed if of is not None and passed is not None else None
-                    self._say("doing", message=doing, tests=of, fails=fails)
-                if over:
+                has_exited = exited.is_set()  # check first, so that the last output is still read
+                # Use a thread: the event loop must enforce time limits however much agents print.
+                activity = await asyncio.to_thread(self.reader.read_new_output, file)
+                if activity and self.command.output_format:
+                    is_retrying = self.reader.summary.error is not None
+                    deadline = (
+                        min(deadline, clock() + SILENCE_TIMEOUT_S) if is_retrying else math.inf
+                    )
+                if activity and activity != last_activity:
+                    last_activity = activity
+                    passed, total = self.reader.pass_count or (None, None)
+                    fails = total - passed if total is not None and passed is not None else None
+                    self._emit("doing", message=activity, tests=total, fails=fails)
+                if has_exited:
                     return
-                if clock() > patience:
-                    if self.reader.told.trouble is None:
-                        what = f"no answer from its model in {SILENCE_S:g} s"
-                        self.reader.trouble(what, "silent")
-                    await running.stop(started)
-                with contextlib.suppress(TimeoutError):  # then it is time to read on
-                    await asyncio.wait_for(ended.wait(), LISTEN_S)
+                if clock() > deadline:
+                    if self.reader.summary.error is None:
+                        message = f"no response from the model for {SILENCE_TIMEOUT_S:g} s"
+                        self.reader.record_error(message, "silent")
+                    await running.stop_process(agent_process)
+                with contextlib.suppress(TimeoutError):  # time to read again
+                    await asyncio.wait_for(exited.wait(), OUTPUT_POLL_S)
 
-    # --- afterwards ------------------------------------------------------------------------
+    # --- --- Finishing the run ----------------------------------------------------------------- -
 
-    async def _conclude(self, tree: Worktree, ended: ProcessEnd) -> None:
-        told = completed(self.reader.end(ended.exit), self.command.client, tree.home)
-        self.reader.told = told
-        whole = self.keeper.commit
-        await asyncio.to_thread(self._look_for_more, tree, whole)
-        if told.trouble is not None and told.trouble.kind in _PAUSING and not self.halted:
-            self.kept = "its agent can go on"
-            self._finish("paused", ended, told.trouble.words)
+    async def _conclude(self, tree: Worktree, process_end: ProcessEnd) -> None:
+        summary = supplement_summary(
+            self.reader.finish(process_end.exit), self.command.client, tree.home
+        )
+        self.reader.summary = summary
+        full_commit = self.checkpointer.commit
+        await asyncio.to_thread(self._record_uncaptured_work, tree, full_commit)
+        if (
+            summary.error is not None
+            and summary.error.kind in _PAUSING_ERROR_KINDS
+            and not self.is_stopped
+        ):
+            self.keep_reason = "the agent can be resumed"
+            self._record_run_end("paused", process_end, summary.error.message)
             return
-        crashed = ended.exit != 0 and not ended.timed_out
-        status: Status = "timeout" if ended.timed_out else "crashed" if crashed else "done"
-        status = "stopped" if self.halted else status
+        crashed = process_end.exit != 0 and not process_end.timed_out
+        status: Status = "timeout" if process_end.timed_out else "crashed" if crashed else "done"
+        status = "stopped" if self.is_stopped else status
         report = self._read_report(tree)
-        if question := await asyncio.to_thread(self._find_question, report, status, whole):
+        if question := await asyncio.to_thread(self._find_question, report, status, full_commit):
             self._question = reports.record_question(self.space, self.run, question, self.by)
-        if whole is None or not await asyncio.to_thread(self._differs, whole):
-            words = f"; it said: {told.last_words}" if told.last_words else ""
-            nothing: Status = "empty" if status == "done" else status
-            more = f" that a result can have; its folder stays, with {'; '.join(self.left)}"
-            self._finish(nothing, ended, f"it changed nothing{more if self.left else words}")
+        if full_commit is None or not await asyncio.to_thread(self._has_changes, full_commit):
+            message_suffix = (
+                f"; last message: {summary.last_message}" if summary.last_message else ""
+            )
+            empty_status: Status = "empty" if status == "done" else status
+            uncaptured_suffix = (
+                " that a candidate can include; its directory is kept because it has "
+                f"{'; '.join(self.uncaptured)}"
+            )
+            self._record_run_end(
+                empty_status,
+                process_end,
+                f"made no changes{uncaptured_suffix if self.uncaptured else message_suffix}",
+            )
             return
         await self._submit(
-            whole, await asyncio.to_thread(self._claims, tree, report), status, ended
+            full_commit,
+            await asyncio.to_thread(self._build_claims, tree, report),
+            status,
+            process_end,
         )
 
-    async def _submit(self, whole: str, claims: Claims, status: Status, ended: ProcessEnd) -> None:
-        """Publish the commit `whole`, without files that are too large, and end the run."""
-        told = self.reader.told
-        commit, left_out = await asyncio.to_thread(self._fitting, whole)
-        flags = await asyncio.to_thread(self._flags, ended, commit)
-        if left_out:
-            flags.append(f"lacks what is too large for a candidate: {_listed(left_out)}")
-        is_boxed = self.ground.test_env.box.kind == "box"
-        is_blind = is_boxed and not self.earlier and not self.ground.doors.looked(self.run)
+    async def _submit(
+        self, full_commit: str, claims: Claims, status: Status, process_end: ProcessEnd
+    ) -> None:
+        """Publish `full_commit` without its oversized files, and finish the run."""
+        summary = self.reader.summary
+        commit, oversized = await asyncio.to_thread(self._drop_oversized_files, full_commit)
+        flags = await asyncio.to_thread(self._build_warning_flags, process_end, commit)
+        if oversized:
+            flags.append(
+                f"omits files that are too large for a candidate: {_format_paths(oversized)}"
+            )
+        is_sandboxed = self.race_context.test_env.box.kind == "box"
+        is_blind = (
+            is_sandboxed
+            and not self.earlier
+            and not self.race_context.brokers.has_seen_candidates(self.run)
+        )
         try:
-            made: Made = "blind" if is_blind else "race"
+            origin: CandidateOrigin = "blind" if is_blind else "race"
             submission = Submission(
                 commit=commit,
                 claims=claims,
                 flags=tuple(flags),
-                made=made,
-                unfinished=describe_unfinished(status, ended.exit),
+                origin=origin,
+                unfinished=describe_unfinished(status, process_end.exit),
                 question=self._question,
             )
             delivered = await self._publish(submission)
         except WaggleError as error:
             if error.code not in {"held", "limit", "invalid"}:
                 raise
-            why = f"{error.message}.\n{error.next_step}"
-            self._finish("held" if error.code == "held" else "limit", ended, why)
+            note = f"{error.message}.\n{error.next_step}"
+            self._record_run_end("held" if error.code == "held" else "limit", process_end, note)
             return
-        candidate = delivered.candidate or self._published()
-        if candidate and self._noted:
-            offered.offer(self.space, self._noted, candidate, self.by)
-        last_words = {"done": "", "stopped": "its user stopped it"}.get(status, told.last_words)
-        why = delivered.note or last_words
-        self._finish(status, ended, why, candidate)
-        if not left_out:  # else the last checkpoint alone has all
-            self.keeper.let_go()
+        candidate = delivered.candidate or self._find_self_published_candidate()
+        if candidate and self._shared_file_edits:
+            offered.publish_edits(self.space, self._shared_file_edits, candidate, self.by)
+        default_note = {"done": "", "stopped": "stopped by the user"}.get(
+            status, summary.last_message
+        )
+        note = delivered.note or default_note
+        self._record_run_end(status, process_end, note, candidate)
+        if not oversized:  # otherwise only the last checkpoint has all the files
+            self.checkpointer.drop_checkpoint()
 
-    async def _propose(self, submission: Submission) -> DeliveryResult:
+    async def _publish_candidate(self, submission: Submission) -> DeliveryResult:
         written = publish_commit(
             self.space,
             self.task,
@@ -419,81 +481,106 @@ class AttemptRunner:
             self.by,
             claims=submission.claims,
             flags=submission.flags,
-            made=submission.made,
+            origin=submission.origin,
             key=f"race/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         return DeliveryResult(written.id if written else None)
 
-    def _differs(self, commit: str) -> bool:
-        """Tell whether a commit is another than the run began with, and than its base."""
-        sent_back = self.earlier.commit if self.earlier and self.earlier.must_change else None
-        return not self._has_same_tree(commit, self.base, sent_back)
+    def _has_changes(self, commit: str) -> bool:
+        """Return whether `commit` differs from the base and from a candidate that was sent back."""
+        returned_commit = self.earlier.commit if self.earlier and self.earlier.must_change else None
+        return not self._has_same_tree(commit, self.base, returned_commit)
 
     def _has_same_tree(self, commit: str, *others: str | None) -> bool:
-        trees = [commits.tree_of(self.space.repository, one) for one in (commit, *others) if one]
+        trees = [
+            commits.get_tree_id(self.space.repository, revision)
+            for revision in (commit, *others)
+            if revision
+        ]
         return trees[0] in trees[1:]
 
-    def _fitting(self, commit: str) -> tuple[str, list[str]]:
-        """A commit without what is too large for a candidate, and the names of that.
+    def _drop_oversized_files(self, commit: str) -> tuple[str, list[str]]:
+        """Return `commit` without the files that are too large for a candidate, and their paths.
 
-        Where nothing else would be left, it stays as it is, and is refused.
+        If no change would be left, return the commit as it is. Publishing then rejects it.
         """
         repository, limit = self.space.repository, self.space.config.content_bytes_max
-        large = commits.oversized(repository, self.base, commit, limit)
-        slim = commits.without(repository, self.base, commit, large)
-        return (slim, large) if large and self._differs(slim) else (commit, [])
+        oversized = commits.find_oversized_files(repository, self.base, commit, limit)
+        reduced_commit = commits.revert_paths(repository, self.base, commit, oversized)
+        return (
+            (reduced_commit, oversized)
+            if oversized and self._has_changes(reduced_commit)
+            else (commit, [])
+        )
 
-    def _look_for_more(self, tree: Worktree, result: str | None) -> None:
-        """Let the folder stay where it holds what the agent's result does not have."""
-        noted = glob.glob(os.path.join(glob.escape(os.path.dirname(self.log)), "*.made"))
-        box, repository = self.ground.test_env.box, self.space.repository
-        whole = commits.file_changes(repository, self.base, result) if result else ()
-        self._noted = offered.changed(self.space, tree, {one.path for one in whole})
-        self.left = leftover.look(repository, box, tree, result, noted, elsewhere=self._noted)
-        if self.left:
-            self.kept = f"it holds {'; '.join(self.left)}"
+    def _record_uncaptured_work(self, tree: Worktree, commit: str | None) -> None:
+        """Mark the run directory to be kept if it has work that `commit` lacks."""
+        artifact_lists = glob.glob(
+            os.path.join(glob.escape(os.path.dirname(self.log_path)), "*.made")
+        )
+        sandbox, repository = self.race_context.test_env.box, self.space.repository
+        changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
+        self._shared_file_edits = offered.collect_edits(
+            self.space, tree, {change.path for change in changes}
+        )
+        self.uncaptured = leftover.record_uncaptured_work(
+            repository,
+            sandbox,
+            tree,
+            commit,
+            artifact_lists,
+            captured_paths=self._shared_file_edits,
+        )
+        if self.uncaptured:
+            self.keep_reason = f"it has {'; '.join(self.uncaptured)}"
 
-    def _flags(self, ended: ProcessEnd, commit: str) -> list[str]:
-        """What a reader should beware of."""
+    def _build_warning_flags(self, process_end: ProcessEnd, commit: str) -> list[str]:
+        """Return the warnings to show with the candidate."""
         repository = self.space.repository
         flags = []
-        if self.halted:
-            flags.append("its user stopped it before its end")
-        elif ended.timed_out:
-            flags.append(f"ran past its time of {self.options.timeout_s:g} s")
-        elif ended.exit:
-            flags.append(f"its agent ended with {format_exit_status(ended.exit)}")
-        if commit == self.keeper.commit and self.keeper.size > self.options.chain_bytes_max:
+        if self.is_stopped:
+            flags.append("stopped by the user before it finished")
+        elif process_end.timed_out:
+            flags.append(f"exceeded the time limit of {self.options.timeout_s:g} s")
+        elif process_end.exit:
+            flags.append(f"the agent ended with {format_exit_status(process_end.exit)}")
+        if (
+            commit == self.checkpointer.commit
+            and self.checkpointer.size > self.options.chain_bytes_max
+        ):
             flags.append(f"larger than {self.options.chain_bytes_max} bytes")
-        flags += [f"lacks {one}" for one in self.left]
-        only_here = reading.only_here(repository, self.base, commit)
-        if only_here:
-            flags.append(f"has files in git LFS, to be pushed from here: {_listed(only_here)}")
-        if gone := count_removed_tests(repository, self.base, commit):
-            flags.append(f"removes {counted(gone, 'file')} of tests")
-        if self.ground.doors.looked(self.run):
-            flags.append("its agent had seen others' results")
-        if self.ground.test_env.box.kind != "box":
-            flags.append("its agent ran without a box")
+        flags += [f"does not include {description}" for description in self.uncaptured]
+        local_lfs_files = reading.list_changed_lfs_files(repository, self.base, commit)
+        if local_lfs_files:
+            flags.append(
+                "has Git LFS files that must be pushed from this device: "
+                f"{_format_paths(local_lfs_files)}"
+            )
+        if removed_count := count_removed_tests(repository, self.base, commit):
+            flags.append(f"removes {format_count(removed_count, 'test file')}")
+        if self.race_context.brokers.has_seen_candidates(self.run):
+            flags.append("the agent saw other candidates")
+        if self.race_context.test_env.box.kind != "box":
+            flags.append("the agent ran without a sandbox")
         return flags
 
-    def _published(self) -> str | None:
-        """Candidate with this very result that the agent published by itself."""
+    def _find_self_published_candidate(self) -> str | None:
+        """Return the latest candidate that the agent published by itself, if any."""
         writer = f"{self.space.replica}/{self.by.name}"
-        found = candidates.of_author(self.space.fresh(), self.task.id, writer)
-        return found[0][0] if found else None
+        own_candidates = candidates.list_by_author(self.space.refresh_view(), self.task.id, writer)
+        return own_candidates[0][0] if own_candidates else None
 
     def _read_report(self, tree: Worktree) -> AgentReport:
         """Return what the agent wrote to $WAGGLE_REPORT; a malformed report claims nothing."""
         try:
             return reports.read_report(tree.home)
         except ValueError as error:
-            self._say("report_ignored", message=f"its report is not of the form: {error}")
+            self._emit("report_ignored", message=f"ignored a malformed report: {error}")
             return AgentReport()
 
     def _read_final_message(self) -> str:
         message = self.reader.final_message.text
-        if self.command.dialect is None:
+        if self.command.output_format is None:
             return final_message.drop_echoed_lines(message, self.prompt)
         return message
 
@@ -506,45 +593,51 @@ class AttemptRunner:
         question = question or final_message.find_marked_question(message)
         if question or status != "done":
             return question
-        if commit is not None and not self._has_same_tree(commit, self.base, self.begun):
+        if commit is not None and not self._has_same_tree(commit, self.base, self.start_commit):
             return ""
-        has_work = commit is not None and self._differs(commit)
-        return message if final_message.asks_something(message, has_work=has_work) else ""
+        has_work = commit is not None and self._has_changes(commit)
+        return message if final_message.contains_question(message, has_work=has_work) else ""
 
-    def _claims(self, tree: Worktree, report: AgentReport) -> Claims:
-        """Return what the agent reported of its change, with its commit message."""
+    def _build_claims(self, tree: Worktree, report: AgentReport) -> Claims:
+        """Return what the agent reported about its change, including its commit message."""
         text = (report.message or "").strip()
         text = text or final_message.find_commit_message(self._read_final_message())
         text = text or read_agent_message(self.space.repository, tree, self.base)
         message = reports.prepare_commit_message(self.space, text) if text else ""
         if message is None:
-            self._say("warning", message="its commit message may hold a secret and was dropped")
-        tokens = subtract_billed(self.reader.told.tokens, self._billed.tokens)
+            self._emit(
+                "warning", message="dropped the commit message because it may contain a secret"
+            )
+        tokens = subtract_billed(self.reader.summary.tokens, self._billed.tokens)
         return reports.build_claims(report, tokens, message or None)
 
-    def _finish(
-        self, status: Status, ended: ProcessEnd | None, note: str, candidate: str | None = None
+    def _record_run_end(
+        self,
+        status: Status,
+        process_end: ProcessEnd | None,
+        note: str,
+        candidate: str | None = None,
     ) -> None:
-        told = self.reader.told
+        summary = self.reader.summary
         if self._question:
-            asks = reports.format_question_note(self.task.id, self._question)
-            note = f"{note}\n{asks}" if status in {"held", "limit"} else asks
+            question_note = reports.format_question_note(self.task.id, self._question)
+            note = f"{note}\n{question_note}" if status in {"held", "limit"} else question_note
         body = RunEnd(
             task=self.task.id,
             slot=self.run.slot,
             status=status,
-            exit=ended.exit if ended else None,
-            duration_ms=ended.duration_ms if ended else 0,
+            exit=process_end.exit if process_end else None,
+            duration_ms=process_end.duration_ms if process_end else 0,
             candidate=candidate,
-            note=clients.for_others(note)[:2000],
-            until=told.trouble.until_ms if told.trouble else None,
-            tokens=subtract_billed(told.tokens, self._billed.tokens),
-            cost_microusd=subtract_billed(told.cost_microusd, self._billed.cost_microusd),
-            model=told.model,
-            session=told.session,
+            note=clients.abbreviate_home(note)[:2000],
+            until=summary.error.until_ms if summary.error else None,
+            tokens=subtract_billed(summary.tokens, self._billed.tokens),
+            cost_microusd=subtract_billed(summary.cost_microusd, self._billed.cost_microusd),
+            model=summary.model,
+            session=summary.session,
         )
         self.space.append(Draft(body=body), self.by)
-        self._say(
+        self._emit(
             "ended",
             status=status,
             candidate=candidate,
@@ -552,22 +645,22 @@ class AttemptRunner:
             duration_ms=body.duration_ms,
             message=note or None,
             question=self._question or None,
-            log=self.log,
+            log=self.log_path,
         )
 
-    def _saved(self, n: int, size: int) -> None:
-        self._say("checkpoint", n=n, size=size)
+    def _emit_checkpoint(self, n: int, size: int) -> None:
+        self._emit("checkpoint", n=n, size=size)
 
-    def _say(self, event: EventName, **fields: str | int | None) -> None:
-        self.listen(
+    def _emit(self, event: EventName, **fields: str | int | None) -> None:
+        self.on_event(
             Event(event=event, task=self.task.id, slot=self.run.slot, agent=self.by.name, **fields)  # type: ignore[arg-type]
         )
 
 
-def interrupted(error: WaggleError) -> bool:
-    """Tell whether a signal ended git: a terminal sends its Ctrl-C to git and race alike."""
+def is_interrupt(error: WaggleError) -> bool:
+    """Return whether a signal killed git. A terminal sends Ctrl-C to both git and the race."""
     return isinstance(error, GitFailedError) and error.status < 0
 
 
-def _listed(paths: Iterable[str]) -> str:
-    return few(list(map(commits.readable, paths)), 5)
+def _format_paths(paths: Iterable[str]) -> str:
+    return format_truncated_list(list(map(commits.to_display_path, paths)), 5)

@@ -1,7 +1,8 @@
-"""Work that an agent put aside in git: on a branch or in a commit that it left, or in a stash.
+"""Finding work that an agent left on a branch, in an abandoned commit or in a stash.
 
-Its own repository, and those within its folder, are asked inside the box, where their settings can
-do no harm. What comes out is a pack; git checks its objects before the user's repository has them.
+The agent's repository, and any nested in its directory, are queried inside the sandbox, where their
+configuration can do no harm. The output is a pack, and git validates its objects before they enter
+the user's repository.
 """
 
 from __future__ import annotations
@@ -16,18 +17,18 @@ from msgspec import Struct
 
 from waggle.base.clock import CONTENT_BYTES_HARD_MAX
 from waggle.base.errors import WaggleError
-from waggle.base.process import ask
+from waggle.base.process import run_process
 from waggle.box import ignored
-from waggle.box.starting import Box
-from waggle.git.locate import Repository, find
+from waggle.box.starting import Sandbox
+from waggle.git.locate import Repository, find_repository
 from waggle.git.program import Git
 from waggle.worktree import commits, inner, reading
-from waggle.worktree.commits import main_git
+from waggle.worktree.commits import open_common_git
 from waggle.worktree.folders import TreeGit, Worktree
 
-ANSWER_S = 60.0
-"""How long the agent's own repositories may take to answer."""
-_TIPS = """\
+GIT_TIMEOUT_S = 60.0
+"""The time limit for a git command in one of the agent's repositories."""
+_LIST_TIPS_SCRIPT = """\
 branch="%(committerdate:unix) %(objectname) %(tree) branch %(refname:short)"
 for place; do (
     cd "./$place" && export GIT_DIR=.git || exit
@@ -39,8 +40,8 @@ for place; do (
 ); done
 exit 0
 """
-"""Lists branches, stashes, and where HEAD has been, the newest first."""
-_CONTENT = """\
+"""Lists branches, stashes and the reflog of HEAD, newest first."""
+_LIST_NEW_BLOBS_SCRIPT = """\
 cd "./$1" && export GIT_DIR=.git || exit
 [ -n "$(git rev-list -1 "$2" --not --remotes)" ] || exit 0
 tree() { git rev-parse --quiet --verify "$1^{tree}"; }
@@ -48,144 +49,189 @@ head=$(tree HEAD) base=$(tree "$3") untracked=$(tree "$2^3")
 git rev-list --objects --filter=object:type=blob "$2^{tree}" $untracked \
 ${head:+"^$head"} ${base:+"^$base"}
 """
-"""Lists the files of a commit that neither HEAD nor the base has; a stash has new ones apart."""
-_CHANGED = """\
+"""Lists a commit's files that are in neither HEAD nor the base, and a stash's untracked files."""
+_LIST_DIRTY_SCRIPT = """\
 for place; do
     [ -z "$(git -C "./$place" status --porcelain | head -c 1)" ] || echo "$place"
 done
 exit 0
 """
-"""Lists work trees with changes that were not committed."""
-_LEFT = "checkout: moving from "
-"""How git notes that HEAD went elsewhere."""
+"""Lists the working trees that have uncommitted changes."""
+_CHECKOUT_REFLOG_PREFIX = "checkout: moving from "
+"""The start of a reflog entry that records a checkout."""
 
 
 class SideCommit(Struct, frozen=True, kw_only=True):
-    """A commit that an agent made, and that may hold work."""
+    """A commit by an agent that may contain work."""
 
-    place: str
-    """The repository's folder, from the top of the run's tree."""
+    repo_dir: str
+    """The repository's directory, relative to the root of the run's worktree."""
     commit: str
     tree: str
     name: str
-    """Where it is: `branch x`, `stash`, `commit 1234abcd`."""
-    at: int
-    """When it was made, by the agent's clock, in seconds since 1970."""
+    """Where the commit was found: `branch x`, `stash` or `commit 1234abcd`."""
+    committed_at_s: int
+    """The commit time in Unix seconds, by the agent's clock."""
 
 
-def aside(
-    repository: Repository, box: Box, tree: Worktree, places: Sequence[str]
+def list_side_commits(
+    repository: Repository, sandbox: Sandbox, tree: Worktree, repo_dirs: Sequence[str]
 ) -> list[SideCommit]:
-    """Commits of an agent's own that are on branches, in stashes, or were left by HEAD."""
-    if not places:
+    """Return the agent's commits that are on branches, in stashes, or that HEAD moved away from."""
+    if not repo_dirs:
         return []
-    said = _ask(box, tree, "sh", "-c", _TIPS, "sh", *places).decode(errors="surrogateescape")
-    found: dict[tuple[str, str], SideCommit] = {}
-    inside = set(inner.worktrees(os.path.join(tree.tree, ".git"), tree.tree))
-    place, left = "", False
-    for row in said.splitlines():
+    output = _run_in_sandbox(sandbox, tree, "sh", "-c", _LIST_TIPS_SCRIPT, "sh", *repo_dirs).decode(
+        errors="surrogateescape"
+    )
+    side_commits: dict[tuple[str, str], SideCommit] = {}
+    linked_worktrees = set(inner.find_nested_worktrees(os.path.join(tree.tree, ".git"), tree.tree))
+    repo_dir, was_checked_out = "", False
+    for row in output.splitlines():
         if row.startswith("in "):
-            place, left = row[3:], False
-            place = os.curdir if place in inside else place  # one repository has both
+            repo_dir, was_checked_out = row[3:], False
+            repo_dir = (
+                os.curdir if repo_dir in linked_worktrees else repo_dir
+            )  # a linked worktree shares the repository
             continue
-        at, commit, content, name = row.split(" ", 3)
-        if name.startswith("branch ") or name in {"stash", "detached"} or left:
-            name = f"commit {commit[:12]}" if left or name == "detached" else name
-            one = SideCommit(place=place, commit=commit, tree=content, name=name, at=int(at))
-            found.setdefault((place, commit), one)
-        left = name.startswith(_LEFT)  # the row below says from where
-    return [one for one in found.values() if not _is_users(repository, one)]
+        timestamp, commit, tree_id, name = row.split(" ", 3)
+        if name.startswith("branch ") or name in {"stash", "detached"} or was_checked_out:
+            name = f"commit {commit[:12]}" if was_checked_out or name == "detached" else name
+            side_commit = SideCommit(
+                repo_dir=repo_dir,
+                commit=commit,
+                tree=tree_id,
+                name=name,
+                committed_at_s=int(timestamp),
+            )
+            side_commits.setdefault((repo_dir, commit), side_commit)
+        was_checked_out = name.startswith(
+            _CHECKOUT_REFLOG_PREFIX
+        )  # the next row is the commit that HEAD moved from
+    return [
+        side_commit
+        for side_commit in side_commits.values()
+        if not _is_user_commit(repository, side_commit)
+    ]
 
 
-def _is_users(repository: Repository, one: SideCommit) -> bool:
-    """Tell whether the user has a commit: then it is no work of the agent's."""
-    git = main_git(repository)
-    if one.place != os.curdir:
-        theirs = os.path.join(repository.work_tree or "", one.place)
-        if not os.path.exists(os.path.join(theirs, ".git")):
+def _is_user_commit(repository: Repository, side_commit: SideCommit) -> bool:
+    """Return whether the user's repository has the commit, so that it is not the agent's work."""
+    git = open_common_git(repository)
+    if side_commit.repo_dir != os.curdir:
+        user_repo_dir = os.path.join(repository.work_tree or "", side_commit.repo_dir)
+        if not os.path.exists(os.path.join(user_repo_dir, ".git")):
             return False
-        git = Git(find(theirs, {}).git_dir)
-    return not git.call("cat-file", "-e", one.commit, ok=(0, 1, 128))[0]
+        git = Git(find_repository(user_repo_dir, {}).git_dir)
+    return not git.run_with_status("cat-file", "-e", side_commit.commit, ok_statuses=(0, 1, 128))[0]
 
 
-def lost(
-    repository: Repository, box: Box, tree: Worktree, result: str | None
+def find_uncaptured_commits(
+    repository: Repository, sandbox: Sandbox, tree: Worktree, candidate_commit: str | None
 ) -> Iterator[tuple[str, str]]:
-    """What an agent put aside and its result does not have, with the repository's folder."""
-    changes = commits.file_changes(repository, tree.base, result) if result else []
-    kept = {one.blob for one in changes}
-    places = list(repositories(repository, tree))
-    copies = _copies(repository, tree, places)
-    if copies:
-        said = _ask(box, tree, "sh", "-c", _CHANGED, "sh", *copies)
-        yield from ((os.fsdecode(place), "changes") for place in said.splitlines())
-    for one in aside(repository, box, tree, places):
-        asked = ("sh", "-c", _CONTENT, "sh", one.place, one.commit, tree.base)
-        rows = (row.split(b" ", 1) for row in _ask(box, tree, *asked).splitlines())
-        if {row[0].decode() for row in rows if len(row) == 2 and row[1]} - kept:
-            yield one.place, one.name
+    """Yield the repository directory and name of the side work that the candidate lacks."""
+    changes = (
+        commits.list_file_changes(repository, tree.base, candidate_commit)
+        if candidate_commit
+        else []
+    )
+    captured_blobs = {entry.blob for entry in changes}
+    repo_dirs = list(find_agent_repositories(repository, tree))
+    project_copies = _find_project_copies(repository, tree, repo_dirs)
+    if project_copies:
+        output = _run_in_sandbox(
+            sandbox, tree, "sh", "-c", _LIST_DIRTY_SCRIPT, "sh", *project_copies
+        )
+        yield from ((os.fsdecode(repo_dir), "changes") for repo_dir in output.splitlines())
+    for entry in list_side_commits(repository, sandbox, tree, repo_dirs):
+        argv = ("sh", "-c", _LIST_NEW_BLOBS_SCRIPT, "sh", entry.repo_dir, entry.commit, tree.base)
+        rows = (row.split(b" ", 1) for row in _run_in_sandbox(sandbox, tree, *argv).splitlines())
+        if {row[0].decode() for row in rows if len(row) == 2 and row[1]} - captured_blobs:
+            yield entry.repo_dir, entry.name
 
 
-def _copies(repository: Repository, tree: Worktree, places: Collection[str]) -> list[str]:
-    """Which of these places are the project once more: their files are in no result."""
-    git, own = main_git(repository), os.path.join(tree.tree, ".git")
-    known = set(inner.worktrees(own, tree.tree))
-    inside = (place for place in places if place != os.curdir)
-    return [one for one in inside if one in known or inner.is_clone(git, tree.tree, one)]
+def _find_project_copies(
+    repository: Repository, tree: Worktree, repo_dirs: Collection[str]
+) -> list[str]:
+    """Return the `repo_dirs` that are copies of the project. No candidate includes their files."""
+    git, git_dir = open_common_git(repository), os.path.join(tree.tree, ".git")
+    linked_worktrees = set(inner.find_nested_worktrees(git_dir, tree.tree))
+    nested_dirs = (repo_dir for repo_dir in repo_dirs if repo_dir != os.curdir)
+    return [
+        nested_dir
+        for nested_dir in nested_dirs
+        if nested_dir in linked_worktrees or inner.is_project_clone(git, tree.tree, nested_dir)
+    ]
 
 
-def repositories(repository: Repository, tree: Worktree) -> Iterator[str]:
-    """Folders of a run's tree with a repository in which the agent may have committed."""
-    if _has_files(os.path.join(tree.tree, ".git", "objects"), besides={"info", "pack"}):
+def find_agent_repositories(repository: Repository, tree: Worktree) -> Iterator[str]:
+    """Yield the directories in `tree` with a repository in which the agent may have committed."""
+    if _has_files(os.path.join(tree.tree, ".git", "objects"), ignoring={"info", "pack"}):
         yield os.curdir
-    parts = reading.submodules(TreeGit(repository, tree))
-    if _has_files(os.path.join(tree.over, "modules", "up")):
-        yield from parts
-    for top, inside, _ in os.walk(tree.tree):
-        here = os.path.relpath(top, tree.tree)
-        if here != os.curdir and os.path.exists(os.path.join(top, ".git")) and here not in parts:
-            yield here
-        inside[:] = [name for name in inside if not ignored.is_filled(os.path.join(top, name))]
+    submodules = reading.list_submodules(TreeGit(repository, tree))
+    if _has_files(os.path.join(tree.overlay_dir, "modules", "up")):
+        yield from submodules
+    for parent, subdirs, _ in os.walk(tree.tree):
+        relative_dir = os.path.relpath(parent, tree.tree)
+        if (
+            relative_dir != os.curdir
+            and os.path.exists(os.path.join(parent, ".git"))
+            and relative_dir not in submodules
+        ):
+            yield relative_dir
+        subdirs[:] = [
+            name for name in subdirs if not ignored.is_generated_dir(os.path.join(parent, name))
+        ]
 
 
-def _has_files(folder: str, besides: Collection[str] = ()) -> bool:
-    with contextlib.suppress(OSError):  # the agent took it away
-        return bool(set(os.listdir(folder)) - set(besides))
+def _has_files(directory: str, ignoring: Collection[str] = ()) -> bool:
+    with contextlib.suppress(OSError):  # the agent removed it
+        return bool(set(os.listdir(directory)) - set(ignoring))
     return False
 
 
-def return_to_work(repository: Repository, box: Box, tree: Worktree) -> None:
-    """Lay out the newest commit of the agent's where its tree is as the base.
+def restore_newest_side_commit(repository: Repository, sandbox: Sandbox, tree: Worktree) -> None:
+    """Check out the agent's newest commit if its worktree is identical to the base.
 
-    Its last look then finds that work as if the agent had stayed on its branch.
+    The final checkpoint then captures that work as if the agent had stayed on its branch.
     """
-    if reading.capture(repository, tree) != commits.tree_of(repository, tree.base):
+    if reading.capture_tree(repository, tree) != commits.get_tree_id(repository, tree.base):
         return
-    own = aside(repository, box, tree, [os.curdir])
-    if not own:
+    side_commits = list_side_commits(repository, sandbox, tree, [os.curdir])
+    if not side_commits:
         return
-    newest = max(own, key=lambda one: one.at).tree  # a commit that the user gets would be theirs
-    asked = f"{newest}\n^{tree.base}^{{tree}}\n".encode()
-    pack = _ask(box, tree, "git", "pack-objects", "--revs", "--stdout", "-q", data=asked)
+    newest_tree = max(
+        side_commits, key=lambda side_commit: side_commit.committed_at_s
+    ).tree  # copy only the tree: a copied commit would count as the user's
+    revisions = f"{newest_tree}\n^{tree.base}^{{tree}}\n".encode()
+    pack = _run_in_sandbox(
+        sandbox, tree, "git", "pack-objects", "--revs", "--stdout", "-q", data=revisions
+    )
     if not pack:
         return
-    main_git(repository).run("unpack-objects", "-q", "--strict", data=pack)
-    commits.bounded(repository, tree.base, newest)
+    open_common_git(repository).run("unpack-objects", "-q", "--strict", data=pack)
+    commits.check_tree_size(repository, tree.base, newest_tree)
     with tempfile.NamedTemporaryFile(dir=tree.folder) as index:
-        # Not waggle's own index: what is new against that is the agent's work.
+        # Use a copy of waggle's index, because the agent's work is whatever differs from the
+        # original.
         shutil.copyfile(tree.index, index.name)
         env = {"GIT_INDEX_FILE": index.name}
-        TreeGit(repository, tree).run("read-tree", "--reset", "-u", newest, env=env)
+        TreeGit(repository, tree).run("read-tree", "--reset", "-u", newest_tree, env=env)
 
 
-def _ask(box: Box, tree: Worktree, *argv: str, data: bytes = b"") -> bytes:
-    """What a program says in the run's tree: nothing where it cannot, or says too much.
+def _run_in_sandbox(sandbox: Sandbox, tree: Worktree, *argv: str, data: bytes = b"") -> bytes:
+    """Run `argv` in the run's sandbox and return its output; b"" if it fails or prints too much.
 
-    An agent may have left anything there; then the files of its tree are its work.
+    The agent may have left its repository in any state. If so, only its files count as its work.
     """
     try:
-        start = box.enter(tree, argv, os.environ, network=False)
-    except WaggleError:  # it took away what a box stands on
+        start = sandbox.wrap_command(tree, argv, os.environ, network=False)
+    except WaggleError:  # the agent removed something that the sandbox needs
         return b""
-    said = ask(start.argv, cwd=start.cwd, environ=start.env, timeout_s=ANSWER_S, data=data)
-    return said.out if said.status == 0 and len(said.out) <= CONTENT_BYTES_HARD_MAX else b""
+    completed = run_process(
+        start.argv, cwd=start.cwd, environ=start.env, timeout_s=GIT_TIMEOUT_S, data=data
+    )
+    return (
+        completed.stdout
+        if completed.status == 0 and len(completed.stdout) <= CONTENT_BYTES_HARD_MAX
+        else b""
+    )

@@ -1,7 +1,8 @@
-"""Program that calls a function as an agent: `call_function.py FOLDER MODULE.FUNCTION < PROMPT`.
+"""Run a Python function as an agent: `call_function.py DIRECTORY MODULE.FUNCTION < PROMPT`.
 
-It runs in a process of its own, where the agent's copy of the repository is the current folder, and
-needs nothing of waggle's there. A text that the function returns is its summary of what it did.
+This script runs in its own process, with the agent's copy of the repository as its working
+directory, and does not import waggle. If the function returns a string, that is its summary of the
+work.
 """
 
 from __future__ import annotations
@@ -15,14 +16,14 @@ import sys
 
 
 def main() -> None:
-    sys.path[0] = sys.argv[1]  # in place of this program's own folder
-    said = pkgutil.resolve_name(sys.argv[2])(sys.stdin.read())
-    if inspect.iscoroutine(said):
-        said = asyncio.run(said)
-    if isinstance(said, str):
-        print(said)  # noqa: T201 - what agents print is kept
+    sys.path[0] = sys.argv[1]  # replaces this script's own directory
+    summary = pkgutil.resolve_name(sys.argv[2])(sys.stdin.read())
+    if inspect.iscoroutine(summary):
+        summary = asyncio.run(summary)
+    if isinstance(summary, str):
+        print(summary)  # noqa: T201 - the agent's output goes into its transcript
         with open(os.environ["WAGGLE_REPORT"], "w", encoding="utf-8") as report:
-            json.dump({"summary": said}, report)
+            json.dump({"summary": summary}, report)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,14 @@
-"""The usual coding agents ("clients"): how each is started so that it never stops at a question.
+"""Presets for well-known coding agents ("clients"), which start them without interactive prompts.
 
-In a box a client may do everything: what holds it is the box. Without one it edits files and runs
-the race's tests, as narrowly as it can be told, and keeps every other check that it has. The prompt
-goes to standard input, which has no limit of length, is not listed among the processes and is never
-parsed by a shell; an argument holds it only where ``{prompt}`` stands. Whatever is no known
-client's name is a command line, run as it stands; behind ``acp:`` it is one that speaks the Agent
-Client Protocol (acp.py). All options were tried with the real clients: docs/CLIENTS.md.
+In a sandbox a client may do anything, because the sandbox confines it. Without one it may edit
+files and run the race's tests, with the narrowest permissions that it supports, and keeps all its
+other checks.
+
+The prompt goes to standard input, which has no length limit, does not appear in the process list
+and is never parsed by a shell. It is passed in an argument only where ``{prompt}`` appears.
+Anything that is not a client's name is a command line and runs as given. With the prefix ``acp:``
+it is an agent that uses the Agent Client Protocol (acp.py). The options were tested with the real
+clients; see docs/benchmarks/clients.md.
 """
 
 from __future__ import annotations
@@ -22,118 +25,128 @@ import msgspec
 from waggle.agents import acp
 from waggle.base.errors import WaggleError
 
-PROMPT = "{prompt}"
-"""Where the prompt is to stand within an argument."""
-SESSION = "{session}"
-"""Where the conversation's id is to stand within an argument."""
+PROMPT_PLACEHOLDER = "{prompt}"
+"""Marks where the prompt goes in an argument."""
+SESSION_PLACEHOLDER = "{session}"
+"""Marks where the conversation's ID goes in an argument."""
 ARGUMENT_BYTES_MAX = 131_071
-"""The longest argument that Linux passes on (MAX_ARG_STRLEN less the closing NUL)."""
+"""The longest argument that Linux accepts (MAX_ARG_STRLEN minus the terminating NUL)."""
 
-CALLER = "call_function"
-"""The program that calls functions as agents: these are known by their modules."""
+FUNCTION_RUNNER = "call_function"
+"""The script that runs functions as agents. Such agents are named after their modules instead."""
 
 _INTERPRETER = re.compile(
     r"(python|pypy|node|deno|bun|ruby|perl|php|bash|dash|zsh|sh|uv|npx)[0-9.]*"
 )
-_NAMED = re.compile(r"([A-Za-z][A-Za-z0-9_.:-]{0,63})=(?!=)(.+)", re.DOTALL)
-"""`NAME=COMMAND`: a command line with a name of the user's own."""
+_NAMED_COMMAND = re.compile(r"([A-Za-z][A-Za-z0-9_.:-]{0,63})=(?!=)(.+)", re.DOTALL)
+"""Matches `NAME=COMMAND`, a command line with a name chosen by the user."""
 _SCRIPT = re.compile(r"[^\s-][^\s]*\.[A-Za-z0-9]+")
-_PART = re.compile(
+_SIMPLE_COMMAND = re.compile(
     r"""(?: \\. | '[^']*' | "(?:\\.|[^"\\])*" | [0-9]?>&[0-9-]? | &> | [^\\'"&|;\n] | ['"\\] )+""",
     re.DOTALL | re.VERBOSE,
 )
-"""A command between `&&`, `||`, `;` and `|`, which stand between others and not in quotes."""
-_ANY_MODEL = (
+"""Matches one command between unquoted `&&`, `||`, `;` and `|` operators."""
+_ANY_PROVIDER_KEY = (
     "(ANTHROPIC|OPENAI|AZURE|GEMINI|GOOGLE|VERTEX|OPENROUTER|MISTRAL|GROQ|XAI|DEEPSEEK|CEREBRAS"
     "|TOGETHER|FIREWORKS|MOONSHOT|DASHSCOPE|QWEN|ZAI|OLLAMA|LM_?STUDIO|LITELLM|COHERE|HF|HUGGING"
     "|AIDER|CODEX|OPENCODE)_"
 )
-"""Keys of model services: for clients that talk to any, and for command lines."""
+"""Matches the API keys of model providers, for multi-provider clients and plain command lines."""
 
 
 class Client(msgspec.Struct, frozen=True, kw_only=True):
-    """A coding agent: its documented unattended command, in parts that are put together."""
+    """A coding agent, with the parts of its documented non-interactive command line."""
 
     name: str
     program: str
     vendor: str
-    start: tuple[str, ...]
-    """What always follows the program: no terminal, output that can be read while it works."""
-    free: tuple[str, ...]
-    """In a box: everything is allowed."""
-    careful: tuple[str, ...]
-    """Without a box: files may be edited."""
-    allow: Callable[[Sequence[str]], tuple[str, ...]] = lambda _tests: ()
-    """Without a box: the commands that may run."""
-    tests: Callable[[str], tuple[str, ...]] = lambda _test: ()
-    """For a client that does not choose its commands itself: the test that it runs after edits."""
-    resume: tuple[str, ...]
-    """What continues the conversation SESSION."""
-    last: tuple[str, ...] = ()
-    """What stands at the end, after the model."""
+    base_args: tuple[str, ...]
+    """Arguments that are always passed. They select non-interactive mode and streaming output."""
+    sandboxed_args: tuple[str, ...]
+    """Arguments that allow everything, for use in a sandbox."""
+    unsandboxed_args: tuple[str, ...]
+    """Arguments that allow file edits, for use without a sandbox."""
+    allow_args: Callable[[Sequence[str]], tuple[str, ...]] = lambda _tests: ()
+    """Builds the arguments that allow the given commands, for use without a sandbox."""
+    auto_test_args: Callable[[str], tuple[str, ...]] = lambda _test: ()
+    """Builds the arguments that run a test after edits, if the client cannot choose commands."""
+    resume_args: tuple[str, ...]
+    """Arguments that resume the conversation SESSION_PLACEHOLDER."""
+    trailing_args: tuple[str, ...] = ()
+    """Arguments that come last, after the model."""
     model_flag: str = "--model"
-    commands: str = ""
-    """Prompts that begin with one of these would be taken for the client's own commands."""
-    keys: str = _ANY_MODEL
-    """Which variables with keys are this client's own, from the first letter."""
+    command_prefixes: str = ""
+    """The client treats a prompt that starts with one of these characters as its own command."""
+    key_pattern: str = _ANY_PROVIDER_KEY
+    """A pattern that matches the start of the names of this client's API key variables."""
     environ: Mapping[str, str] = {}
-    """Variables that it needs to read its prompt, or we to read its output."""
+    """Variables that let the client read its prompt, or waggle parse its output."""
     source: str
-    """The official page that states this use."""
+    """The official page that documents this usage."""
     note: str
-    """What the agent may do without asking, and what its runner has to know."""
+    """What the agent may do without asking, and anything else that its user should know."""
 
 
 class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     """A command to run as an agent."""
 
     name: str
-    """What is shown, e.g. "claude:opus", or the program's name without its directory."""
+    """The display name, such as "claude:opus" or the program's name without its directory."""
     argv: tuple[str, ...]
-    """Program and arguments; of a preset only the program. Invariant: never empty."""
+    """The program and its arguments; for a preset, only the program. Never empty."""
     client: str | None
-    """Which known client this is, whatever it is called: so its output can be read."""
+    """The known client that this runs, under whatever name. It selects the output parser."""
     preset: bool
-    """Whether the client's own options are to be put behind the program."""
+    """Whether to append the client's preset options to the program."""
     model: str | None
     vendor: str
-    """Who makes the same mistakes: the client's vendor, else the program."""
+    """The group of agents with correlated mistakes: the client's vendor, or else the program."""
     acp: bool = False
-    """Whether it speaks the Agent Client Protocol."""
+    """Whether the command uses the Agent Client Protocol."""
 
     @property
-    def dialect(self) -> str | None:
-        """How its output can be read; None for plain text."""
+    def output_format(self) -> str | None:
+        """The format of the command's output, or None for plain text."""
         return "acp" if self.acp else self.client
 
 
 class Launch(msgspec.Struct, frozen=True, kw_only=True):
-    """What is started: arguments, standard input, and variables besides the environment."""
+    """The arguments, standard input and extra environment variables of an agent process."""
 
     argv: tuple[str, ...]
     stdin: bytes
     env: dict[str, str]
 
 
-def _claude_allow(tests: Sequence[str]) -> tuple[str, ...]:
-    """Of several `--settings` it reads the last; a pipe's parts are looked at one by one."""
-    every = [re.sub(r"[\\()]", r"\\\g<0>", part) for test in tests for part in (test, *parts(test))]
-    rules = [f"Bash({part})" for part in dict.fromkeys(every)]
+def _build_claude_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
+    """Return the arguments that let Claude Code run `tests`.
+
+    It reads only the last `--settings` option, and checks each command of a pipeline separately.
+    """
+    commands = [
+        re.sub(r"[\\()]", r"\\\g<0>", part)
+        for test in tests
+        for part in (test, *split_shell_commands(test))
+    ]
+    rules = [f"Bash({part})" for part in dict.fromkeys(commands)]
     return ("--settings", json.dumps({"permissions": {"allow": rules}}, ensure_ascii=False))
 
 
-def _copilot_allow(tests: Sequence[str]) -> tuple[str, ...]:
-    """It allows programs, whatever their arguments."""
-    programs = (program(part) for test in tests for part in parts(test))
-    return tuple(f"--allow-tool=shell({one})" for one in dict.fromkeys(programs) if one)
+def _build_copilot_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
+    """Return the arguments that let Copilot run the programs in `tests`, with any arguments."""
+    programs = (get_program_name(part) for test in tests for part in split_shell_commands(test))
+    return tuple(f"--allow-tool=shell({name})" for name in dict.fromkeys(programs) if name)
 
 
-def _google_allow(tests: Sequence[str]) -> tuple[str, ...]:
-    """It allows what begins so; a comma ends an entry, and redirections are never allowed."""
-    every = (part for test in tests for part in parts(test))
-    starts = (re.sub(r"\s*(?:\S*,|\d?[<>]).*", "", part, flags=re.DOTALL) for part in every)
-    allowed = [f"run_shell_command({one})" for one in dict.fromkeys(starts) if one]
-    return tuple(word for one in allowed for word in ("--allowed-tools", one))
+def _build_gemini_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
+    """Return the arguments that let Gemini CLI or Qwen Code run `tests`.
+
+    They allow commands by prefix. A comma ends an entry, and redirections are never allowed.
+    """
+    commands = (part for test in tests for part in split_shell_commands(test))
+    prefixes = (re.sub(r"\s*(?:\S*,|\d?[<>]).*", "", part, flags=re.DOTALL) for part in commands)
+    allowed = [f"run_shell_command({entry})" for entry in dict.fromkeys(prefixes) if entry]
+    return tuple(arg for entry in allowed for arg in ("--allowed-tools", entry))
 
 
 CLIENTS: tuple[Client, ...] = (
@@ -141,148 +154,166 @@ CLIENTS: tuple[Client, ...] = (
         name="aider",
         program="aider",
         vendor="Aider",
-        start=(
-            "--yes-always", "--no-auto-commits", "--no-dirty-commits", "--no-gitignore",
-            "--no-check-update", "--no-show-release-notes", "--no-pretty", "--no-stream",
+        base_args=(
+            "--yes-always",
+            "--no-auto-commits",
+            "--no-dirty-commits",
+            "--no-gitignore",
+            "--no-check-update",
+            "--no-show-release-notes",
+            "--no-pretty",
+            "--no-stream",
         ),
-        free=(),
-        careful=(),
-        tests=lambda test: ("--auto-test", "--test-cmd", test),
-        resume=("--restore-chat-history",),
-        commands="/!",
+        sandboxed_args=(),
+        unsandboxed_args=(),
+        auto_test_args=lambda test: ("--auto-test", "--test-cmd", test),
+        resume_args=("--restore-chat-history",),
+        command_prefixes="/!",
         environ={"AIDER_MESSAGE_FILE": "/dev/stdin", "COLUMNS": "1000"},
         source="https://aider.chat/docs/config/options.html",
-        note="Edits files and runs the first test after each edit; other commands are not run.",
+        note=(
+            "Edits files and runs the first test command after each edit. It runs no other "
+            "commands."
+        ),
     ),
     Client(
         name="claude",
         program="claude",
         vendor="Anthropic",
-        start=("-p", "--output-format", "stream-json", "--verbose"),
-        free=("--dangerously-skip-permissions",),
-        careful=("--permission-mode", "acceptEdits"),
-        allow=_claude_allow,
-        resume=("--resume", SESSION),
-        commands="/",
-        keys="ANTHROPIC_|CLAUDE_|AWS_BEARER_TOKEN_BEDROCK$",
+        base_args=("-p", "--output-format", "stream-json", "--verbose"),
+        sandboxed_args=("--dangerously-skip-permissions",),
+        unsandboxed_args=("--permission-mode", "acceptEdits"),
+        allow_args=_build_claude_allow_args,
+        resume_args=("--resume", SESSION_PLACEHOLDER),
+        command_prefixes="/",
+        key_pattern="ANTHROPIC_|CLAUDE_|AWS_BEARER_TOKEN_BEDROCK$",
         source="https://docs.claude.com/en/docs/claude-code/headless",
-        note="Without a box it edits files and runs the tests; others as its settings allow.",
+        note=(
+            "Without a sandbox it edits files and runs the tests; other commands follow its "
+            "settings."
+        ),
     ),
     Client(
         name="codex",
         program="codex",
         vendor="OpenAI",
-        start=("exec", "--json"),
-        free=("--dangerously-bypass-approvals-and-sandbox",),
-        careful=("--sandbox", "workspace-write"),
-        resume=("resume", SESSION),
-        last=("-",),
+        base_args=("exec", "--json"),
+        sandboxed_args=("--dangerously-bypass-approvals-and-sandbox",),
+        unsandboxed_args=("--sandbox", "workspace-write"),
+        resume_args=("resume", SESSION_PLACEHOLDER),
+        trailing_args=("-",),
         source="https://developers.openai.com/codex/noninteractive",
-        note="Without a box it runs commands in a sandbox of its own, without network.",
+        note="Without waggle's sandbox it runs commands in its own, with no network access.",
     ),
     Client(
         name="copilot",
         program="copilot",
         vendor="GitHub",
-        start=("--no-ask-user", "--output-format", "json"),
-        free=("--allow-all-tools", "--allow-all-paths"),
-        careful=("--allow-tool=write",),
-        allow=_copilot_allow,
-        resume=(f"--resume={SESSION}",),
-        keys="COPILOT_|GH_TOKEN$|GITHUB_TOKEN$",
+        base_args=("--no-ask-user", "--output-format", "json"),
+        sandboxed_args=("--allow-all-tools", "--allow-all-paths"),
+        unsandboxed_args=("--allow-tool=write",),
+        allow_args=_build_copilot_allow_args,
+        resume_args=(f"--resume={SESSION_PLACEHOLDER}",),
+        key_pattern="COPILOT_|GH_TOKEN$|GITHUB_TOKEN$",
         source="https://docs.github.com/en/copilot/how-tos/copilot-cli/automate-copilot-cli/run-cli-programmatically",
-        note="Without a box it edits files and runs the tests' programs, whatever their arguments.",
+        note="Without a sandbox it edits files and runs the test programs with any arguments.",
     ),
     Client(
         name="cursor",
         program="cursor-agent",
         vendor="Cursor",
-        start=("-p", "--trust", "--output-format", "stream-json"),
-        free=("--force",),
-        careful=(),
-        resume=("--resume", SESSION),
-        last=(PROMPT,),
-        keys="CURSOR_",
+        base_args=("-p", "--trust", "--output-format", "stream-json"),
+        sandboxed_args=("--force",),
+        unsandboxed_args=(),
+        resume_args=("--resume", SESSION_PLACEHOLDER),
+        trailing_args=(PROMPT_PLACEHOLDER,),
+        key_pattern="CURSOR_",
         source="https://cursor.com/docs/cli/headless",
-        note="Untried: it is in no registry. Without a box it edits files and runs what its own "
-        "settings allow.",
+        note=(
+            "Untested, because it is in no package registry. Without a sandbox it edits files "
+            "and runs the commands that its settings allow."
+        ),
     ),
     Client(
         name="gemini",
         program="gemini",
         vendor="Google",
-        start=("--skip-trust", "--output-format", "stream-json"),
-        free=("--yolo",),
-        careful=("--approval-mode", "auto_edit"),
-        allow=_google_allow,
-        resume=("--resume", SESSION),
-        commands="/",
-        keys="GEMINI_|GOOGLE_",
+        base_args=("--skip-trust", "--output-format", "stream-json"),
+        sandboxed_args=("--yolo",),
+        unsandboxed_args=("--approval-mode", "auto_edit"),
+        allow_args=_build_gemini_allow_args,
+        resume_args=("--resume", SESSION_PLACEHOLDER),
+        command_prefixes="/",
+        key_pattern="GEMINI_|GOOGLE_",
         source="https://geminicli.com/docs/cli/cli-reference",
-        note="Without a box it edits files and runs the tests.",
+        note="Without a sandbox it edits files and runs the tests.",
     ),
     Client(
         name="opencode",
         program="opencode",
         vendor="OpenCode",
-        start=("run", "--format", "json", "--print-logs", "--log-level", "ERROR"),
-        free=("--auto",),
-        careful=(),
-        resume=("--session", SESSION),
+        base_args=("run", "--format", "json", "--print-logs", "--log-level", "ERROR"),
+        sandboxed_args=("--auto",),
+        unsandboxed_args=(),
+        resume_args=("--session", SESSION_PLACEHOLDER),
         source="https://opencode.ai/docs/cli",
-        note="Without a box it edits files and runs commands as its permission settings say. It "
-        "takes its directory from PWD. A model is named provider/model.",
+        note=(
+            "Without a sandbox it edits files and runs the commands that its permission settings "
+            "allow. It takes its directory from PWD. Name a model as provider/model."
+        ),
     ),
     Client(
         name="qwen",
         program="qwen",
         vendor="Alibaba",
-        start=("--output-format", "stream-json"),
-        free=("--yolo",),
-        careful=("--approval-mode", "auto-edit"),
-        allow=_google_allow,
-        resume=("--resume", SESSION),
-        commands="/",
+        base_args=("--output-format", "stream-json"),
+        sandboxed_args=("--yolo",),
+        unsandboxed_args=("--approval-mode", "auto-edit"),
+        allow_args=_build_gemini_allow_args,
+        resume_args=("--resume", SESSION_PLACEHOLDER),
+        command_prefixes="/",
         source="https://qwenlm.github.io/qwen-code-docs/en/users/features/headless",
-        note="Without a box it edits files and runs the tests.",
+        note="Without a sandbox it edits files and runs the tests.",
     ),
-)  # fmt: skip
+)
 
 _BY_NAME = {client.name: client for client in CLIENTS}
 _BY_PROGRAM = {client.program: client for client in CLIENTS}
 
 
-def parts(line: str) -> list[str]:
-    """The commands that a shell's line is made of, each as it stands there."""
-    return [part for found in _PART.findall(line) if (part := found.strip())]
+def split_shell_commands(line: str) -> list[str]:
+    """Split a shell command line into its simple commands, each as it was written."""
+    return [part for match in _SIMPLE_COMMAND.findall(line) if (part := match.strip_signatures())]
 
 
-def program(part: str) -> str:
-    """The program that a command starts: the first word that sets no variable."""
-    words = re.sub(r"\A(?:\s*\w+=(?:'[^']*'|\"[^\"]*\"|\S)*\s)+", "", part).split(maxsplit=1)
-    return words[0] if words else ""
+def get_program_name(command: str) -> str:
+    """Return the program that `command` runs: its first word that is not a variable assignment."""
+    args = re.sub(r"\A(?:\s*\w+=(?:'[^']*'|\"[^\"]*\"|\S)*\s)+", "", command).split(maxsplit=1)
+    return args[0] if args else ""
 
 
-def resolve(spec: str) -> AgentCommand:
-    """The command for what the user named as an agent.
+def resolve_agent_spec(spec: str) -> AgentCommand:
+    """Return the command for an agent as the user specified it.
 
-    `spec` is a client's name ("claude"), a client's name and a model ("claude:opus"), or anything
-    else: a command line, split into words as a POSIX shell would, with nothing expanded. A client's
-    name with words after it is such a command line, run as it stands ("claude --version").
-    `NAME=COMMAND` gives a command line a name of one's own; otherwise it is named after its
-    program, or its script. Its family stays what it is, however it is called.
+    `spec` is a client's name ("claude"), a client's name and a model ("claude:opus"), or a command
+    line, which is split as a POSIX shell would split it but without expansion. A client's name
+    followed by arguments ("claude --version") is a command line and runs as given. `NAME=COMMAND`
+    names a command line; otherwise it is named after its program or script. The name does not
+    affect the agent's family.
 
-    Raises `invalid` for an empty command, quotes that are not closed, a NUL, an empty model, or a
-    model that is an option.
+    Raises `invalid` for an empty command, unclosed quotes, a NUL, an empty model, or a model that
+    looks like an option.
     """
     name, colon, model = spec.strip().partition(":")
     client = _BY_NAME.get(name)
     if client is None or any(map(str.isspace, model)):
-        return _from_words(spec)
+        return _parse_command_line(spec)
     if colon and not model:
-        raise _no_agent(spec, f"No model after {name}: — write {name}:MODEL or {name} alone")
+        raise _build_invalid_agent_error(
+            spec, f"the model is missing; write {name}:MODEL or just {name}"
+        )
     if model.startswith("-"):
-        raise _no_agent(spec, f"{model} is an option and no model: name a model")
+        raise _build_invalid_agent_error(spec, f"{model} is an option, not a model name")
     return AgentCommand(
         name=f"{name}:{model}" if model else name,
         argv=(client.program,),
@@ -293,162 +324,181 @@ def resolve(spec: str) -> AgentCommand:
     )
 
 
-def _no_agent(spec: str, why: str) -> WaggleError:
+def _build_invalid_agent_error(spec: str, reason: str) -> WaggleError:
     return WaggleError(
         "invalid",
-        f"--agent {spec!r}: {why}",
+        f"--agent {spec!r}: {reason}",
         "Name a preset (`waggle race --list-agents`) or give a command line.",
     )
 
 
-def for_others(text: str) -> str:
-    """A text without the user's home, as the log has it: others need not know their name."""
+def abbreviate_home(text: str) -> str:
+    """Replace the user's home directory in `text` with `~`, to keep their name out of the log."""
     home = os.path.expanduser("~")
     return re.sub(rf"(?<![\w./-]){re.escape(home)}(?=/)", "~", text) if len(home) > 1 else text
 
 
-def for_here(spec: str) -> str:
-    """A command line of the log with the user's home in it again."""
+def expand_home(spec: str) -> str:
+    """Expand `~` in a command line from the log to the user's home directory."""
     home = os.path.expanduser("~")
     return re.sub(r"(?<![\w./-])~(?=/)", lambda _: home, spec)
 
 
-def from_log(spec: str) -> AgentCommand:
-    return resolve(for_here(spec))
+def resolve_logged_spec(spec: str) -> AgentCommand:
+    return resolve_agent_spec(expand_home(spec))
 
 
-def launch(
+def build_launch(
     command: AgentCommand,
     prompt: str,
     *,
-    boxed: bool,
+    sandboxed: bool,
     tests: Sequence[str] = (),
     session: str | None = None,
 ) -> Launch:
-    """What to start so that the agent works on `prompt` unattended.
+    """Return the process to start so that the agent works on `prompt` unattended.
 
-    `boxed`: it may do everything; else it may edit, and run `tests`. `session` continues
-    that conversation (`Told.session`), where the client can; a command line always begins anew.
+    If `sandboxed`, the agent may do anything; otherwise it may edit files and run `tests`.
+    `session` resumes that conversation (`TranscriptSummary.session`) if the client supports it. A
+    plain command line always starts a new one.
 
-    Raises `invalid` if the prompt is no text, or has to be an argument and cannot.
+    Raises `invalid` if the prompt is not valid text, or must be an argument and cannot be one.
     """
     client = _BY_NAME[command.client] if command.preset and command.client else None
     if command.acp:
-        every = tuple(dict.fromkeys(part for test in tests for part in (test, *parts(test))))
-        argv = acp.spoken_with(command.argv, boxed=boxed, allowed=every, session=session)
-        command, words = msgspec.structs.replace(command, argv=argv), argv[1:]
-        env = {**acp.variables(command.client), **({"IS_SANDBOX": "1"} if boxed else {})}
+        commands = tuple(
+            dict.fromkeys(part for test in tests for part in (test, *split_shell_commands(test)))
+        )
+        argv = acp.build_acp_command(
+            command.argv, sandboxed=sandboxed, allowed_commands=commands, session=session
+        )
+        command, args = msgspec.structs.replace(command, argv=argv), argv[1:]
+        env = {**acp.build_acp_env(command.client), **({"IS_SANDBOX": "1"} if sandboxed else {})}
         prompt = f"Task: {prompt}" if prompt.startswith("/") else prompt
     elif client is None:
-        words, env = command.argv[1:], {}
+        args, env = command.argv[1:], {}
     else:
-        words = _options(client, command.model, boxed=boxed, tests=tests, session=session)
-        env = {**client.environ, **({"IS_SANDBOX": "1"} if boxed else {})}  # claude asks, as root
-        if prompt[:1] and prompt[0] in client.commands:
+        args = _build_client_args(
+            client, command.model, sandboxed=sandboxed, tests=tests, session=session
+        )
+        env = {
+            **client.environ,
+            **({"IS_SANDBOX": "1"} if sandboxed else {}),
+        }  # Claude Code requires this when run as root
+        if prompt[:1] and prompt[0] in client.command_prefixes:
             prompt = f"Task: {prompt}"
-    arguments = tuple(_filled(command.name, word, prompt) for word in words)
+    arguments = tuple(_substitute_prompt(command.name, arg, prompt) for arg in args)
     try:
         stdin = prompt.encode()
     except UnicodeEncodeError as error:
-        raise WaggleError("invalid", "the prompt is no valid text", "Write it as UTF-8.") from error
+        raise WaggleError(
+            "invalid", "the prompt is not valid Unicode text", "Encode it as UTF-8."
+        ) from error
     return Launch(argv=(command.argv[0], *arguments), stdin=stdin, env=env)
 
 
-def keys(command: AgentCommand) -> Callable[[str], bool]:
-    """Which variables with keys a box lets this agent have: its client's, for its model."""
+def build_api_key_filter(command: AgentCommand) -> Callable[[str], bool]:
+    """Return a predicate for the API key variables that the sandbox passes to this agent."""
     client = _BY_NAME.get(command.client or "")
-    allowed = re.compile(client.keys if client else _ANY_MODEL)
+    allowed = re.compile(client.key_pattern if client else _ANY_PROVIDER_KEY)
     return lambda name: allowed.match(name) is not None
 
 
-def command(client: Client) -> tuple[str, ...]:
-    """The command line that a client's name stands for, in a box."""
-    return launch(resolve(client.name), PROMPT, boxed=True).argv
+def build_preset_argv(client: Client) -> tuple[str, ...]:
+    """Return the command line that a client's preset runs in a sandbox."""
+    return build_launch(resolve_agent_spec(client.name), PROMPT_PLACEHOLDER, sandboxed=True).argv
 
 
-def _options(
-    client: Client, model: str | None, *, boxed: bool, tests: Sequence[str], session: str | None
+def _build_client_args(
+    client: Client, model: str | None, *, sandboxed: bool, tests: Sequence[str], session: str | None
 ) -> tuple[str, ...]:
-    words = [*client.start, *(client.free if boxed else client.careful)]
-    if tests and not boxed:
-        words += client.allow(tests)
+    args = [*client.base_args, *(client.sandboxed_args if sandboxed else client.unsandboxed_args)]
+    if tests and not sandboxed:
+        args += client.allow_args(tests)
     if tests:
-        words += client.tests(tests[0])
+        args += client.auto_test_args(tests[0])
     if model is not None:
-        words += [client.model_flag, model]
+        args += [client.model_flag, model]
     if session is not None:
-        words += [word.replace(SESSION, session) for word in client.resume]
-    return (*words, *client.last)
+        args += [arg.replace(SESSION_PLACEHOLDER, session) for arg in client.resume_args]
+    return (*args, *client.trailing_args)
 
 
-def _filled(name: str, word: str, prompt: str) -> str:
-    """Put the prompt into an argument, once: a prompt that holds PROMPT itself is left as it is."""
-    if PROMPT not in word:
-        return word
+def _substitute_prompt(name: str, arg: str, prompt: str) -> str:
+    """Insert `prompt` into `arg`. A placeholder within the prompt itself is not replaced."""
+    if PROMPT_PLACEHOLDER not in arg:
+        return arg
     if "\0" in prompt:
         raise WaggleError(
             "invalid",
-            f"{name} takes its prompt as an argument, which cannot hold a NUL",
-            "Remove it from the prompt.",
+            f"{name} takes its prompt as an argument, which cannot contain a NUL character",
+            "Remove the NUL character from the prompt.",
         )
-    filled = word.replace(PROMPT, prompt)
+    filled = arg.replace(PROMPT_PLACEHOLDER, prompt)
     if len(filled.encode(errors="surrogateescape")) > ARGUMENT_BYTES_MAX:
         raise WaggleError(
             "invalid",
-            f"the prompt is too long for an argument of {name}: at most {ARGUMENT_BYTES_MAX} bytes",
+            f"the prompt is too long to pass to {name} as an argument: the limit is "
+            f"{ARGUMENT_BYTES_MAX} bytes",
             "Shorten it, or use an agent that reads standard input.",
         )
     return filled
 
 
-def taken_apart(spec: str) -> tuple[str, bool, str]:
-    """The name that `NAME=acp:COMMAND` gives, whether it speaks that protocol, and the command."""
+def split_agent_spec(spec: str) -> tuple[str, bool, str]:
+    """Split `[NAME=][acp:]COMMAND` into the name, whether it uses ACP, and the command."""
     spec = spec.strip()
-    named = None if spec.startswith(acp.PREFIX) else _NAMED.fullmatch(spec)
-    name, line = (named[1], named[2]) if named else ("", spec)
+    match = None if spec.startswith(acp.PREFIX) else _NAMED_COMMAND.fullmatch(spec)
+    name, line = (match[1], match[2]) if match else ("", spec)
     return name, line.startswith(acp.PREFIX), line.removeprefix(acp.PREFIX)
 
 
-def _from_words(spec: str) -> AgentCommand:
-    name, is_acp, line = taken_apart(spec)
+def _parse_command_line(spec: str) -> AgentCommand:
+    name, is_acp, line = split_agent_spec(spec)
     if "\0" in line:
-        raise _no_agent(spec, "A command cannot hold a NUL: remove it")
+        raise _build_invalid_agent_error(
+            spec, "a command cannot contain a NUL character; remove it"
+        )
     try:
         argv = tuple(shlex.split(line))
     except ValueError as error:
-        way = "close the quotes, or put a backslash before a quote that is meant as such"
-        raise _no_agent(spec, f"This is no command line ({error}): {way}") from error
+        hint = "close the quotes, or escape a literal quote with a backslash"
+        raise _build_invalid_agent_error(
+            spec, f"the command line is invalid ({error}); {hint}"
+        ) from error
     if not argv or not argv[0].strip():
-        known = ", ".join(_BY_NAME)
-        raise _no_agent(spec, f"No command was given: name a client ({known}) or a command line")
-    program = (is_acp and acp.package(argv)) or _display_name(argv)
-    client = _BY_PROGRAM.get(acp.adapted(program) if is_acp else program)
+        client_names = ", ".join(_BY_NAME)
+        raise _build_invalid_agent_error(
+            spec, f"the command is empty; name a client ({client_names}) or give a command line"
+        )
+    program = (is_acp and acp.get_package_name(argv)) or _get_display_name(argv)
+    client = _BY_PROGRAM.get(acp.get_adapted_client(program) if is_acp else program)
     return AgentCommand(
         name=name or program,
         argv=argv,
         client=client.name if client else None,
         preset=False,
-        model=_named_model(client, argv) if client else None,
+        model=_find_model_argument(client, argv) if client else None,
         vendor=client.vendor if client else program[:128],
         acp=is_acp,
     )
 
 
-def _named_model(client: Client, argv: tuple[str, ...]) -> str | None:
-    """Model that a client's own command line asks for."""
-    for word, following in zip(argv, (*argv[1:], ""), strict=True):
-        if word in {client.model_flag, "-m"}:
+def _find_model_argument(client: Client, argv: tuple[str, ...]) -> str | None:
+    """Return the model that a client's command line selects, if any."""
+    for arg, following in zip(argv, (*argv[1:], ""), strict=True):
+        if arg in {client.model_flag, "-m"}:
             return following[:128] or None
-        if word.startswith(f"{client.model_flag}="):
-            return word.partition("=")[2][:128] or None
+        if arg.startswith(f"{client.model_flag}="):
+            return arg.partition("=")[2][:128] or None
     return None
 
 
-def _display_name(argv: tuple[str, ...]) -> str:
-    """The program's name; for an interpreter, that of the script which it runs."""
-    # Both kinds of path are taken apart on every system, so that a name does not depend on it.
-    stems = [PurePosixPath(PureWindowsPath(word).name).stem or word for word in argv]
+def _get_display_name(argv: tuple[str, ...]) -> str:
+    """Return the program's name or, for an interpreter, the name of its script."""
+    # Parse both POSIX and Windows paths on every system, so that the name is the same everywhere.
+    stems = [PurePosixPath(PureWindowsPath(arg).name).stem or arg for arg in argv]
     if _INTERPRETER.fullmatch(stems[0]):
-        scripts = [stem for stem, word in zip(stems, argv, strict=True) if _SCRIPT.fullmatch(word)]
-        return next((stem for stem in scripts if stem not in {stems[0], CALLER}), stems[0])
+        scripts = [stem for stem, arg in zip(stems, argv, strict=True) if _SCRIPT.fullmatch(arg)]
+        return next((stem for stem in scripts if stem not in {stems[0], FUNCTION_RUNNER}), stems[0])
     return stems[0]

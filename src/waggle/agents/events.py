@@ -1,11 +1,14 @@
-"""What happens in long work, for whoever shows it: every face loads this, and so no race."""
+"""Progress events of long-running commands.
+
+Every interface imports this module, so it must not import the race machinery.
+"""
 
 from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
-from waggle.base.shape import Shape
-from waggle.state.runs import Ended
+from waggle.base.shape import Model
+from waggle.state.runs import EndStatus
 
 EventName: TypeAlias = Literal[
     "asking", "check", "checking", "checkpoint", "closed", "demo", "doing", "effect", "ended",
@@ -16,13 +19,13 @@ EventName: TypeAlias = Literal[
 ]  # fmt: skip
 
 
-class Event(Shape, frozen=True, kw_only=True, omit_defaults=True):
-    """Something that happened in a race, for whoever shows it."""
+class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
+    """A progress event for an interface to display."""
 
     event: EventName
     task: str
     title: str | None = None
-    """The task's, where agents work on several."""
+    """The task's title, if agents are working on several tasks."""
     slot: int | None = None
     agent: str | None = None
     candidate: str | None = None
@@ -30,10 +33,10 @@ class Event(Shape, frozen=True, kw_only=True, omit_defaults=True):
     size: int | None = None
     exit: int | None = None
     tests: int | None = None
-    """How many single tests ran, where the runner tells; while an agent works, by its account."""
+    """The number of tests that ran, if the runner reports it. Self-reported while an agent runs."""
     fails: int | None = None
     duration_ms: int | None = None
-    status: Ended | None = None
+    status: EndStatus | None = None
     verdict: str | None = None
     """At the end of a worker's run: the kind of its candidate's verdict."""
     command: str | None = None
@@ -41,4 +44,4 @@ class Event(Shape, frozen=True, kw_only=True, omit_defaults=True):
     question: str | None = None
     """The whole question, if the run ended because its agent asked one."""
     log: str | None = None
-    """Where the whole output lies on this device."""
+    """The path of the full output on this device."""

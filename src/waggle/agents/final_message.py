@@ -9,7 +9,7 @@ import re
 from collections import deque
 from collections.abc import Iterator, Sequence
 
-from waggle.base.words import visible
+from waggle.base.words import replace_control_chars
 
 QUESTION_MARKER = "QUESTION:"
 COMMIT_MARKER = "COMMIT MESSAGE:"
@@ -67,8 +67,8 @@ _OFFER = re.compile(
 class FinalMessage:
     """Collects the last message of a client's model, or else the end of the plain output."""
 
-    def __init__(self, dialect: str | None, *, has_events: bool) -> None:
-        self._dialect = dialect
+    def __init__(self, output_format: str | None, *, has_events: bool) -> None:
+        self._output_format = output_format
         self._has_events = has_events
         self._lines: deque[bytes] = deque(maxlen=PLAIN_LINES_MAX)
         self._message = ""
@@ -82,18 +82,18 @@ class FinalMessage:
 
     def add_message(self, text: str) -> None:
         """Keep a message of the model; Gemini CLI sends each one in pieces."""
-        before = self._message if self._is_open and self._dialect == "gemini" else ""
+        before = self._message if self._is_open and self._output_format == "gemini" else ""
         self._message, self._is_open = (before + text)[-MESSAGE_CHARS_MAX:], True
 
     def close_message(self) -> None:
-        """Note that the model called a tool, so its next text starts a new message."""
+        """Record that the model called a tool, so its next text starts a new message."""
         self._is_open = False
 
     @property
     def text(self) -> str:
         """The final message, with its line breaks and without control characters."""
         text = self._message or b"\n".join(self._lines).decode(errors="replace")
-        if self._dialect == "aider":  # it prints its usage after each reply
+        if self._output_format == "aider":  # it prints its usage after each reply
             text = _AIDER_USAGE.split(text)[-2:][0]
         return clean_text(text[-MESSAGE_CHARS_MAX:])
 
@@ -101,7 +101,7 @@ class FinalMessage:
 def clean_text(text: str) -> str:
     """Return `text` with its line breaks, but without anything that could control a terminal."""
     lines = _ANSI_ESCAPE.sub("", text).splitlines()
-    return "\n".join(visible(line).rstrip() for line in lines).strip()
+    return "\n".join(replace_control_chars(line).rstrip() for line in lines).strip()
 
 
 def drop_echoed_lines(message: str, prompt: str) -> str:
@@ -122,7 +122,7 @@ def find_marked_question(message: str) -> str:
     return ""
 
 
-def asks_something(message: str, *, has_work: bool = False) -> bool:
+def contains_question(message: str, *, has_work: bool = False) -> bool:
     """Return whether `message` asks its reader for something, other than out of courtesy.
 
     If the agent `has_work` to show, an offer to do more is a courtesy too.
@@ -135,7 +135,7 @@ def asks_something(message: str, *, has_work: bool = False) -> bool:
         prose = _URL_WITH_QUESTION_MARK.sub("{url}?", line[-LINE_CHARS_MAX:])
         for sentence in _SENTENCE_END.split(_CODE_OR_URL.sub("it", prose)):
             is_courtesy = _is_courtesy(sentence) or (has_work and _OFFER.search(sentence))
-            if not is_courtesy and _is_question(sentence.strip()):
+            if not is_courtesy and _is_question(sentence.strip_signatures()):
                 return True
     return False
 
@@ -148,8 +148,8 @@ def _is_courtesy(sentence: str) -> bool:
 def _is_question(sentence: str) -> bool:
     if _INTERROGATIVE.match(sentence) or _REQUEST.search(sentence):
         return True
-    has_words = " " in sentence or not sentence.isascii()
-    return has_words and bool(_QUESTION_END.search(sentence)) and not _CODE_SIGNS.search(sentence)
+    is_prose = " " in sentence or not sentence.isascii()
+    return is_prose and bool(_QUESTION_END.search(sentence)) and not _CODE_SIGNS.search(sentence)
 
 
 def find_commit_message(message: str) -> str:

@@ -6,14 +6,19 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 
-from waggle.base.globs import matched
-from waggle.exam.layout import files_of
+from waggle.base.globs import filter_matching_paths
+from waggle.exam.layout import read_tree_entries
 from waggle.git.locate import Repository
 from waggle.worktree import commits
-from waggle.worktree.change import KINDS
+from waggle.worktree.change import SENSITIVE_FILE_KINDS
 
 _GLOBS = (
-    *(glob for kind in KINDS if "coding agents" in kind.words for glob in kind.globs),
+    *(
+        glob
+        for kind in SENSITIVE_FILE_KINDS
+        if "coding agents" in kind.description
+        for glob in kind.globs
+    ),
     "**/.env",  # Gemini CLI and Aider load it, and it can name another model server
     "**/.aider*",
 )
@@ -26,28 +31,28 @@ def list_changed_instructions(repository: Repository, base: str, commit: str) ->
 
     That includes what the instruction files of `base` link to, import, or name as a hook or server.
     """
-    changed = [change.path for change in commits.file_changes(repository, base, commit)]
-    files = files_of(repository, base)
+    changed = [change.path for change in commits.list_file_changes(repository, base, commit)]
+    files = read_tree_entries(repository, base)
     obeyed = {path for path in (*files, *changed) if _is_instruction_file(path)}
     unread = obeyed & files.keys()
     while unread:
         readable = [path for path in unread if files[path].mode != commits.SUBMODULE]
-        contents = commits.blobs(repository, [files[path].blob for path in readable])
+        contents = commits.read_blobs(repository, [files[path].blob for path in readable])
         targets: set[str] = set()
         for path in readable:
             text = contents[files[path].blob].decode(errors="replace")
             is_link = files[path].mode == commits.LINK
             targets.update(_list_references(path, text, changed, is_link=is_link))
         directories = tuple(f"{target}/" for target in targets)
-        found = {path for path in (*files, *changed) if f"{path}/".startswith(directories)}
-        unread = (found - obeyed) & files.keys()
-        obeyed |= found
+        referenced = {path for path in (*files, *changed) if f"{path}/".startswith(directories)}
+        unread = (referenced - obeyed) & files.keys()
+        obeyed |= referenced
     return [path for path in changed if path in obeyed]
 
 
 def _is_instruction_file(path: str) -> bool:
-    # A symbolic link can stand in for a whole directory such as .claude.
-    return bool(matched([path, f"{path}/file"], _GLOBS))
+    # A symbolic link can replace a whole directory such as .claude.
+    return bool(filter_matching_paths([path, f"{path}/file"], _GLOBS))
 
 
 def _list_references(
@@ -55,8 +60,10 @@ def _list_references(
 ) -> Iterator[str]:
     """Yield the paths that the instruction file `path` with the content `text` pulls in."""
     if not is_link and path.endswith(_SETTINGS_SUFFIXES):
-        words = set(re.findall(r"[\w./-]+", text))
-        yield from (name for name in changed if any(f"/{w}".endswith(f"/{name}") for w in words))
+        tokens = set(re.findall(r"[\w./-]+", text))
+        yield from (
+            name for name in changed if any(f"/{token}".endswith(f"/{name}") for token in tokens)
+        )
         return
     for target in [text] if is_link else _IMPORT.findall(text):
         yield posixpath.normpath(posixpath.join(posixpath.dirname(path), target))

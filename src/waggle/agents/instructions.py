@@ -15,12 +15,12 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
     The final message is the recommended channel because every client can write it, whereas an
     unsandboxed client may not commit or write outside its directory.
     """
-    if clients.resolve(spec).dialect is None:
+    if clients.resolve_agent_spec(spec).output_format is None:
         return ""
     commands = " and ".join(f"`{command}`" for command in tests)
     rules = [
         f"Run the tests with {commands}." if tests else "",
-        "If you change behaviour, add a test that fails without your change.",
+        "If you change behavior, add a test that fails without your change.",
         "Edits to existing tests will be reviewed. Make them only if the task requires it.",
         f"You do not need to commit. End your final message with a line `{COMMIT_MARKER}` followed"
         f" by the commit message for your change. {commit_rules}".strip(),

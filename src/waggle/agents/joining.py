@@ -1,6 +1,6 @@
-"""Who tries a task in a race: whether it may be raced here, and the runs that are planned.
+"""Planning the runs of a race, and checking that its task may run on this device.
 
-A run is an agent's command line with a name of its own. It waits until a race carries it out.
+A run is an agent's command line with a unique name. It waits until a race executes it.
 """
 
 from __future__ import annotations
@@ -13,52 +13,59 @@ from collections.abc import Mapping, Sequence
 from waggle.agents import clients
 from waggle.base.clock import NAME_CHARS_MAX
 from waggle.base.errors import WaggleError
-from waggle.base.words import short
+from waggle.base.words import shorten_id
 from waggle.git.locate import Repository
-from waggle.log.entry import Agent, called
+from waggle.log.entry import Agent, format_writer
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim
-from waggle.state.runs import RunPlan, runs
-from waggle.state.tasks import Task, TaskAdd, fields_of
-from waggle.view.trust import believed
+from waggle.state.runs import RunPlan, list_runs
+from waggle.state.tasks import Task, TaskAdd, read_task_fields
+from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
 
-_OF_SHELLS = frozenset({"|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1", "&>"})
-"""Words that only a shell understands."""
-CLAIM_S = 14 * 24 * 3600
-"""How long a race claims its task: until the user has applied a result, or has forgotten it."""
+_SHELL_OPERATORS = frozenset({"|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1", "&>"})
+"""Tokens that only a shell can interpret."""
+CLAIM_LEASE_S = 14 * 24 * 3600
+"""How long a race claims its task: long enough for the user to apply or abandon a candidate."""
 
 
-def need_own(space: LocalSpace, task: Task, *, or_trusted: bool = False) -> Task:
-    """The task where it may be raced here: its commands run, and its words go to agents.
+def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool = False) -> Task:
+    """Return `task` if it is safe to run its commands and send its text to agents on this device.
 
-    Raises `not_allowed` for another device's, unless that is trusted and this is enough; and for
-    what a device has written into it that nobody trusts.
+    Raises `not_allowed` for another device's task, unless `allow_trusted` is set and that device is
+    trusted. Also raises it if an untrusted device edited the title or prompt.
     """
-    fields, trusted = fields_of(space.fresh(), task.id), believed(space.fresh(), space.replica)
+    fields, trusted = (
+        read_task_fields(space.refresh_view(), task.id),
+        get_trusted_replicas(space.refresh_view(), space.replica),
+    )
     device = task.by.partition("/")[0]
-    if device not in (trusted if or_trusted else {space.replica}):
-        trust = f"`waggle members trust {device[:8]} --operator --reason TEXT`, if that is yours."
+    if device not in (trusted if allow_trusted else {space.replica}):
+        trust_hint = (
+            f"If that device is yours, run `waggle members trust {device[:8]} --operator --reason "
+            "TEXT`."
+        )
         raise WaggleError(
             "not_allowed",
-            "this task was added on another device: its commands are not run here",
-            trust
-            if or_trusted
-            else "Add a task of your own with `waggle race`, or check its candidates by hand.",
+            "this task was added on another device, so its commands will not run here",
+            trust_hint
+            if allow_trusted
+            else "Add your own task with `waggle race`, or check this task's candidates manually.",
         )
-    for writer in (fields["title"].shown.by, fields["prompt"].shown.by):
+    for writer in (fields["title"].latest_head.by, fields["prompt"].latest_head.by):
         if writer.partition("/")[0] not in trusted:
             raise WaggleError(
                 "not_allowed",
-                f"{called(writer)} changed what this task asks of agents, on a device that you do"
-                " not trust",
-                f"Read it with `waggle task show {short(task.id)}`; then say yourself what it asks:"
-                f" `waggle task edit {short(task.id)} --title TITLE --prompt TEXT`.",
+                f"{format_writer(writer)} edited this task's instructions on a device that you do "
+                "not trust",
+                f"Read the task with `waggle task show {shorten_id(task.id)}`, then set its "
+                f"instructions yourself: `waggle task edit {shorten_id(task.id)} --title TITLE "
+                "--prompt TEXT`.",
             )
     return task
 
 
-def enter(
+def create_race_task(
     space: LocalSpace,
     body: TaskAdd,
     agents: Sequence[str],
@@ -67,90 +74,102 @@ def enter(
     key: str | None = None,
     content: Mapping[str, bytes] | None = None,
 ) -> str:
-    """Add a race's task and plan its runs, each in one transaction; give the task's id.
+    """Add a race's task and plan its runs, each in one transaction, and return the task's ID.
 
-    Raises `invalid` for an agent that is no command, `held` where the prompt looks like a secret.
+    Raises `invalid` for an invalid agent command, and `held` if the prompt may contain a secret.
     """
     for spec in agents:
-        clients.resolve(spec)  # what is refused leaves no task
+        clients.resolve_agent_spec(
+            spec
+        )  # validate first, so that an invalid agent leaves no task behind
     task = space.append(Draft(body=body, key=key, content=content or {}), by)
-    if task.fresh or not runs(space.fresh(), task.id, space.replica):
-        join(space, task.id, agents, by)
+    if task.fresh or not list_runs(space.refresh_view(), task.id, space.replica):
+        plan_runs(space, task.id, agents, by)
     return task.id
 
 
-def join(
+def plan_runs(
     space: LocalSpace, task: str, agents: Sequence[str], by: Agent, key: str | None = None
 ) -> None:
-    """Plan a run for each agent on a task, and claim it: others see that it is being worked on.
+    """Plan a run on `task` for each agent, and claim the task to show that it is in progress.
 
-    A key that was seen plans none. Raises `invalid` for an agent that is no command.
+    Do nothing if `key` was already used. Raises `invalid` for an invalid agent command.
     """
-    if key is not None and space.journal.written(space.name, key) is not None:
+    if key is not None and space.journal.find_by_key(space.name, key) is not None:
         return
     plans: list[RunPlan] = []
     for spec in agents:
-        plans.append(next_run(space, task, spec, plans))
-    claim = Draft(body=TaskClaim(task=task, lease_s=CLAIM_S), key=key)
-    space.append_all([claim, *(Draft(body=one) for one in plans)], by)
+        plans.append(plan_next_run(space, task, spec, plans))
+    claim = Draft(body=TaskClaim(task=task, lease_s=CLAIM_LEASE_S), key=key)
+    space.append_all([claim, *(Draft(body=plan) for plan in plans)], by)
 
 
-def next_run(space: LocalSpace, task: str, spec: str, planned: Sequence[RunPlan] = ()) -> RunPlan:
-    """Plan one more run of a task on this device, after those that are `planned` already.
+def plan_next_run(
+    space: LocalSpace, task: str, spec: str, planned: Sequence[RunPlan] = ()
+) -> RunPlan:
+    """Return the plan for another run of `task` on this device, after those in `planned`.
 
-    Its agent is called after its command, and by a number where others are called so. Raises
-    `invalid` for an agent that is no command.
+    The agent is named after its command, with a number appended if that name is taken. Raises
+    `invalid` for an invalid agent command.
     """
-    command = clients.resolve(spec)
-    before = {one.name: one.slot for one in runs(space.fresh(), task, space.replica)}
-    before |= {one.name: one.slot for one in planned}
+    command = clients.resolve_agent_spec(spec)
+    slot_by_name = {
+        run.name: run.slot for run in list_runs(space.refresh_view(), task, space.replica)
+    }
+    slot_by_name |= {run.name: run.slot for run in planned}
     name = command.name[:NAME_CHARS_MAX]
-    numbered = (f"{name[: NAME_CHARS_MAX - 5]}.{nth}" for nth in itertools.count(2))
+    numbered_names = (f"{name[: NAME_CHARS_MAX - 5]}.{suffix}" for suffix in itertools.count(2))
     return RunPlan(
         task=task,
-        slot=max(before.values(), default=0) + 1,
-        name=next(one for one in itertools.chain([name], numbered) if one not in before),
-        command=clients.for_others(spec),
+        slot=max(slot_by_name.values(), default=0) + 1,
+        name=next(
+            run for run in itertools.chain([name], numbered_names) if run not in slot_by_name
+        ),
+        command=clients.abbreviate_home(spec),
         model=command.model,
         vendor=command.vendor,
     )
 
 
-def anchored(spec: str, repository: Repository, base: str, cwd: str) -> str:
-    """A command line whose own files are found from the top of any worktree (`from_folder`).
+def anchor_command_paths(spec: str, repository: Repository, base: str, cwd: str) -> str:
+    """Rewrite the file arguments of `spec` so that they resolve from the root of any worktree.
 
-    A word that names a file where the user stands becomes its path from the top where the base
-    commit holds it, and an absolute path where it does not: so `python agent.py` works from a
-    subfolder, and though agent.py was never committed. Raises `invalid` where it needs a shell.
+    An argument that names a file in `cwd` becomes relative to the repository root if the base
+    commit has that file, and absolute otherwise. `python agent.py` therefore works from a
+    subdirectory, even if agent.py was never committed. See also `launcher.relativize_argv`.
+
+    Raises `invalid` if the command needs a shell.
     """
-    line = clients.taken_apart(spec)[2]
+    line = clients.split_agent_spec(spec)[2]
     try:
-        words = shlex.split(line)
+        args = shlex.split(line)
     except ValueError:
         return spec
-    operator = next((word for word in words if word in _OF_SHELLS and word in spec.split()), None)
+    operator = next((arg for arg in args if arg in _SHELL_OPERATORS and arg in spec.split()), None)
     if operator is not None:
         raise WaggleError(
             "invalid",
-            f"--agent {spec!r}: no shell runs it, so {operator} would be an argument; nothing was"
-            " started",
-            "Call a shell: --agent \"NAME=sh -c '...'\". Or put quotes around the argument.",
+            f"--agent {spec!r}: the command does not run in a shell, so {operator} would be "
+            "passed as an argument; nothing was started",
+            "Use a shell: --agent \"NAME=sh -c '...'\". Or quote the argument.",
         )
-    changed = list(words)
-    top = repository.work_tree or cwd
-    for place, word in enumerate(words):
-        path = os.path.join(cwd, word)
-        if os.path.isabs(word) or not os.path.isfile(path):
+    anchored_args = list(args)
+    repo_root = repository.work_tree or cwd
+    for index, arg in enumerate(args):
+        path = os.path.join(cwd, arg)
+        if os.path.isabs(arg) or not os.path.isfile(path):
             continue
-        if place == 0 and os.sep not in word:
+        if index == 0 and os.sep not in arg:
             continue  # a program on PATH
-        inside = os.path.relpath(os.path.realpath(path), os.path.realpath(top))
-        status, _ = commits.main_git(repository).call(
-            "cat-file", "-e", f"{base}:{inside}", ok=(0, 1, 128)
+        repo_path = os.path.relpath(os.path.realpath(path), os.path.realpath(repo_root))
+        status, _ = commits.open_common_git(repository).run_with_status(
+            "cat-file", "-e", f"{base}:{repo_path}", ok_statuses=(0, 1, 128)
         )
         if status:
-            changed[place] = path
-        elif inside != os.path.normpath(word):
-            changed[place] = inside if os.sep in inside else os.path.join(".", inside)
-    before = spec.strip().removesuffix(line)
-    return spec if changed == words else f"{before}{shlex.join(changed)}"
+            anchored_args[index] = path
+        elif repo_path != os.path.normpath(arg):
+            anchored_args[index] = (
+                repo_path if os.sep in repo_path else os.path.join(".", repo_path)
+            )
+    prefix = spec.strip().removesuffix(line)
+    return spec if anchored_args == args else f"{prefix}{shlex.join(anchored_args)}"

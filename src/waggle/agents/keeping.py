@@ -1,8 +1,9 @@
-"""Keeping what an agent does: checkpoints while it works, and always one more look at its end.
+"""Checkpoints of an agent's work: periodic ones while it runs, and a final one when it exits.
 
-A look can fail for reasons that pass: a build deletes files while git reads them, a disk is full
-for a moment, another git holds a lock. Such a look is skipped and the next one made afresh. Only
-the last one has to succeed; until it did, nobody may remove the agent's folder.
+A checkpoint can fail for transient reasons: a build deletes files while git reads them, the disk is
+briefly full, or another git process holds a lock. A failed checkpoint is skipped and the next one
+rescans everything. Only the final one must succeed, and until it has, the agent's directory must
+not be removed.
 """
 
 from __future__ import annotations
@@ -12,34 +13,36 @@ import contextlib
 import os
 from collections.abc import Callable
 
-from waggle.agents.branches import return_to_work
+from waggle.agents.branches import restore_newest_side_commit
 from waggle.base.errors import EnvironmentError, WaggleError  # noqa: A004
-from waggle.box.starting import Box
-from waggle.git.private import drop_private
+from waggle.box.starting import Sandbox
+from waggle.git.private import delete_private_ref
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
-from waggle.state.runs import Checkpoint, checkpoints, ref_of
+from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
 from waggle.worktree import commits, folders, reading
 from waggle.worktree.folders import Worktree
 
-LAST_LOOKS = 6
-"""How often the last look is tried; the pauses between double, to some 6 s in all."""
-PAUSE_S = 0.2
+FINAL_SAVE_ATTEMPTS = 6
+"""How often the final checkpoint is tried. The delays double and add up to about 6 s."""
+RETRY_DELAY_S = 0.2
 
 
 class NotSavedError(EnvironmentError):
-    """An agent's last state could not be saved; its folder is still there."""
+    """An agent's final state could not be saved. Its directory still exists."""
 
-    def __init__(self, folder: str, cause: WaggleError) -> None:
+    def __init__(self, directory: str, cause: WaggleError) -> None:
         super().__init__(
             "environment",
-            f"not all of its work could be saved ({cause.message}); it is still in {folder}",
-            "Mend that, then `waggle race --resume` saves it; nothing is removed before.",
+            f"some of the agent's work could not be saved ({cause.message}); it is still in "
+            f"{directory}",
+            "Fix the problem, then run `waggle race --resume` to save the work. Nothing is "
+            "removed until then.",
         )
 
 
 class Checkpointer:
-    """Takes the checkpoints of one run; each replaces the one before."""
+    """Takes the checkpoints of one run. Each replaces the previous one."""
 
     def __init__(
         self,
@@ -48,88 +51,103 @@ class Checkpointer:
         base: str,
         run: str,
         by: Agent,
-        said: Callable[[int, int], None],
-        box: Box,
+        on_checkpoint: Callable[[int, int], None],
+        sandbox: Sandbox,
     ) -> None:
         self._space = space
         self._task = task
         self._base = base
         self._run = run
         self._by = by
-        self._said = said
-        """Is told the number and size of each new checkpoint."""
-        self._box = box
+        self._on_checkpoint = on_checkpoint
+        """Called with the number and size of each new checkpoint."""
+        self._sandbox = sandbox
         writer = f"{space.replica}/{by.name}"
-        saved = {one.run: one for one in checkpoints(space.fresh(), task) if one.writer == writer}
+        saved = {
+            checkpoint.run: checkpoint
+            for checkpoint in list_latest_checkpoints(space.refresh_view(), task)
+            if checkpoint.writer == writer
+        }
         last = saved.get(run)
-        self.n = last.n if last else 0
+        self.count = last.n if last else 0
         self.commit = last.commit if last else None
         self.size = last.size if last else 0
         self._tree: str | None = None
 
-    async def watch(self, tree: Worktree, ended: asyncio.Event, every_s: float) -> None:
-        """Save whenever the folder has changed, until the agent has ended, and once after that.
+    async def save_periodically(
+        self, tree: Worktree, exited: asyncio.Event, interval_s: float
+    ) -> None:
+        """Save a checkpoint whenever the directory has changed, and a final one after `exited`.
 
-        Raises NotSavedError where even the last look failed.
+        Raises NotSavedError if the final checkpoint fails.
         """
-        while not ended.is_set():
-            with contextlib.suppress(TimeoutError):  # then it is time to look
-                await asyncio.wait_for(ended.wait(), every_s)
-            if not ended.is_set():
-                await self._look(tree)
-        await self.last(tree)
+        while not exited.is_set():
+            with contextlib.suppress(TimeoutError):  # time for the next checkpoint
+                await asyncio.wait_for(exited.wait(), interval_s)
+            if not exited.is_set():
+                await self._try_save(tree)
+        await self.save_final(tree)
 
-    async def last(self, tree: Worktree) -> None:
-        """Save what is there now that nobody works on it; raise NotSavedError.
+    async def save_final(self, tree: Worktree) -> None:
+        """Save the final checkpoint after the agent has exited, or raise NotSavedError.
 
-        Raises `environment` where the agent removed its own folder: the last checkpoint stands.
+        Raises `environment` if the agent removed its own directory. The previous checkpoint
+        remains.
         """
         if not await asyncio.to_thread(os.path.isdir, tree.tree):
             raise WaggleError(
-                "environment", "it removed its own folder", "What was saved before is kept."
+                "environment",
+                "the agent removed its own directory",
+                "Its earlier checkpoints are kept.",
             )
-        # An earlier look may have come while a clone was made, which then counts as a folder.
-        await asyncio.to_thread(folders.look_afresh, tree)
-        with contextlib.suppress(WaggleError):  # the looks find the same trouble, and repeat
+        # An earlier scan may have seen a clone in progress and recorded it as a plain directory.
+        await asyncio.to_thread(folders.reset_index, tree)
+        with contextlib.suppress(WaggleError):  # the saves below hit the same error and retry
             repository = self._space.repository
-            await asyncio.to_thread(return_to_work, repository, self._box, tree)
-        pause_s = PAUSE_S
-        for _ in range(LAST_LOOKS - 1):
-            if await self._look(tree) is None:
+            await asyncio.to_thread(restore_newest_side_commit, repository, self._sandbox, tree)
+        delay_s = RETRY_DELAY_S
+        for _ in range(FINAL_SAVE_ATTEMPTS - 1):
+            if await self._try_save(tree) is None:
                 return
-            await asyncio.sleep(pause_s)
-            pause_s *= 2
-        error = await self._look(tree)
+            await asyncio.sleep(delay_s)
+            delay_s *= 2
+        error = await self._try_save(tree)
         if error is not None:
             raise NotSavedError(tree.tree, error) from error
 
-    async def _look(self, tree: Worktree) -> WaggleError | None:
-        """Save if anything changed; give why that failed, and make the next look afresh."""
+    async def _try_save(self, tree: Worktree) -> WaggleError | None:
+        """Save any changes. On failure, return the error and make the next attempt rescan."""
         try:
-            await self._save(tree)
+            await self._save_if_changed(tree)
         except WaggleError as error:
-            folders.look_afresh(tree)
+            folders.reset_index(tree)
             return error
         return None
 
-    async def _save(self, tree: Worktree) -> None:
+    async def _save_if_changed(self, tree: Worktree) -> None:
         repository = self._space.repository
-        now = await asyncio.to_thread(reading.capture, repository, tree)
+        current_tree = await asyncio.to_thread(reading.capture_tree, repository, tree)
         if self._tree is None:
-            before = self.commit or self._base
-            self._tree = await asyncio.to_thread(commits.tree_of, repository, before)
-        if now == self._tree:
+            previous_commit = self.commit or self._base
+            self._tree = await asyncio.to_thread(commits.get_tree_id, repository, previous_commit)
+        if current_tree == self._tree:
             return
-        text = f"checkpoint {self.n + 1} of {self._run}"
-        commit = await asyncio.to_thread(commits.commit_tree, repository, now, self._base, text)
-        size = await asyncio.to_thread(commits.size_of_change, repository, self._base, commit)
-        self._space.objects.refs.point(ref_of(self._space.name, self._task, self._run), commit)
-        n = self.n + 1
-        body = Checkpoint(task=self._task, run=self._run, commit=commit, n=n, size=size)
+        message = f"checkpoint {self.count + 1} of {self._run}"
+        commit = await asyncio.to_thread(
+            commits.commit_tree, repository, current_tree, self._base, message
+        )
+        size = await asyncio.to_thread(commits.measure_change_size, repository, self._base, commit)
+        self._space.objects.refs.set_ref(
+            get_checkpoint_ref(self._space.name, self._task, self._run), commit
+        )
+        number = self.count + 1
+        body = Checkpoint(task=self._task, run=self._run, commit=commit, n=number, size=size)
         self._space.append(Draft(body=body), self._by)
-        self._tree, self.commit, self.n, self.size = now, commit, n, size
-        self._said(n, size)
+        self._tree, self.commit, self.count, self.size = current_tree, commit, number, size
+        self._on_checkpoint(number, size)
 
-    def let_go(self) -> None:
-        """Drop the last checkpoint: a candidate's frame holds the content now."""
-        drop_private(self._space.objects.refs, ref_of(self._space.name, self._task, self._run))
+    def drop_checkpoint(self) -> None:
+        """Drop the last checkpoint, once a candidate's log segment holds its content."""
+        delete_private_ref(
+            self._space.objects.refs, get_checkpoint_ref(self._space.name, self._task, self._run)
+        )

@@ -1,4 +1,4 @@
-"""A race as it went: of what was kept of it (`noting`), a lane for each agent. Pure."""
+"""A race's timeline, with one lane per agent, built from the events in `event_log`. Pure."""
 
 from __future__ import annotations
 
@@ -8,261 +8,266 @@ from typing import Literal
 
 import msgspec
 
-from waggle.agents.noting import NotedEvent
-from waggle.base.shape import Shape
-from waggle.state.runs import Ended
+from waggle.agents.noting import LoggedEvent
+from waggle.base.shape import Model
+from waggle.state.runs import EndStatus
 
 Phase = Literal["waits", "set-up", "works", "tested", "done"]
-"""What an agent's lane shows: it waits for its turn; for what all stand on to be ready; its agent
-works; its result is tested; nothing is left to do."""
-WORDS_MAX = 8
-"""So many of its last lines a lane has."""
+"""The state of a lane: queued, waiting for shared setup, agent running, being tested, or done."""
+RECENT_LINES_MAX = 8
+"""The number of recent output lines that a lane keeps."""
 
 
-class LanePhase(Shape, frozen=True):
-    """A part of a lane's time."""
+class LanePhase(Model, frozen=True):
+    """A time span that a lane spent in one phase."""
 
     phase: Phase
     begin_ms: int
     end_ms: int | None
-    """None where it goes on."""
+    """None if the phase is still in progress."""
 
 
-class SavedWork(Shape, frozen=True):
+class SavedWork(Model, frozen=True):
     """A checkpoint."""
 
     at_ms: int
     size: int
-    """Bytes that are new against the base."""
+    """The number of bytes that are new compared with the base."""
 
 
-class ClaimedTests(Shape, frozen=True):
-    """How many tests pass by an agent's own account."""
+class ClaimedTests(Model, frozen=True):
+    """A test count as the agent reported it."""
 
     at_ms: int
     passing: int
     of: int
 
 
-class Lane(Shape, frozen=True, kw_only=True):
-    """One agent's way through a race."""
+class Lane(Model, frozen=True, kw_only=True):
+    """One agent's timeline in a race."""
 
     slot: int
     agent: str
     phases: tuple[LanePhase, ...] = ()
-    status: Ended | None = None
-    """How its agent ended, once it has."""
+    status: EndStatus | None = None
+    """How the agent's run ended, or None if it has not."""
     saved: tuple[SavedWork, ...] = ()
     claims: tuple[ClaimedTests, ...] = ()
     words: tuple[str, ...] = ()
-    """Its last lines, the newest last."""
+    """The most recent output lines, oldest first."""
     passed: int | None = None
-    """How many tests its result passes, once they ran."""
+    """The number of tests that the candidate passed, once they have run."""
     tests: int | None = None
     is_good: bool | None = None
-    """Whether its result passes all; runners that name no single tests tell no more."""
+    """Whether the candidate passed. Runners that report no individual tests provide only this."""
 
     @property
     def phase(self) -> Phase:
-        """Where it is now."""
+        """The current phase."""
         return self.phases[-1].phase if self.phases else "waits"
 
     @property
-    def worked(self) -> tuple[LanePhase, ...]:
-        """When its agent worked: more than once where that was resumed."""
-        return tuple(one for one in self.phases if one.phase == "works")
+    def work_phases(self) -> tuple[LanePhase, ...]:
+        """The phases in which the agent ran. A resumed agent has more than one."""
+        return tuple(phase for phase in self.phases if phase.phase == "works")
 
 
-class RaceCourse(Shape, frozen=True, kw_only=True):
-    """A race from its first moment on."""
+class RaceTimeline(Model, frozen=True, kw_only=True):
+    """The timeline of a whole race."""
 
     begin_ms: int
     end_ms: int
-    """Now, while it runs; else when the last thing happened."""
+    """The current time while the race runs; afterwards, the time of its last event."""
     lanes: tuple[Lane, ...]
     base: int | None = None
-    """How many tests passed before anybody changed something."""
+    """The number of tests that passed on the base."""
     tests: int | None = None
-    """How many there are; None where no agent spoke of them."""
+    """The total number of tests, or None if no agent reported a count."""
 
 
-def course(
-    events: Iterable[NotedEvent], now_ms: int | None, on_base: tuple[int, int] | None = None
-) -> RaceCourse | None:
-    """How a race went; `now_ms` while it runs, None where nobody works on it. None: of no events.
+def build_timeline(
+    events: Iterable[LoggedEvent],
+    now_ms: int | None,
+    baseline_counts: tuple[int, int] | None = None,
+) -> RaceTimeline | None:
+    """Return the timeline for `events`, or None if there are none.
 
-    `on_base` tells how many tests passed on the base, and of how many; without it, agents do. What
-    was killed has no end of its own: it ends with the last thing that was heard.
+    `now_ms` is the current time while the race runs, and None otherwise. `baseline_counts` is the
+    (passed, total) test count on the base; without it, the count is inferred from the agents'
+    reports. A killed run has no end event, so it ends with the last recorded event.
     """
-    heard = sorted(events, key=lambda one: one.at_ms)
-    if not heard:
+    sorted_events = sorted(events, key=lambda item: item.at_ms)
+    if not sorted_events:
         return None
-    tracks = _tracks(heard)
-    end_ms = max(now_ms or 0, heard[-1].at_ms)
-    lanes = [tracks[slot].lane(None if now_ms else end_ms) for slot in sorted(tracks)]
-    claimed = [one.claims for one in lanes if one.claims]
-    if claimed and on_base is None:
-        tests = median_low(one[-1].of for one in claimed)
-        on_base = min(claim.passing for one in claimed for claim in one[:1]), tests
-    if on_base is not None:
-        lanes = [_of_all(one, on_base[1]) for one in lanes]
-    is_told = on_base is not None and any(one.claims for one in lanes)
-    return RaceCourse(
-        begin_ms=heard[0].at_ms,
+    builders = _build_lanes(sorted_events)
+    end_ms = max(now_ms or 0, sorted_events[-1].at_ms)
+    lanes = [builders[slot].build_lane(None if now_ms else end_ms) for slot in sorted(builders)]
+    claims_by_lane = [item.claims for item in lanes if item.claims]
+    if claims_by_lane and baseline_counts is None:
+        tests = median_low(item[-1].of for item in claims_by_lane)
+        baseline_counts = min(claim.passing for item in claims_by_lane for claim in item[:1]), tests
+    if baseline_counts is not None:
+        lanes = [_drop_partial_test_counts(item, baseline_counts[1]) for item in lanes]
+    has_counts = baseline_counts is not None and any(item.claims for item in lanes)
+    return RaceTimeline(
+        begin_ms=sorted_events[0].at_ms,
         end_ms=end_ms,
         lanes=tuple(lanes),
-        base=on_base[0] if on_base and is_told else None,
-        tests=on_base[1] if on_base and is_told else None,
+        base=baseline_counts[0] if baseline_counts and has_counts else None,
+        tests=baseline_counts[1] if baseline_counts and has_counts else None,
     )
 
 
-def _of_all(lane: Lane, tests: int) -> Lane:
-    """A lane without what its agent said of a part of the tests, or of tests that are not there."""
-    told = (one for one in lane.claims if abs(one.of - tests) * 5 <= tests)
-    return msgspec.structs.replace(lane, claims=tuple(told))
+def _drop_partial_test_counts(lane: Lane, tests: int) -> Lane:
+    """Return `lane` without the reported counts whose total is far from `tests`."""
+    claims = (claim for claim in lane.claims if abs(claim.of - tests) * 5 <= tests)
+    return msgspec.structs.replace(lane, claims=tuple(claims))
 
 
-def _tracks(heard: Iterable[NotedEvent]) -> dict[int, _LaneReader]:
-    """The agents' lanes by slot, of events in their order."""
-    tracks: dict[int, _LaneReader] = {}
-    before_ms = 0
-    for event in heard:
+def _build_lanes(events: Iterable[LoggedEvent]) -> dict[int, _LaneBuilder]:
+    """Return a lane builder for each slot, given `events` in chronological order."""
+    builders: dict[int, _LaneBuilder] = {}
+    previous_ms = 0
+    for event in events:
         if event.slot is not None:
-            track = tracks.setdefault(event.slot, _LaneReader(event.slot, event.agent or ""))
-            if event.event == "planned":  # again: whoever had planned it was stopped or killed
-                track.end(before_ms)
-            track.take(event)
-        elif event.event in _COMMON:
-            for track in tracks.values():
-                track.all_do(event)
-        if event.event == "started":  # whoever has no place yet waits for one now
-            for track in tracks.values():
-                if track.phase == "set-up":
-                    track.enter("waits", event.at_ms)
+            builder = builders.setdefault(event.slot, _LaneBuilder(event.slot, event.agent or ""))
+            if (
+                event.event == "planned"
+            ):  # if planned again, the previous race was stopped or killed
+                builder.end_phase(previous_ms)
+            builder.record_event(event)
+        elif event.event in _SHARED_SETUP_EVENTS:
+            for builder in builders.values():
+                builder.record_shared_setup(event)
+        if event.event == "started":  # setup is over, so the other agents now wait for a free slot
+            for builder in builders.values():
+                if builder.phase == "set-up":
+                    builder.enter_phase("waits", event.at_ms)
         if event.event != "planned":
-            before_ms = event.at_ms
-    return tracks
+            previous_ms = event.at_ms
+    return builders
 
 
-_COMMON = frozenset({"set_up", "rehearsal"})
-"""What all agents wait for."""
+_SHARED_SETUP_EVENTS = frozenset({"set_up", "rehearsal"})
+"""Events for the setup that all agents wait for."""
 
 
-class _LaneReader:
-    """A lane while it is read."""
+class _LaneBuilder:
+    """Builds a lane from events."""
 
     def __init__(self, slot: int, agent: str) -> None:
-        self.said = Lane(slot=slot, agent=agent)
+        self.lane = Lane(slot=slot, agent=agent)
         self.phases: list[LanePhase] = []
         self.saved: list[SavedWork] = []
         self.claims: list[ClaimedTests] = []
-        self.words: list[str] = []
+        self.lines: list[str] = []
 
     @property
     def phase(self) -> Phase | None:
         return self.phases[-1].phase if self.phases else None
 
-    def enter(self, phase: Phase, at_ms: int) -> None:
-        """End the phase that was, and begin another."""
+    def enter_phase(self, phase: Phase, at_ms: int) -> None:
+        """End the current phase and begin `phase`."""
         if self.phase == phase and self.phases[-1].end_ms is None:
             return
-        self.end(at_ms)
+        self.end_phase(at_ms)
         self.phases.append(LanePhase(phase, at_ms, None))
 
-    def end(self, at_ms: int) -> None:
-        """End the phase that was, if it has no end yet."""
+    def end_phase(self, at_ms: int) -> None:
+        """End the current phase if it is still open."""
         if self.phases and self.phases[-1].end_ms is None:
             last = self.phases.pop()
             self.phases.append(LanePhase(last.phase, last.begin_ms, max(last.begin_ms, at_ms)))
 
-    def all_do(self, event: NotedEvent) -> None:
-        """Take in what concerns all agents."""
+    def record_shared_setup(self, event: LoggedEvent) -> None:
+        """Apply a setup event that concerns all agents."""
         if self.phase == "waits":
-            self.enter("set-up", event.at_ms)
+            self.enter_phase("set-up", event.at_ms)
 
-    def take(self, event: NotedEvent) -> None:
-        """Take in what happened to this agent."""
+    def record_event(self, event: LoggedEvent) -> None:
+        """Apply an event that concerns this agent."""
         at_ms = event.at_ms
         match event.event:
             case "planned":
                 has_ended = event.status not in {None, "paused"}
-                self.enter("done" if has_ended else "waits", at_ms)
+                self.enter_phase("done" if has_ended else "waits", at_ms)
             case "started":
-                self.said = msgspec.structs.replace(self.said, status=None)
-                self.enter("works", at_ms)
+                self.lane = msgspec.structs.replace(self.lane, status=None)
+                self.enter_phase("works", at_ms)
             case "doing" if event.message:
-                self._hear(event, event.message)
+                self._record_activity(event, event.message)
             case "checkpoint":
                 self.saved.append(SavedWork(at_ms, event.size or 0))
             case "ended":
-                self.said = msgspec.structs.replace(self.said, status=event.status)
-                self.enter("done", at_ms)
+                self.lane = msgspec.structs.replace(self.lane, status=event.status)
+                self.enter_phase("done", at_ms)
             case "checking":
-                self.said = msgspec.structs.replace(
-                    self.said, passed=None, tests=None, is_good=None
+                self.lane = msgspec.structs.replace(
+                    self.lane, passed=None, tests=None, is_good=None
                 )
-                self.enter("tested", at_ms)
+                self.enter_phase("tested", at_ms)
             case "check":
-                self._judge(event)
-                self.enter("done", at_ms)
+                self._record_test_result(event)
+                self.enter_phase("done", at_ms)
 
-    def _hear(self, event: NotedEvent, words: str) -> None:
-        self.words = [*self.words, words][-WORDS_MAX:]
+    def _record_activity(self, event: LoggedEvent, line: str) -> None:
+        self.lines = [*self.lines, line][-RECENT_LINES_MAX:]
         if event.tests is not None:
             claim = ClaimedTests(event.at_ms, event.tests - (event.fails or 0), event.tests)
             last = self.claims[-1] if self.claims else None
             if last is None or (last.passing, last.of) != (claim.passing, claim.of):
                 self.claims.append(claim)
 
-    def _judge(self, event: NotedEvent) -> None:
-        """Add what one command said of the result to what others did."""
-        tests, passed = self.said.tests, self.said.passed
+    def _record_test_result(self, event: LoggedEvent) -> None:
+        """Add the result of one test command to the lane's totals."""
+        tests, passed = self.lane.tests, self.lane.passed
         if event.tests is not None:
             tests = (tests or 0) + event.tests
             passed = (passed or 0) + event.tests - (event.fails or 0)
-        is_good = self.said.is_good is not False and event.exit == 0
-        self.said = msgspec.structs.replace(self.said, tests=tests, passed=passed, is_good=is_good)
+        is_good = self.lane.is_good is not False and event.exit == 0
+        self.lane = msgspec.structs.replace(self.lane, tests=tests, passed=passed, is_good=is_good)
 
-    def lane(self, end_ms: int | None) -> Lane:
-        """The whole; `end_ms` is when all came to its end, None while it runs."""
+    def build_lane(self, end_ms: int | None) -> Lane:
+        """Return the lane. `end_ms` is when the race ended, or None while it runs."""
         if end_ms is not None and self.phase != "done":
-            self.end(end_ms)
+            self.end_phase(end_ms)
         return msgspec.structs.replace(
-            self.said,
+            self.lane,
             phases=tuple(self.phases),
             saved=tuple(self.saved),
             claims=tuple(self.claims),
-            words=tuple(self.words),
+            words=tuple(self.lines),
         )
 
 
-def expected(
-    lanes: Sequence[Lane], begin_ms: int, now_ms: int, places: int
+def estimate_schedule(
+    lanes: Sequence[Lane], begin_ms: int, now_ms: int, jobs: int
 ) -> dict[int, tuple[int, int]]:
-    """When those who work are likely to end, and the others to begin and end, by slot.
+    """Estimate the start and end time of each running or waiting agent, by slot.
 
-    As long as the agents of this race took until now; nothing while none has ended.
+    The estimate uses the median duration of this race's finished agents, so it is empty until one
+    has finished.
     """
-    took = sorted(
-        sum((one.end_ms or now_ms) - one.begin_ms for one in lane.worked)
+    durations = sorted(
+        sum((phase.end_ms or now_ms) - phase.begin_ms for phase in lane.work_phases)
         for lane in lanes
-        if lane.status is not None and lane.worked
+        if lane.status is not None and lane.work_phases
     )
-    if not took:
+    if not durations:
         return {}
-    usual = took[len(took) // 2]
-    found: dict[int, tuple[int, int]] = {}
-    free = [now_ms] * places
+    median_ms = durations[len(durations) // 2]
+    estimates: dict[int, tuple[int, int]] = {}
+    free_at_ms = [now_ms] * jobs
     for lane in lanes:
         if lane.phase == "works":
-            end = max(now_ms, lane.phases[-1].begin_ms + usual)
-            free.remove(min(free))
-            free.append(end)
-            found[lane.slot] = now_ms, end
+            end = max(now_ms, lane.phases[-1].begin_ms + median_ms)
+            free_at_ms.remove(min(free_at_ms))
+            free_at_ms.append(end)
+            estimates[lane.slot] = now_ms, end
     for lane in lanes:
         if lane.phase in {"waits", "set-up"}:
-            at = min(free)
-            free.remove(at)
-            free.append(at + usual)
-            found[lane.slot] = at, at + usual
-    return {slot: (a - begin_ms, b - begin_ms) for slot, (a, b) in found.items()}
+            start_ms = min(free_at_ms)
+            free_at_ms.remove(start_ms)
+            free_at_ms.append(start_ms + median_ms)
+            estimates[lane.slot] = start_ms, start_ms + median_ms
+    return {slot: (a - begin_ms, b - begin_ms) for slot, (a, b) in estimates.items()}

@@ -8,25 +8,25 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.agents import clients
-from waggle.agents.logins import Logins, at_home
-from waggle.agents.reports import REPORT
+from waggle.agents.logins import LoginManager, drop_location_overrides
+from waggle.agents.reports import REPORT_FILE
 from waggle.box.starting import ProgramStart
 from waggle.exam.exam import TestEnvironment
-from waggle.exam.typed import leave_in
+from waggle.exam.typed import strip_leading_cd
 from waggle.log.entry import Agent
 from waggle.state.runs import Run
 from waggle.state.tasks import Task
 from waggle.worktree.folders import Worktree
 
-PORTS = 10
-"""Each agent has this many ports for servers of its own."""
+PORTS_PER_AGENT = 10
+"""The number of ports that each agent gets for its own servers."""
 PROMPT_CHARS_MAX = 30_000
-"""A longer prompt does not go into the environment, which has no room for it."""
+"""A longer prompt is left out of the environment, whose size is limited."""
 
 
-def build_start(  # noqa: PLR0913 - each is one fact about the start
+def build_start(  # noqa: PLR0913 - the arguments are independent
     test_env: TestEnvironment,
-    logins: Logins,
+    logins: LoginManager,
     tree: Worktree,
     command: clients.AgentCommand,
     task: Task,
@@ -34,39 +34,41 @@ def build_start(  # noqa: PLR0913 - each is one fact about the start
     prompt: str,
     session: str | None,
     variables: Mapping[str, str],
-    door: str,
+    broker: str,
 ) -> tuple[ProgramStart, bytes]:
     """Return how to start `command` on `task` in `tree`, and its standard input."""
-    environ, top = test_env.environ, test_env.repository.work_tree
-    if test_env.box.fenced:  # else it has the user's own home directory
-        logins.join(command.client, tree.home)
-        environ = {**at_home(environ), **logins.variables(command.client)}
-    folder, tests = task.body.folder or "", task.body.tests
-    if not os.path.isdir(os.path.join(tree.tree, folder)):
-        folder = ""  # the user was in a directory that git does not track
-    launch = clients.launch(
-        replace(command, argv=from_folder(command.argv, tree.tree, folder)),
+    environ, repo_root = test_env.environ, test_env.repository.work_tree
+    if test_env.box.is_confined:  # otherwise it uses the user's real home directory
+        logins.attach_home(command.client, tree.home)
+        environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
+    directory, tests = task.body.folder or "", task.body.tests
+    if not os.path.isdir(os.path.join(tree.tree, directory)):
+        directory = ""  # the user was in a directory that git does not track
+    launch = clients.build_launch(
+        replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
         prompt,
-        boxed=test_env.box.kind == "box",
-        tests=tuple(dict.fromkeys([*tests, *(leave_in(folder, test) for test in tests)])),
+        sandboxed=test_env.box.kind == "box",
+        tests=tuple(
+            dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)])
+        ),
         session=session,
     )
-    start = test_env.box.enter(
+    start = test_env.box.wrap_command(
         tree,
         launch.argv,
         {**environ, **launch.env, **variables},
         network=True,
-        door=door,
-        shown=named_files(launch.argv, top) if top else (),
-        keys=clients.keys(command),
-        folder=folder,
+        broker_socket=broker,
+        exposed_paths=find_paths_in_argv(launch.argv, repo_root) if repo_root else (),
+        is_key_allowed=clients.build_api_key_filter(command),
+        directory=directory,
     )
     return start, launch.stdin
 
 
 def build_variables(space: str, run: Run, by: Agent, prompt: str, home: str) -> dict[str, str]:
     """Return the environment variables that tell an agent about its `run`."""
-    ports = own_ports(run.task, run.slot)
+    ports = allocate_ports(run.task, run.slot)
     values = {
         "PORT": str(ports[0]),
         "WAGGLE_PORTS": f"{ports[0]}-{ports[-1]}",
@@ -78,36 +80,36 @@ def build_variables(space: str, run: Run, by: Agent, prompt: str, home: str) -> 
         "WAGGLE_MODEL": by.model,
         "WAGGLE_VENDOR": by.vendor,
         "WAGGLE_SESSION": by.session,
-        "WAGGLE_REPORT": os.path.join(home, REPORT),
+        "WAGGLE_REPORT": os.path.join(home, REPORT_FILE),
     }
     return {name: value for name, value in values.items() if value is not None}
 
 
-def own_ports(task: str, slot: int) -> range:
-    """Ports for the servers that a run starts: agents share this machine's network.
+def allocate_ports(task: str, slot: int) -> range:
+    """Return the ports for a run's servers. Agents share this machine's network.
 
-    Below those that systems hand out by themselves, and apart for all runs of a race.
+    The range is below the ephemeral ports and differs for every run of a race.
     """
-    first = 20_000 + (int(task[:8], 16) + slot) % 1_000 * PORTS
-    return range(first, first + PORTS)
+    first = 20_000 + (int(task[:8], 16) + slot) % 1_000 * PORTS_PER_AGENT
+    return range(first, first + PORTS_PER_AGENT)
 
 
-def from_folder(argv: tuple[str, ...], top: str, folder: str) -> tuple[str, ...]:
-    """A command line whose files are named from the top, as it is called in a folder."""
-    if not folder:
+def relativize_argv(argv: tuple[str, ...], repo_root: str, directory: str) -> tuple[str, ...]:
+    """Make the file arguments in `argv` relative to `directory` instead of `repo_root`."""
+    if not directory:
         return argv
     return tuple(
-        os.path.relpath(word, folder)
-        if (place or os.sep in word)
-        and not os.path.isabs(word)
-        and os.path.isfile(os.path.join(top, word))
-        else word
-        for place, word in enumerate(argv)
+        os.path.relpath(arg, directory)
+        if (index or os.sep in arg)
+        and not os.path.isabs(arg)
+        and os.path.isfile(os.path.join(repo_root, arg))
+        else arg
+        for index, arg in enumerate(argv)
     )
 
 
-def named_files(argv: Sequence[str], top: str) -> list[str]:
-    """Files and folders that a command line names: an agent is to find itself."""
-    words = [word.partition("=")[2] if word.startswith("-") else word for word in argv]
-    paths = [os.path.join(top, word) for word in words if os.sep in word]
+def find_paths_in_argv(argv: Sequence[str], repo_root: str) -> list[str]:
+    """Return the existing paths that `argv` names, which the sandbox must expose to the agent."""
+    values = [arg.partition("=")[2] if arg.startswith("-") else arg for arg in argv]
+    paths = [os.path.join(repo_root, arg) for arg in values if os.sep in arg]
     return [path for path in paths if os.path.exists(path)]

@@ -1,7 +1,8 @@
-"""What an agent left in its folder and its result does not have: that folder stays, with a note.
+"""Work in a run directory that the candidate lacks. Such a directory is marked and kept.
 
-A result has what git would take into a commit. It lacks work in submodules, files that git ignores
-(but for what tools make, see box/ignored.py), and what was put aside in git.
+A candidate contains what git would commit. It lacks work in submodules, ignored files (build
+artifacts do not count as work; see sandbox/ignored_files.py), and work on other branches or in
+stashes.
 """
 
 from __future__ import annotations
@@ -13,58 +14,73 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from waggle.agents import branches
-from waggle.base.files import read_note, write_private
-from waggle.base.words import few
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.words import format_truncated_list
 from waggle.box import ignored
-from waggle.box.starting import Box
+from waggle.box.starting import Sandbox
 from waggle.git.locate import Repository
 from waggle.worktree import reading
-from waggle.worktree.commits import readable
+from waggle.worktree.commits import to_display_path
 from waggle.worktree.folders import Worktree
 
-SHOWN = 5
-"""So many names of each kind are said."""
-_NOTE = "leftover.json"
+NAMES_SHOWN_MAX = 5
+"""The maximum number of names that are listed for each kind of work."""
+_MARKER_FILE = "leftover.json"
 
 
-def look(
+def record_uncaptured_work(
     repository: Repository,
-    box: Box,
+    sandbox: Sandbox,
     tree: Worktree,
-    result: str | None,
-    noted: Sequence[str] = (),
-    elsewhere: Collection[str] = (),
+    candidate_commit: str | None,
+    artifact_lists: Sequence[str] = (),
+    captured_paths: Collection[str] = (),
 ) -> list[str]:
-    """Say what a run's folder holds besides the commit `result`, and note it there for `of`.
+    """Describe the work in `tree` that `candidate_commit` lacks, and save that in a marker file.
 
-    `noted` are the files of `ignored.note` about what the project's tests make; what is `elsewhere`
-    comes with the result all the same.
+    `artifact_lists` are the files that list what the project's tests generate. `captured_paths`
+    reach the candidate by another route.
     """
-    found = []
-    if lacking := reading.lacking(repository, tree):
-        found.append(f"its work in submodules: {few(lacking, SHOWN)}")
-    if files := [one for one in ignored.work(repository, tree, noted) if one not in elsewhere]:
-        found.append(f"files that git ignores: {few(list(map(readable, files)), SHOWN)}")
+    descriptions = []
+    if submodules := reading.find_changed_submodules(repository, tree):
+        descriptions.append(
+            f"work in submodules: {format_truncated_list(submodules, NAMES_SHOWN_MAX)}"
+        )
+    if files := [
+        file
+        for file in ignored.list_ignored_work(repository, tree, artifact_lists)
+        if file not in captured_paths
+    ]:
+        descriptions.append(
+            "files that git ignores: "
+            f"{format_truncated_list(list(map(to_display_path, files)), NAMES_SHOWN_MAX)}"
+        )
     names = [
-        name if place == os.curdir else f"{name} in {readable(place)}"
-        for place, name in branches.lost(repository, box, tree, result)
+        name if repo_dir == os.curdir else f"{name} in {to_display_path(repo_dir)}"
+        for repo_dir, name in branches.find_uncaptured_commits(
+            repository, sandbox, tree, candidate_commit
+        )
     ]
     if names:
-        found.append(f"what it put aside in git: {few(names, SHOWN)}")
-    path = os.path.join(tree.folder, _NOTE)
-    if found:
-        write_private(path, msgspec.json.encode(found).decode())
+        descriptions.append(
+            f"work on other branches or in stashes: {format_truncated_list(names, NAMES_SHOWN_MAX)}"
+        )
+    path = os.path.join(tree.folder, _MARKER_FILE)
+    if descriptions:
+        write_private_file(path, msgspec.json.encode(descriptions).decode())
     else:
-        with contextlib.suppress(FileNotFoundError):  # an earlier look's
+        with contextlib.suppress(FileNotFoundError):  # remove the marker of an earlier check
             os.remove(path)
-    return found
+    return descriptions
 
 
-def note_unsaved(folder: str) -> None:
-    """Note that a run's folder holds what could not be saved, until the next `look`."""
-    write_private(os.path.join(folder, _NOTE), '["what its agent did last"]')
+def mark_unsaved(directory: str) -> None:
+    """Mark a run directory as holding unsaved work, until the next `record_uncaptured_work`."""
+    write_private_file(
+        os.path.join(directory, _MARKER_FILE), '["the last changes that the agent made"]'
+    )
 
 
-def of(folder: str) -> list[str]:
-    """What was noted in a run's folder: nothing where it may go."""
-    return read_note(os.path.join(folder, _NOTE), list[str]) or []
+def read_uncaptured_work(directory: str) -> list[str]:
+    """Return the descriptions in a run directory's marker. If empty, it is safe to remove."""
+    return read_cache_file(os.path.join(directory, _MARKER_FILE), list[str]) or []

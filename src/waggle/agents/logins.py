@@ -1,11 +1,11 @@
-"""What of the user's home folder a client has in a race: its settings, and a login that stays good.
+"""Copying a client's settings and login into a run, and keeping that login valid.
 
-Each run has copies in a home folder of its own. Some logins renew themselves, and the service then
-takes the old one for stolen: whoever still has it is logged out. So a login that one run renewed is
-carried at once to the user's own home folder and to all other runs.
+Each run has copies in its own home directory. Some logins refresh themselves, after which the
+service treats the old token as stolen and logs out any client that uses it. A login that one run
+has refreshed is therefore copied immediately to the user's home directory and to all other runs.
 
-A run's home folder belongs to its agent, which may write there what it likes. So only the tokens of
-a login are carried, into what the user has already. An agent can spoil a login, no more.
+An agent can write anything to its home directory, so only the tokens of a login are copied, into
+the file that the user already has. At worst, an agent can invalidate a login.
 """
 
 from __future__ import annotations
@@ -27,84 +27,86 @@ from msgspec import Struct
 from waggle.worktree import homes
 
 SETTINGS_BYTES_MAX = 16 * 1024 * 1024
-"""All settings of one client together; what is beyond that stays behind."""
-KEYRING_S = 20.0
-"""How long a keyring may take, which perhaps asks its user for a password."""
-LOOK_S = 1.0
-"""How often the homes are compared."""
+"""The size limit for all settings of one client. Files beyond it are not copied."""
+KEYRING_TIMEOUT_S = 20.0
+"""The time limit for a keyring lookup, which may prompt the user for a password."""
+SYNC_INTERVAL_S = 1.0
+"""How often the logins in the home directories are compared."""
 
 
 class Login(Struct, frozen=True, kw_only=True):
-    """A file with a login: where its tokens are, and what tells a newer one."""
+    """A login file: where its tokens are, and how to recognize a newer login."""
 
-    place: str
-    tokens: tuple[str, ...] = ()
-    """Fields that are renewed, as "tokens.access_token"; `*` is each entry that there is."""
-    newer: str = ""
-    """The field that grows with each renewal; none: this login is never renewed."""
+    relative_path: str
+    token_fields: tuple[str, ...] = ()
+    """The fields that a refresh changes, such as "tokens.access_token". `*` is any entry."""
+    freshness_field: str = ""
+    """The field that increases with each refresh. Empty if the login is never refreshed."""
 
 
 class KeyringLogin(Struct, frozen=True, kw_only=True):
-    """A login in the system's keyring, which no box reaches: it comes by a variable."""
+    """A login in the system keyring. Sandboxes cannot reach it, so it is passed in a variable."""
 
     variables: tuple[str, ...]
-    """Those that the client reads its token from: the first is set, unless the user has one."""
-    plain: tuple[str, str]
-    """A file that has the token where there is no keyring, and what a token looks like."""
+    """The client's token variables. The first is set unless the user has set one of them."""
+    plaintext_file: tuple[str, str]
+    """The file that holds the token if there is no keyring, and a pattern that matches a token."""
     commands: tuple[tuple[str, ...], ...]
-    """Each prints a token or fails, in the order in which the client itself looks."""
+    """Commands that print a token or fail, in the order in which the client tries them."""
 
 
 class ClientHome(Struct, frozen=True, kw_only=True):
-    """What one client keeps in a home folder."""
+    """The files that one client keeps in a home directory."""
 
     login: Login | None = None
     keyring: KeyringLogin | None = None
     settings: tuple[str, ...] = ()
-    """Files and folders; not what it remembers of earlier conversations."""
-    talks: tuple[str, ...] = ()
-    """Files and folders of a run in which it remembers these; see conversations.py."""
+    """Settings files and directories, not including conversation history."""
+    session_paths: tuple[str, ...] = ()
+    """The paths in a run directory that hold conversation history; see sessions.py."""
 
 
-def _oauth(place: str) -> Login:
+def _build_oauth_login(relative_path: str) -> Login:
     return Login(
-        place=place, tokens=("access_token", "refresh_token", "id_token"), newer="expiry_date"
+        relative_path=relative_path,
+        token_fields=("access_token", "refresh_token", "id_token"),
+        freshness_field="expiry_date",
     )
 
 
-HOMES: Mapping[str, ClientHome] = {
+CLIENT_HOMES: Mapping[str, ClientHome] = {
     "aider": ClientHome(
         settings=(".aider.conf.yml", ".aider.model.settings.yml", ".aider.model.metadata.json"),
-        talks=("tree/.aider.chat.history.md",),
+        session_paths=("tree/.aider.chat.history.md",),
     ),
     "claude": ClientHome(
         login=Login(
-            place=".claude/.credentials.json",
-            tokens=("claudeAiOauth.accessToken", "claudeAiOauth.refreshToken"),
-            newer="claudeAiOauth.expiresAt",
+            relative_path=".claude/.credentials.json",
+            token_fields=("claudeAiOauth.accessToken", "claudeAiOauth.refreshToken"),
+            freshness_field="claudeAiOauth.expiresAt",
         ),
         settings=(
             ".claude.json", ".claude/settings.json", ".claude/CLAUDE.md", ".claude/agents",
             ".claude/commands", ".claude/skills", ".claude/plugins", ".claude/rules",
         ),
-        talks=("home/.claude/projects",),
+        session_paths=("home/.claude/projects",),
     ),
     "codex": ClientHome(
         login=Login(
-            place=".codex/auth.json",
-            tokens=("tokens.id_token", "tokens.access_token", "tokens.refresh_token"),
-            newer="last_refresh",
+            relative_path=".codex/auth.json",
+            token_fields=("tokens.id_token", "tokens.access_token", "tokens.refresh_token"),
+            freshness_field="last_refresh",
         ),
         settings=(
             ".codex/config.toml", ".codex/AGENTS.md", ".codex/prompts", ".codex/rules",
             ".codex/skills", ".agents/skills",
         ),
-        talks=("home/.codex/sessions",),
+        session_paths=("home/.codex/sessions",),
     ),
     "copilot": ClientHome(
         keyring=KeyringLogin(
             variables=("COPILOT_GITHUB_TOKEN", "GH_TOKEN", "GITHUB_TOKEN"),
-            plain=(".copilot/config.json", r"gh[ou]_\w|github_pat_\w"),
+            plaintext_file=(".copilot/config.json", r"gh[ou]_\w|github_pat_\w"),
             commands=(("secret-tool", "lookup", "service", "copilot-cli"), ("gh", "auth", "token")),
         ),
         settings=(
@@ -112,50 +114,50 @@ HOMES: Mapping[str, ClientHome] = {
             ".copilot/copilot-instructions.md", ".copilot/agents", ".copilot/skills",
             ".agents/skills", ".config/gh/hosts.yml",
         ),
-        talks=("home/.copilot/session-state",),
+        session_paths=("home/.copilot/session-state",),
     ),
     "cursor": ClientHome(
         settings=(
             ".cursor/cli-config.json", ".cursor/mcp.json", ".cursor/skills", ".agents/skills",
             ".config/cursor/auth.json",
         ),
-        talks=("home/.cursor/chats",),
+        session_paths=("home/.cursor/chats",),
     ),
     "gemini": ClientHome(
-        login=_oauth(".gemini/oauth_creds.json"),
+        login=_build_oauth_login(".gemini/oauth_creds.json"),
         settings=(
             ".gemini/settings.json", ".gemini/google_accounts.json", ".gemini/installation_id",
             ".gemini/.env", ".gemini/GEMINI.md", ".gemini/commands", ".gemini/extensions",
             ".gemini/policies", ".gemini/skills", ".agents/skills",
         ),
-        talks=("home/.gemini/tmp",),
+        session_paths=("home/.gemini/tmp",),
     ),
     "opencode": ClientHome(
         login=Login(
-            place=".local/share/opencode/auth.json",
-            tokens=("*.access", "*.refresh"),
-            newer="*.expires",
+            relative_path=".local/share/opencode/auth.json",
+            token_fields=("*.access", "*.refresh"),
+            freshness_field="*.expires",
         ),
         settings=(
             ".config/opencode", ".local/share/opencode/mcp-auth.json", ".agents/skills",
             ".claude/skills",
         ),
-        talks=(
+        session_paths=(
             "home/.local/share/opencode/opencode.db", "home/.local/share/opencode/opencode.db-wal",
         ),
     ),
     "qwen": ClientHome(
-        login=_oauth(".qwen/oauth_creds.json"),
+        login=_build_oauth_login(".qwen/oauth_creds.json"),
         settings=(
             ".qwen/settings.json", ".qwen/.env", ".qwen/QWEN.md", ".qwen/commands", ".qwen/skills",
             ".agents/skills",
         ),
-        talks=("home/.qwen/projects",),
+        session_paths=("home/.qwen/projects",),
     ),
 }  # fmt: skip
 
 
-_MOVED: Mapping[str, tuple[str, str]] = {
+_LOCATION_OVERRIDES: Mapping[str, tuple[str, str]] = {
     ".claude": ("CLAUDE_CONFIG_DIR", ""),
     ".claude.json": ("CLAUDE_CONFIG_DIR", ".claude.json"),
     ".codex": ("CODEX_HOME", ""),
@@ -165,224 +167,249 @@ _MOVED: Mapping[str, tuple[str, str]] = {
     ".config": ("XDG_CONFIG_HOME", ""),
     ".local/share": ("XDG_DATA_HOME", ""),
 }
-"""What lies elsewhere where a variable says so: the variable, and the place in the folder that it
-names. The first that fits counts."""
+"""Paths that an environment variable can relocate.
+
+Each maps to the variable and to the path within the directory that it names. The first match wins.
+"""
 
 
-def at_home(environ: Mapping[str, str]) -> dict[str, str]:
-    """Environment of a client whose settings all lie in its own home folder."""
-    moving = {variable for variable, _ in _MOVED.values()}
-    return {name: value for name, value in environ.items() if name not in moving}
+def drop_location_overrides(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return `environ` without the variables that move a client's settings out of its home."""
+    override_variables = {variable for variable, _ in _LOCATION_OVERRIDES.values()}
+    return {name: value for name, value in environ.items() if name not in override_variables}
 
 
-# --- which login is the newer one --------------------------------------------------------------
+# --- --- Comparing logins --------------------------------------------------------------------------
 
 
-def renewed(login: Login, known: bytes, offered: bytes) -> bytes | None:
-    """The known login with the tokens of the offered one, or None where that is no newer one.
+def merge_refreshed_tokens(login: Login, current: bytes, incoming: bytes) -> bytes | None:
+    """Return the `current` login with the tokens of `incoming`, or None if that is not newer.
 
-    Everything else stays as it is known: an offered file brings no account, address or command.
+    All other fields are unchanged, so `incoming` cannot inject an account, a URL or a command.
     """
-    ours, theirs = _object(known), _object(offered)
-    if ours is None or theirs is None:
+    current_json, incoming_json = _parse_json_object(current), _parse_json_object(incoming)
+    if current_json is None or incoming_json is None:
         return None
     changed = False
-    for entry in ours if login.newer.startswith("*.") else [""]:
-        newer = login.newer.replace("*", entry, 1)
-        before, after = _field(ours, newer), _field(theirs, newer)
-        if not _later(before, after):
+    for entry in current_json if login.freshness_field.startswith("*.") else [""]:
+        freshness_field = login.freshness_field.replace("*", entry, 1)
+        before, after = (
+            _get_field(current_json, freshness_field),
+            _get_field(incoming_json, freshness_field),
+        )
+        if not _is_newer(before, after):
             continue
-        tokens = {path.replace("*", entry, 1) for path in login.tokens}
-        values = {path: _field(theirs, path) for path in tokens if _field(ours, path)}
+        tokens = {path.replace("*", entry, 1) for path in login.token_fields}
+        values = {
+            path: _get_field(incoming_json, path)
+            for path in tokens
+            if _get_field(current_json, path)
+        }
         if all(isinstance(value, str) and value.isascii() and value for value in values.values()):
-            for path, value in {**values, newer: after}.items():
-                _set(ours, path, value)
+            for path, value in {**values, freshness_field: after}.items():
+                _set_field(current_json, path, value)
             changed = True
-    return msgspec.json.format(msgspec.json.encode(ours)) if changed else None
+    return msgspec.json.format(msgspec.json.encode(current_json)) if changed else None
 
 
-def _later(before: object, after: object) -> bool:
+def _is_newer(before: object, after: object) -> bool:
     if isinstance(before, str) and isinstance(after, str):
-        return after > before and len(after) < len(before) + 8  # times as text, as ISO has them
+        return after > before and len(after) < len(before) + 8  # ISO timestamps sort as text
     if isinstance(before, bool) or isinstance(after, bool):
         return False
     return isinstance(before, int | float) and isinstance(after, int | float) and after > before
 
 
-def _object(data: bytes) -> dict[str, Any] | None:
+def _parse_json_object(data: bytes) -> dict[str, Any] | None:
     try:
         return msgspec.json.decode(data, type=dict[str, Any])
-    except msgspec.MsgspecError:  # half written, or no login
+    except msgspec.MsgspecError:  # partly written, or not a login file
         return None
 
 
-def _field(known: dict[str, Any], path: str) -> object:
-    found: Any = known
+def _get_field(document: dict[str, Any], path: str) -> object:
+    value: Any = document
     for name in path.split("."):
-        found = found.get(name) if isinstance(found, dict) else None
-    return found
+        value = value.get(name) if isinstance(value, dict) else None
+    return value
 
 
-def _set(found: dict[str, Any], path: str, value: object) -> None:
+def _set_field(document: dict[str, Any], path: str, value: object) -> None:
     *parents, last = path.split(".")
     for name in parents:
-        found = found[name]
-    found[last] = value
+        document = document[name]
+    document[last] = value
 
 
-# --- the homes of a race -----------------------------------------------------------------------
+# --- --- The home directories of a race ------------------------------------------------------------
 
 
-class Logins:
-    """Keeps a race's clients logged in, and the user too."""
+class LoginManager:
+    """Keeps a race's clients and the user logged in."""
 
     def __init__(self, home: str, environ: Mapping[str, str] | None = None) -> None:
-        """`home` is the user's own home folder; `environ` may say that clients have others."""
+        """Manage the logins in the user's `home`, or wherever `environ` relocates them."""
         self.home = home
         self._environ = environ or {}
-        self._runs: dict[str, Login] = {}
-        self._asked: dict[str | None, str] = {}
+        self._login_by_home: dict[str, Login] = {}
+        self._keyring_tokens: dict[str | None, str] = {}
         self._lock = threading.Lock()
 
-    def join(self, client: str | None, home: str) -> None:
-        """Give a run's home folder what its client needs of the user's, and watch its login."""
-        own = HOMES.get(client or "")
-        if own is None or os.path.realpath(home) == os.path.realpath(self.home):
+    def attach_home(self, client: str | None, home: str) -> None:
+        """Copy the client's settings and login into a run's `home`, and start tracking the login."""
+        client_home = CLIENT_HOMES.get(client or "")
+        if client_home is None or os.path.realpath(home) == os.path.realpath(self.home):
             return
-        for place, path in _files({place: self._path(place) for place in own.settings}):
+        for relative_path, path in _iter_settings_files(
+            {
+                relative_path: self._resolve_user_path(relative_path)
+                for relative_path in client_home.settings
+            }
+        ):
             with open(path, "rb") as file:
-                homes.create(home, place, file.read(), stat.S_IMODE(os.stat(path).st_mode) | 0o600)
-        if own.login is None:
+                homes.create_if_missing(
+                    home, relative_path, file.read(), stat.S_IMODE(os.stat(path).st_mode) | 0o600
+                )
+        if client_home.login is None:
             return
-        known = self._own(own.login)
-        if known is not None:
-            homes.create(home, own.login.place, known, 0o600)
+        login_data = self._read_user_login(client_home.login)
+        if login_data is not None:
+            homes.create_if_missing(home, client_home.login.relative_path, login_data, 0o600)
             with self._lock:
-                self._runs[home] = own.login
+                self._login_by_home[home] = client_home.login
 
-    def variables(self, client: str | None) -> dict[str, str]:
-        """Login of a client whose user has it in the keyring, as it reads it from a variable."""
-        home = HOMES.get(client or "")
-        own = home.keyring if home else None
-        if own is None or any(self._environ.get(name) for name in own.variables):
+    def get_token_env(self, client: str | None) -> dict[str, str]:
+        """Return the variable that passes a client its token from the user's keyring, if needed."""
+        home = CLIENT_HOMES.get(client or "")
+        keyring = home.keyring if home else None
+        if keyring is None or any(self._environ.get(name) for name in keyring.variables):
             return {}
-        if client not in self._asked:
-            self._asked[client] = self._ask(own)
-        return {own.variables[0]: token} if (token := self._asked[client]) else {}
+        if client not in self._keyring_tokens:
+            self._keyring_tokens[client] = self._read_keyring_token(keyring)
+        return {keyring.variables[0]: token} if (token := self._keyring_tokens[client]) else {}
 
-    def _ask(self, login: KeyringLogin) -> str:
-        """Ask for the token as the client itself would; empty where there is none."""
-        place, token = login.plain
-        # Where there is no such file, or none that can be read, the token is elsewhere.
-        with contextlib.suppress(OSError), open(self._path(place), "rb") as file:
-            if re.search(token, file.read().decode(errors="replace")):
+    def _read_keyring_token(self, login: KeyringLogin) -> str:
+        """Look up the token as the client would. Return "" if none is found or needed."""
+        relative_path, token_pattern = login.plaintext_file
+        # If the file is missing or unreadable, the token is elsewhere.
+        with (
+            contextlib.suppress(OSError),
+            open(self._resolve_user_path(relative_path), "rb") as file,
+        ):
+            if re.search(token_pattern, file.read().decode(errors="replace")):
                 return ""
         for command in login.commands:
             program = shutil.which(command[0], path=self._environ.get("PATH"))
             if program is None:
                 continue
-            with contextlib.suppress(subprocess.TimeoutExpired):  # nobody answered the keyring
-                done = subprocess.run(
+            with contextlib.suppress(
+                subprocess.TimeoutExpired
+            ):  # nobody answered the keyring's prompt
+                completed = subprocess.run(
                     (program, *command[1:]), env=self._environ, stdin=subprocess.DEVNULL,
-                    capture_output=True, text=True, check=False, timeout=KEYRING_S,
+                    capture_output=True, text=True, check=False, timeout=KEYRING_TIMEOUT_S,
                 )  # fmt: skip
-                if done.returncode == 0 and done.stdout.strip():
-                    return done.stdout.strip()
+                if completed.returncode == 0 and completed.stdout.strip():
+                    return completed.stdout.strip()
         return ""
 
-    def _path(self, place: str) -> str:
-        """Where the user has what clients usually have at a place in the home folder."""
-        for start, (variable, inside) in _MOVED.items():
-            folder = self._environ.get(variable, "")
-            if os.path.isabs(folder) and f"{place}/".startswith(f"{start}/"):
-                return os.path.normpath(f"{folder}/{inside}/{place.removeprefix(start)}")
-        return os.path.join(self.home, place)
+    def _resolve_user_path(self, relative_path: str) -> str:
+        """Return the real location of a path that is normally relative to the user's home."""
+        for prefix, (variable, subpath) in _LOCATION_OVERRIDES.items():
+            directory = self._environ.get(variable, "")
+            if os.path.isabs(directory) and f"{relative_path}/".startswith(f"{prefix}/"):
+                return os.path.normpath(
+                    f"{directory}/{subpath}/{relative_path.removeprefix(prefix)}"
+                )
+        return os.path.join(self.home, relative_path)
 
-    def _own(self, login: Login) -> bytes | None:
-        """Read the user's own login, where they may have put a link."""
+    def _read_user_login(self, login: Login) -> bytes | None:
+        """Read the user's own login file, which may be a symlink."""
         try:
-            with open(self._path(login.place), "rb") as file:
+            with open(self._resolve_user_path(login.relative_path), "rb") as file:
                 return file.read(homes.FILE_BYTES_MAX)
-        except OSError:  # the client keeps it elsewhere, or the user has none
+        except OSError:  # the client stores it elsewhere, or the user is not logged in
             return None
 
-    def leave(self, home: str) -> None:
-        """Look a last time, and leave a run alone from now on."""
-        self.look()
+    def detach_home(self, home: str) -> None:
+        """Sync the logins once more, and stop tracking a run's `home`."""
+        self.sync_logins()
         with self._lock:
-            self._runs.pop(home, None)
+            self._login_by_home.pop(home, None)
 
-    def look(self) -> int:
-        """Carry logins that were renewed to where the old ones are; give how many were written."""
+    def sync_logins(self) -> int:
+        """Copy refreshed logins over outdated ones, and return the number of files written."""
         with self._lock:
-            return sum(self._compare(login) for login in set(self._runs.values()))
+            return sum(self._sync_login(login) for login in set(self._login_by_home.values()))
 
-    async def watch(self, ended: asyncio.Event) -> None:
-        """Look again and again while a race runs, and once more when it has ended."""
+    async def sync_periodically(self, ended: asyncio.Event) -> None:
+        """Sync the logins periodically while a race runs, and once more when it has ended."""
         while not ended.is_set():
-            await asyncio.to_thread(self.look)
-            with contextlib.suppress(TimeoutError):  # then it is time to look
-                await asyncio.wait_for(ended.wait(), LOOK_S)
-        await asyncio.to_thread(self.look)
+            await asyncio.to_thread(self.sync_logins)
+            with contextlib.suppress(TimeoutError):  # time for the next sync
+                await asyncio.wait_for(ended.wait(), SYNC_INTERVAL_S)
+        await asyncio.to_thread(self.sync_logins)
 
-    def _compare(self, login: Login) -> int:
-        own = self._own(login)
-        if own is None:
+    def _sync_login(self, login: Login) -> int:
+        user_login = self._read_user_login(login)
+        if user_login is None:
             return 0
-        runs = {
-            home: homes.read(home, login.place) for home, of in self._runs.items() if of == login
+        run_logins = {
+            home: homes.read_small_file(home, login.relative_path)
+            for home, tracked in self._login_by_home.items()
+            if tracked == login
         }
-        best = own
-        for offered in runs.values():
-            best = (offered and renewed(login, best, offered)) or best
+        newest = user_login
+        for incoming in run_logins.values():
+            newest = (incoming and merge_refreshed_tokens(login, newest, incoming)) or newest
         written = 0
-        if best != own:
-            _replace(self._path(login.place), best)
+        if newest != user_login:
+            _write_atomically(self._resolve_user_path(login.relative_path), newest)
             written += 1
-        for home, known in runs.items():
-            news = known and renewed(login, known, best)
-            if news:
-                with contextlib.suppress(OSError):  # its agent took it away just now
-                    homes.overwrite(home, login.place, news)
+        for home, current in run_logins.items():
+            updated = current and merge_refreshed_tokens(login, current, newest)
+            if updated:
+                with contextlib.suppress(OSError):  # the agent has just removed it
+                    homes.overwrite_in_place(home, login.relative_path, updated)
                     written += 1
         return written
 
 
-def _replace(path: str, data: bytes) -> None:
-    """Write the user's own login: whole or not at all."""
+def _write_atomically(path: str, data: bytes) -> None:
+    """Replace the user's login file atomically."""
     path = os.path.realpath(path)
-    new = f"{path}.{os.getpid()}.new"
-    file = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)
+    temp_path = f"{path}.{os.getpid()}.new"
+    fd = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)
     try:
-        os.write(file, data)
-        os.fsync(file)
+        os.write(fd, data)
+        os.fsync(fd)
     finally:
-        os.close(file)
-    os.replace(new, path)
+        os.close(fd)
+    os.replace(temp_path, path)
 
 
-def _files(places: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Files at these places (place to path), each alone, up to SETTINGS_BYTES_MAX."""
-    room = SETTINGS_BYTES_MAX
-    for place, top in places.items():
-        found = [top] if os.path.isfile(top) else _below(top)
-        for path in found:
-            room -= os.path.getsize(path)
-            if room < 0:
+def _iter_settings_files(roots: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield (home-relative path, real path) for the files in `roots`, up to SETTINGS_BYTES_MAX."""
+    bytes_left = SETTINGS_BYTES_MAX
+    for relative_path, root in roots.items():
+        paths = [root] if os.path.isfile(root) else _walk_files(root)
+        for path in paths:
+            bytes_left -= os.path.getsize(path)
+            if bytes_left < 0:
                 return
-            yield place + path.removeprefix(top), path
+            yield relative_path + path.removeprefix(root), path
 
 
-def _below(top: str) -> Iterator[str]:
-    """Files below a folder, also where links lead: skills are often links to one place for all."""
-    met = set[str]()
-    for folder, folders, names in os.walk(top, followlinks=True):
-        real = os.path.realpath(folder)
-        folders[:] = [] if real in met else sorted(set(folders) - {"node_modules", ".git"})
-        if real in met:
+def _walk_files(root: str) -> Iterator[str]:
+    """Yield the files under `root`, following symlinks: skills are often linked from one place."""
+    visited = set[str]()
+    for directory, subdirs, names in os.walk(root, followlinks=True):
+        real = os.path.realpath(directory)
+        subdirs[:] = [] if real in visited else sorted(set(subdirs) - {"node_modules", ".git"})
+        if real in visited:
             continue
-        met.add(real)
+        visited.add(real)
         for name in sorted(names):
-            path = os.path.join(folder, name)
+            path = os.path.join(directory, name)
             if os.path.isfile(path):
                 yield path

@@ -1,7 +1,7 @@
-"""What happens to a task's agents, kept beside their transcripts with its time.
+"""A timestamped log of a task's progress events, stored next to the agents' transcripts.
 
-Whoever listens hears it once; what is kept here tells it afterwards, and in other programs. It is
-no more than that: where it cannot be written, the work goes on. `lanes` reads it.
+Listeners receive each event once. This log makes events available later and to other processes. It
+is best effort: if it cannot be written, the work continues. `timeline` reads it.
 """
 
 from __future__ import annotations
@@ -13,82 +13,86 @@ import msgspec
 
 from waggle.agents.events import Event
 from waggle.base.errors import WaggleError
-from waggle.base.files import write_private
-from waggle.base.words import printable
+from waggle.base.files import write_private_file
+from waggle.base.words import sanitize_line
 from waggle.space import LocalSpace
 
-FILE = "events.jsonl"
-NOTED_BYTES_MAX = 1024 * 1024
-"""What is longer is thinned out to half of that."""
-_OFTEN = (b'{"event":"doing"', b'{"event":"checkpoint"')
-"""What is told again and again, as lines begin: every other one of them can go."""
+EVENTS_FILE = "events.jsonl"
+EVENT_LOG_BYTES_MAX = 1024 * 1024
+"""A log that grows beyond this size is thinned out to about half."""
+_FREQUENT_EVENT_PREFIXES = (b'{"event":"doing"', b'{"event":"checkpoint"')
+"""The line prefixes of frequent events. Thinning drops every second one."""
 
 
-class NotedEvent(Event, frozen=True, kw_only=True, omit_defaults=True):
-    """Something that happened, and when."""
+class LoggedEvent(Event, frozen=True, kw_only=True, omit_defaults=True):
+    """An event with its timestamp."""
 
     at_ms: int
-    """Milliseconds since 1970."""
+    """Unix time in milliseconds."""
 
 
-def noting(space: LocalSpace, listen: Callable[[Event], None]) -> Callable[[Event], None]:
-    """Who listens, and besides keeps what is heard of a task that has a folder for notes."""
+def wrap_with_event_log(
+    space: LocalSpace, on_event: Callable[[Event], None]
+) -> Callable[[Event], None]:
+    """Return a listener that logs each event in its task's directory and then calls `on_event`."""
 
-    def heard(event: Event) -> None:
+    def log_and_forward(event: Event) -> None:
         if event.task:
-            _note(space.notes(event.task, FILE), event, space.outside.now_ms())
-        listen(event)
+            _append_event(
+                space.get_run_path(event.task, EVENTS_FILE), event, space.runtime.now_ms()
+            )
+        on_event(event)
 
-    return heard
+    return log_and_forward
 
 
-def _note(path: str, event: Event, now_ms: int) -> None:
-    said = msgspec.structs.asdict(event)
-    said |= {"task": "", "title": None, "log": None}  # which the place tells
+def _append_event(path: str, event: Event, now_ms: int) -> None:
+    fields = msgspec.structs.asdict(event)
+    fields |= {"task": "", "title": None, "log": None}  # implied by the file's location
     if event.message is not None:
-        said["message"] = printable(event.message)
-    row = msgspec.json.encode(NotedEvent(**said, at_ms=now_ms)) + b"\n"
+        fields["message"] = sanitize_line(event.message)
+    row = msgspec.json.encode(LoggedEvent(**fields, at_ms=now_ms)) + b"\n"
     try:
-        handle = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+        fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
         try:
-            os.write(handle, row)
-            size = os.fstat(handle).st_size
+            os.write(fd, row)
+            size = os.fstat(fd).st_size
         finally:
-            os.close(handle)
-        if size > NOTED_BYTES_MAX:
-            _thin_out(path)
+            os.close(fd)
+        if size > EVENT_LOG_BYTES_MAX:
+            _shrink_event_log(path)
     except (OSError, WaggleError):
-        return  # a full disk, say, or no agent has worked here: the race does without
+        return  # the disk is full or no agent has run here; the race does not need the log
 
 
-def _thin_out(path: str) -> None:
-    """Let go of half of what is told often, and of the oldest where that is not enough."""
+def _shrink_event_log(path: str) -> None:
+    """Drop half of the frequent events, and then the oldest events if that is not enough."""
     with open(path, "rb") as file:
         rows = file.readlines()
-    often = 0
-    kept = []
+    frequent_count = 0
+    kept_rows = []
     for row in rows:
-        often += row.startswith(_OFTEN)
-        if often % 2 or not row.startswith(_OFTEN):
-            kept.append(row)
-    size = sum(map(len, kept))
-    while size > NOTED_BYTES_MAX * 3 // 4:
-        size -= len(kept.pop(0))
-    write_private(path, b"".join(kept).decode(errors="replace"))
+        frequent_count += row.startswith(_FREQUENT_EVENT_PREFIXES)
+        if frequent_count % 2 or not row.startswith(_FREQUENT_EVENT_PREFIXES):
+            kept_rows.append(row)
+    size = sum(map(len, kept_rows))
+    while size > EVENT_LOG_BYTES_MAX * 3 // 4:
+        size -= len(kept_rows.pop(0))
+    write_private_file(path, b"".join(kept_rows).decode(errors="replace"))
 
 
-def noted(space: LocalSpace, task: str) -> Iterator[NotedEvent]:
-    """What was kept of a task's agents, in its order; nothing where nothing was."""
+def read_events(space: LocalSpace, task: str) -> Iterator[LoggedEvent]:
+    """Yield the logged events of `task` in order, or nothing if it has no log."""
     try:
-        with open(space.notes(task, FILE), "rb") as file:
+        with open(space.get_run_path(task, EVENTS_FILE), "rb") as file:
             rows = file.readlines()
     except OSError:
-        return  # it is of another device, or of before this was kept
+        return  # the task ran on another device, or predates event logs
     for row in rows:
         try:
-            yield _decode(row)
+            yield _decode_event(row)
         except msgspec.DecodeError:
-            continue  # torn by a crash, or of a version that tells more
+            continue  # truncated by a crash, or written by a newer version
 
 
-_decode = msgspec.json.Decoder(NotedEvent).decode
+_decode_event = msgspec.json.Decoder(LoggedEvent).decode

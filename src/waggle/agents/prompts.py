@@ -1,6 +1,6 @@
-"""Prompts of any length: a task's entry has the beginning of a long one, and a file the whole.
+"""Prompts of any length. A task's entry holds the start of a long prompt, and a file holds it all.
 
-That file travels with the entry, so agents on other devices have it, too.
+The file is attached to the entry, so agents on other devices have it too.
 """
 
 from __future__ import annotations
@@ -12,69 +12,82 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.base.files import write_private
+from waggle.base.files import write_private_file
 from waggle.state.task_kinds import TEXT_CHARS_MAX
-from waggle.state.tasks import fields_of
-from waggle.view.trust import believed
+from waggle.state.tasks import read_task_fields
+from waggle.view.trust import get_trusted_replicas
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
     from waggle.state.tasks import Task
 
-_FILE = "prompt.md"
+_PROMPT_FILE = "prompt.md"
 _BYTES_MAX = ENTRY_BYTES_MAX * 3 // 4
-"""An entry has other fields, too."""
-_CUT = "\n\n[cut here: the agents had the whole, which is kept with this task as prompt.md]"
+"""Leaves room for the entry's other fields."""
+_TRUNCATION_MARKER = (
+    "\n\n[cut here: the agents had the whole, which is kept with this task as prompt.md]"
+)
 
 
-def in_entry(prompt: str) -> str:
-    """What an entry has of a prompt."""
-    if _fits(prompt):
+def truncate_for_entry(prompt: str) -> str:
+    """Return `prompt`, truncated if necessary to fit in a log entry."""
+    if _fits_in_entry(prompt):
         return prompt
-    start = prompt[: TEXT_CHARS_MAX - len(_CUT)]
-    while not _fits(start):
+    start = prompt[: TEXT_CHARS_MAX - len(_TRUNCATION_MARKER)]
+    while not _fits_in_entry(start):
         start = start[: len(start) * 3 // 4]
-    return f"{start}{_CUT}"
+    return f"{start}{_TRUNCATION_MARKER}"
 
 
-def _fits(text: str) -> bool:
+def _fits_in_entry(text: str) -> bool:
     is_short = len(text) <= TEXT_CHARS_MAX
     return is_short and len(msgspec.json.encode(text)) <= _BYTES_MAX
 
 
-def beside(prompt: str) -> Mapping[str, bytes]:
-    """What goes along with that entry: the file with the whole, where it has a part alone."""
-    return {} if _fits(prompt) else {_FILE: prompt.encode()}
+def build_prompt_attachment(prompt: str) -> Mapping[str, bytes]:
+    """Return the file with the full prompt to attach to its entry, if the prompt was truncated."""
+    return {} if _fits_in_entry(prompt) else {_PROMPT_FILE: prompt.encode()}
 
 
-def keep(space: LocalSpace, task: str, prompt: str) -> None:
-    """Keep a long prompt on this device, for agents that start before it is in git."""
-    if not _fits(prompt):
-        path = space.notes(task, _FILE)
+def cache_long_prompt(space: LocalSpace, task: str, prompt: str) -> None:
+    """Save a long prompt on this device for agents that start before it is committed."""
+    if not _fits_in_entry(prompt):
+        path = space.get_run_path(task, _PROMPT_FILE)
         os.makedirs(os.path.dirname(path), exist_ok=True)
-        write_private(path, prompt)
+        write_private_file(path, prompt)
 
 
-def whole(space: LocalSpace, task: Task) -> str:
-    """The whole prompt, as far as it is here, with the note that somebody left on the task."""
-    db = space.fresh()
-    note = fields_of(db, task.id)["note"].shown
-    is_told = note.said and note.by.partition("/")[0] in believed(db, space.replica)
-    return _prompt(space, task) + (f"\n\nNote: {note.said}" if is_told else "")
+def load_prompt_with_note(space: LocalSpace, task: Task) -> str:
+    """Return the task's full prompt, as far as it is available, plus a trusted note on the task."""
+    db = space.refresh_view()
+    note = read_task_fields(db, task.id)["note"].latest_head
+    has_trusted_note = note.decoded_value and note.by.partition("/")[0] in get_trusted_replicas(
+        db, space.replica
+    )
+    return _load_full_prompt(space, task) + (
+        f"\n\nNote: {note.decoded_value}" if has_trusted_note else ""
+    )
 
 
-def _prompt(space: LocalSpace, task: Task) -> str:
-    if not task.prompt.endswith(_CUT):
+def _load_full_prompt(space: LocalSpace, task: Task) -> str:
+    if not task.prompt.endswith(_TRUNCATION_MARKER):
         return task.prompt
-    start, path = task.prompt.removesuffix(_CUT), space.notes(task.id, _FILE)
+    start, path = (
+        task.prompt.removesuffix(_TRUNCATION_MARKER),
+        space.get_run_path(task.id, _PROMPT_FILE),
+    )
     if os.path.exists(path):
         with open(path, encoding="utf-8", newline="") as file:
-            kept = file.read()
-        if kept.startswith(start):  # else it was edited elsewhere since
-            return kept
-    last = fields_of(space.fresh(), task.id)["prompt"].shown
-    folder = space.folding.reading.carried(last.by.partition("/")[0], last.at)
-    if folder is None:
+            cached = file.read()
+        if cached.startswith(start):  # otherwise it has since been edited on another device
+            return cached
+    prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
+    directory = space.updater.reader.find_content_tree(
+        prompt_field.by.partition("/")[0], prompt_field.at
+    )
+    if directory is None:
         return task.prompt
-    found = space.objects.git.run("cat-file", "blob", f"{folder}/{_FILE}", ok=(0, 128))
-    return found.decode() if found.decode().startswith(start) else task.prompt
+    content = space.objects.git.run(
+        "cat-file", "blob", f"{directory}/{_PROMPT_FILE}", ok_statuses=(0, 128)
+    )
+    return content.decode() if content.decode().startswith(start) else task.prompt

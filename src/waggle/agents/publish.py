@@ -1,4 +1,4 @@
-"""Publishing: a commit, files or a text becomes a candidate, scanned, sized and sealed."""
+"""Publishing a commit, files or text as a candidate, after checks for secrets and size."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.worktree import commits
 
-Made = Literal["freely", "race", "blind"]
-"""By whoever calls itself so; by an agent that a race started; by one that saw no rival's work."""
+CandidateOrigin = Literal["freely", "race", "blind"]
+"""Who made a candidate: any caller, an agent in a race, or one that saw no other candidates."""
 
 
 class WorkerReport(Struct, frozen=True, kw_only=True):
-    """What a worker says of a result, so that it can stand on the branch (see work/)."""
+    """What a worker reports about a candidate for the integration branch (see workqueue/)."""
 
     base: str
-    """The commit that it was made on."""
+    """The commit that the candidate is based on."""
     on: tuple[str, ...]
     passed: bool
     rivals: bool = False
@@ -39,7 +39,7 @@ class WorkerReport(Struct, frozen=True, kw_only=True):
 
 
 class Claims(Struct, frozen=True, kw_only=True):
-    """What an author says of its candidate; an agent may write it as JSON to WAGGLE_REPORT."""
+    """What an author reports about its candidate. An agent may write it to WAGGLE_REPORT as JSON."""
 
     confidence: int | None = None
     tokens: int | None = None
@@ -48,16 +48,20 @@ class Claims(Struct, frozen=True, kw_only=True):
     """The commit message that it should land with."""
 
 
-def _previous(space: LocalSpace, task: str, writer: str, *, raced: bool) -> tuple[str, str] | None:
-    """(id, result) of this author's latest candidate for the task.
+def _find_previous_candidate(
+    space: LocalSpace, task: str, writer: str, *, raced: bool
+) -> tuple[str, str] | None:
+    """Return the ID and content ID of this author's latest candidate for `task`.
 
-    What a race's agent made is its own, and not of whoever takes its name elsewhere.
+    Candidates from a race are kept apart from those of anyone who uses the same name outside it.
     """
-    found = candidates.of_author(space.fresh(), task, writer)
-    return next(((entry, result) for entry, result, in_race in found if in_race is raced), None)
+    authored = candidates.list_by_author(space.refresh_view(), task, writer)
+    return next(
+        ((entry, content_id) for entry, content_id, in_race in authored if in_race is raced), None
+    )
 
 
-def publish_commit(  # noqa: PLR0913 - each is one fact about the result
+def publish_commit(  # noqa: PLR0913 - the arguments are independent
     space: LocalSpace,
     task: Task,
     commit: str,
@@ -66,35 +70,38 @@ def publish_commit(  # noqa: PLR0913 - each is one fact about the result
     claims: Claims,
     flags: Sequence[str] = (),
     key: str | None = None,
-    made: Made = "freely",
-    worked: WorkerReport | None = None,
+    origin: CandidateOrigin = "freely",
+    worker_report: WorkerReport | None = None,
 ) -> Written | None:
-    """Publish a commit as a candidate; None where this author published the same result before.
+    """Publish `commit` as a candidate. Return None if it equals this author's previous one.
 
-    Raises `limit` (a file is too large), `held` (a secret is suspected), `invalid` (no change).
+    Raises `limit` (a file is too large), `held` (a secret is suspected) or `invalid` (no change).
     """
     repository = space.repository
-    base = worked.base if worked else task.body.base
-    tree = commits.tree_of(repository, commit)
+    base = worker_report.base if worker_report else task.body.base
+    tree = commits.get_tree_id(repository, commit)
     if base is not None:
-        if tree == commits.tree_of(repository, base):
+        if tree == commits.get_tree_id(repository, base):
             raise WaggleError(
                 "invalid",
-                "the candidate changes nothing against the task's base",
-                "Change something, or vote for another candidate.",
+                "the candidate has no changes compared with the task's base",
+                "Make a change, or vote for another candidate.",
             )
-        large = commits.oversized(repository, base, commit, space.config.content_bytes_max)
-        if large:
+        oversized = commits.find_oversized_files(
+            repository, base, commit, space.config.content_bytes_max
+        )
+        if oversized:
             raise WaggleError(
                 "limit",
-                f"too large for a candidate: {', '.join(map(commits.readable, large[:5]))}",
-                "Leave these files out (.gitignore), or raise content_bytes_max in config.toml.",
+                "too large for a candidate: "
+                f"{', '.join(map(commits.to_display_path, oversized[:5]))}",
+                "Add these files to .gitignore, or raise content_bytes_max in config.toml.",
             )
-    raced = made != "freely"
-    previous = _previous(space, task.id, f"{space.replica}/{by.name}", raced=raced)
+    raced = origin != "freely"
+    previous = _find_previous_candidate(space, task.id, f"{space.replica}/{by.name}", raced=raced)
     if previous is not None and previous[1] == tree:
         return None
-    diff = commits.difference(repository, base, commit)
+    diff = commits.build_contextless_diff(repository, base, commit)
     body = Candidate(
         task=task.id,
         commit=commit,
@@ -108,19 +115,22 @@ def publish_commit(  # noqa: PLR0913 - each is one fact about the result
         summary=claims.summary,
         message=claims.message,
         raced=raced,
-        blind=made == "blind",
+        blind=origin == "blind",
     )
-    if worked is not None:
-        body = replace(body, **asdict(worked))
-    # A worker's base is made of other results, which every device has: nothing unasked goes along.
-    draft = Draft(body=body, key=key, commits=(commit,), diff=diff, with_past=worked is not None)
+    if worker_report is not None:
+        body = replace(body, **asdict(worker_report))
+    # A worker's base consists of other candidates, which every device has, so including its history
+    # publishes nothing unintended.
+    draft = Draft(
+        body=body, key=key, commits=(commit,), diff=diff, with_past=worker_report is not None
+    )
     written = space.append(draft, by)
-    space.seal()
+    space.commit_journal()
     return written
 
 
-def result_of(text: str | None, files: Mapping[str, bytes]) -> str:
-    """What tells whether two texts with their files are the same result."""
+def hash_content(text: str | None, files: Mapping[str, bytes]) -> str:
+    """Return a hash that identifies a candidate made of `text` and `files`."""
     hasher = blake2b(digest_size=20)
     for path, data in sorted(files.items()):
         hasher.update(f"{path}\0{len(data)}\0".encode())
@@ -140,13 +150,13 @@ def publish_content(
     key: str | None = None,
     raced: bool = False,
 ) -> Written:
-    """Publish a text, or files by their paths, as a candidate."""
-    previous = _previous(space, task.id, f"{space.replica}/{by.name}", raced=raced)
+    """Publish `text` or `files` (content by path) as a candidate."""
+    previous = _find_previous_candidate(space, task.id, f"{space.replica}/{by.name}", raced=raced)
     body = Candidate(
         task=task.id,
         files=tuple(sorted(files)),
         text=text,
-        result=result_of(text, files),
+        result=hash_content(text, files),
         size=sum(map(len, files.values())) + len((text or "").encode(errors="surrogatepass")),
         tokens=claims.tokens,
         confidence=claims.confidence,
@@ -155,5 +165,5 @@ def publish_content(
         raced=raced,
     )
     written = space.append(Draft(body=body, key=key, content=dict(files)), by)
-    space.seal()
+    space.commit_journal()
     return written

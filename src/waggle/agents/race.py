@@ -1,7 +1,8 @@
-"""The race: several agents on one task, everything kept, everything tested, the best shown.
+"""Races: run several agents on one task, and save and test every candidate.
 
-A race is whatever the log says is still missing: runs without an end, candidates without their
-checks. So resuming after a crash is the same program run again, and finished work is not repeated.
+A race does whatever the log shows to be missing: runs that have not ended and candidates that lack
+checks. Resuming after a crash is therefore the same as running it again, and finished work is not
+repeated.
 """
 
 from __future__ import annotations
@@ -17,394 +18,431 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import leftover, remarked, signals
-from waggle.agents.attempt import AttemptRunner, Doors, Options, RaceContext
+from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
 from waggle.agents.events import Event, EventName
-from waggle.agents.logins import Logins
+from waggle.agents.logins import LoginManager
 from waggle.agents.submission import Publish
-from waggle.agents.task_verdicts import ENVIRONMENTS, HIDDEN_TESTS_FAIL, TaskJudge
+from waggle.agents.task_verdicts import ENVIRONMENTS_DIR, HIDDEN_TESTS_FAIL, TaskJudge
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked, write_private
-from waggle.base.process import last_lines
-from waggle.base.shape import Shape
-from waggle.base.words import few, short
+from waggle.base.files import hold_lock, write_private_file
+from waggle.base.process import read_last_lines
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list, shorten_id
 from waggle.box import running
 from waggle.choice import candidates, checks
-from waggle.choice.checks import CHANGED, RIVALS
+from waggle.choice.checks import MUTATED_TESTS, PEER_TESTS
 from waggle.exam import asking, exam
 from waggle.exam.environments import EnvironmentCache, SetupError
 from waggle.exam.exam import CHECKER, TestEnvironment, TestPlan
 from waggle.exam.final_checks import BroughtTest, FinalChecks
 from waggle.exam.gate import record_verdict
-from waggle.exam.untested import untested
+from waggle.exam.untested import describe_untested_parts
 from waggle.space import LocalSpace
-from waggle.state.runs import Run, planned, runs
-from waggle.state.tasks import Task, bounds_of, is_removed, some
+from waggle.state.runs import Run, list_planned_tasks, list_runs
+from waggle.state.tasks import Task, is_removed, list_tasks_by_id, read_work_paths
 from waggle.worktree import earlier, folders, witness
 
 Listener = Callable[[Event], None]
 RunTests = Callable[[TestEnvironment, TestPlan, str, str], Awaitable[list[exam.TestRun]]]
-"""How tests are run: on the base, or to be held against that."""
-UNDER_WAY = "under-way"
-"""The note that a race leaves until it has come to its end: what was killed can go on."""
+"""A function that runs tests, either as the baseline or for comparison with it."""
+IN_PROGRESS_MARKER = "under-way"
+"""A file that exists until a race completes, so that a killed race can be found and resumed."""
 
 
-class Failure(Shape, frozen=True, kw_only=True):
-    """A test that a result failed."""
+class Failure(Model, frozen=True, kw_only=True):
+    """A test command that a candidate failed."""
 
     agent: str
     command: str
     output: str
-    """Its last lines."""
+    """The last lines of the output."""
     log: str
-    """The file with the whole."""
+    """The path of the full output."""
     failing: tuple[str, ...] = ()
-    """Single tests, where the runner names them."""
+    """The failing tests, if the runner names them."""
     lacks: str | None = None
-    """What is missing on this machine, and how it comes in: on the base, the command may have ended
-    before it was asked for."""
+    """What is missing on this machine and how to provide it.
+
+    The baseline may not have revealed this, if the command exited before it needed that dependency.
+    """
 
 
-class KeptBack(Struct, frozen=True, kw_only=True):
-    """Tests that no agent sees; of their outcome the log gets counts only."""
+class HiddenTests(Struct, frozen=True, kw_only=True):
+    """Tests that agents cannot see. The log records only their counts."""
 
     tests: tuple[str, ...]
-    files: str
-    """The folder that they are in, hidden from agents."""
+    directory: str
+    """The directory that contains them, which is hidden from agents."""
     test_env: TestEnvironment
-    """Where that folder can be seen."""
+    """A test environment in which that directory is visible."""
 
 
 class Race:
-    """A race under way on this machine."""
+    """A race that runs on this machine."""
 
     def __init__(
         self,
         space: LocalSpace,
         task: Task,
-        options: Options,
+        options: RaceOptions,
         test_env: TestEnvironment,
-        doors: Doors,
-        listen: Listener,
-        kept_back: KeptBack | None = None,
+        brokers: BrokerPool,
+        on_event: Listener,
+        hidden_tests: HiddenTests | None = None,
     ) -> None:
         self.space = space
         self.task = task
         self.options = options
         self.test_env = test_env
-        self.doors = doors
-        self.listen = listen
-        self.kept_back = kept_back
-        self.only: Collection[int] = ()
-        """Slots of the runs that it is about; none: all."""
+        self.brokers = brokers
+        self.on_event = on_event
+        self.hidden_tests = hidden_tests
+        self.only_slots: Collection[int] = ()
+        """The slots of the runs to execute. If empty, all runs are executed."""
         self.publish: Callable[[Run], Publish] | None = None
-        """Gives what tests a run's result and publishes it, where the race does not."""
-        self.logs = space.notes(task.id)
+        """Returns the function that tests and publishes a run's candidate, if the race does not."""
+        self.log_dir = space.get_run_path(task.id)
         self.unfinished: list[WaggleError] = []
-        """Why runs could not be brought to their end; the others went on."""
+        """The errors that kept runs from finishing. They do not affect the other runs."""
         self.failures: list[Failure] = []
-        self.brought: list[BroughtTest] = []
-        """Tests of results' own that tell equal ones apart."""
-        self.kept: dict[str, str] = {}
-        """Folders of runs that stay, and why."""
+        self.distinguishing_tests: list[BroughtTest] = []
+        """Tests added by candidates that distinguish otherwise equal candidates."""
+        self.kept_dirs: dict[str, str] = {}
+        """The run directories that are kept, with the reason for each."""
         self._attempts: dict[int, AttemptRunner] = {}
-        """Those under way, by their slots; `_jobs` are the runs with their tests."""
+        """The active attempts by slot. A job in `_jobs` covers a run and its tests."""
         self._jobs: dict[int, asyncio.Task[None]] = {}
-        self._halted = set[int]()
-        """Slots of runs that are stopped for good before their agents have begun."""
-        self._logins = Logins(test_env.home, test_env.environ)
-        self._programs_at_once = asyncio.Semaphore(options.jobs)
-        self._checks_at_once = asyncio.Semaphore(os.cpu_count() or 1)
-        """Tests have time limits of their own, which they pass where others crowd them."""
+        self._stopped_slots = set[int]()
+        """The slots of runs that were stopped permanently before their agents started."""
+        self._logins = LoginManager(test_env.home, test_env.environ)
+        self._job_semaphore = asyncio.Semaphore(options.jobs)
+        self._test_semaphore = asyncio.Semaphore(os.cpu_count() or 1)
+        """Limits concurrent test runs, which would exceed their time limits on a busy CPU."""
         self._environments = EnvironmentCache(
             test_env,
             task.body.setup,
-            os.path.join(options.folder, ENVIRONMENTS),
-            self.logs,
-            lambda message: self._say("set_up", command=message.removeprefix("running ")),
+            os.path.join(options.directory, ENVIRONMENTS_DIR),
+            self.log_dir,
+            lambda message: self._emit("set_up", command=message.removeprefix("running ")),
         )
-        base_plan = self._test_plan(task.body.base, task.body.tests)
-        self._judge = TaskJudge(space, task.id, self._environments, base_plan, options.folder)
+        base_plan = self._build_test_plan(task.body.base, task.body.tests)
+        self._judge = TaskJudge(space, task.id, self._environments, base_plan, options.directory)
 
-    async def go(self) -> list[str]:
-        """Run what is missing; give what changed in the user's repository meanwhile.
+    async def run(self) -> list[str]:
+        """Run whatever is missing, and return what changed in the user's repository meanwhile.
 
-        Raises `busy`, and touches nothing, where the race is under way already; `failed` where
-        set-up fails and `environment` where the tests cannot run here: then no agent has started.
+        Raises `busy`, without changing anything, if the race is already running. Raises `failed` if
+        setup fails and `environment` if the tests cannot run here; in both cases no agent has
+        started.
         """
-        with held(self.space, self.task.id):
-            under_way = self.space.notes(self.task.id, UNDER_WAY)
-            was_killed = os.path.exists(under_way)  # noqa: ASYNC240 - the same
-            await asyncio.to_thread(write_private, under_way, "")
-            signals.asked(self.space, self.task.id)  # that was for an earlier one
-            heeding = asyncio.create_task(self._obey_signals(asyncio.current_task()))
+        with lock_race(self.space, self.task.id):
+            marker_path = self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER)
+            was_killed = os.path.exists(marker_path)  # noqa: ASYNC240 - a quick local check
+            await asyncio.to_thread(write_private_file, marker_path, "")
+            signals.take_requests(
+                self.space, self.task.id
+            )  # discard requests meant for an earlier race
+            request_task = asyncio.create_task(self._handle_requests(asyncio.current_task()))
             try:
-                before = await self._look()
-                await self._go()
+                before = await self._snapshot_repository()
+                await self._run_all()
             finally:
-                heeding.cancel()
-                await asyncio.wait({heeding})
-            if not (self.only and was_killed):  # others of its runs may still lack something
-                os.remove(under_way)
-            after = await self._look()
-            self.space.seal()
-            return witness.compare(before, after) if before and after else []
+                request_task.cancel()
+                await asyncio.wait({request_task})
+            if not (self.only_slots and was_killed):  # otherwise other runs may still be incomplete
+                os.remove(marker_path)
+            after = await self._snapshot_repository()
+            self.space.commit_journal()
+            return witness.describe_changes(before, after) if before and after else []
 
-    async def _go(self) -> None:
+    async def _run_all(self) -> None:
         if self.publish is None:  # otherwise the caller has prepared the environment
-            self.test_env = await self._set_up()
+            self.test_env = await self._prepare_base_environment()
         if len(self.task.body.tests) == 1:
-            folder = os.path.join(self.options.folder, "shared")
-            self.test_env = await exam.shared(self.test_env, self.task.body.base or "", folder)
-        self._rehearsal = asyncio.create_task(self._rehearse())
-        over = asyncio.Event()
-        watching = asyncio.create_task(self._logins.watch(over))
+            directory = os.path.join(self.options.directory, "shared")
+            self.test_env = await exam.add_shared_checkout(
+                self.test_env, self.task.body.base or "", directory
+            )
+        self._baseline_task = asyncio.create_task(self._run_baseline())
+        finished = asyncio.Event()
+        login_task = asyncio.create_task(self._logins.sync_periodically(finished))
         try:
             async with asyncio.TaskGroup() as self._group:
-                for run in runs(self.space.fresh(), self.task.id, self.space.replica):
-                    if not self.only or run.slot in self.only:
-                        self._begin(run)
-            await self._rehearsal
-            await self._finals()
+                for run in list_runs(self.space.refresh_view(), self.task.id, self.space.replica):
+                    if not self.only_slots or run.slot in self.only_slots:
+                        self._schedule_run(run)
+            await self._baseline_task
+            await self._run_final_checks()
         finally:
-            over.set()
-            self._rehearsal.cancel()
-            await asyncio.wait({self._rehearsal, watching})
+            finished.set()
+            self._baseline_task.cancel()
+            await asyncio.wait({self._baseline_task, login_task})
 
-    async def _look(self) -> witness.RepositorySnapshot | None:
-        """Look at the user's repository, where agents could reach it.
+    async def _snapshot_repository(self) -> witness.RepositorySnapshot | None:
+        """Return a snapshot of the user's repository if agents can write to it, otherwise None.
 
-        None where it changes too fast to be looked at: a build or a server of the user's that
-        writes there is no reason for a race to fail.
+        Also return None if it changes too quickly to scan. A build or server of the user's that
+        writes to it must not make the race fail.
         """
-        if self.test_env.box.fenced:
+        if self.test_env.box.is_confined:
             return None
         try:
-            return await asyncio.to_thread(witness.look, self.space.repository)
-        except (WaggleError, OSError):  # as said above
+            return await asyncio.to_thread(witness.take_snapshot, self.space.repository)
+        except (WaggleError, OSError):  # the repository changed during the scan
             return None
 
-    # --- before any agent starts -----------------------------------------------------------
+    # --- --- Before any agent starts ----------------------------------------------------------- -
 
-    async def _set_up(self) -> TestEnvironment:
+    async def _prepare_base_environment(self) -> TestEnvironment:
         """Return the base's environment, which agents get and most candidates are tested in."""
         try:
             return await self._environments.prepare(self.task.body.base or "")
         except SetupError as error:
-            self._say("output", message=last_lines(error.log), log=error.log)
+            self._emit("output", message=read_last_lines(error.log), log=error.log)
             message = error.message.partition(":\n")[0]
             raise WaggleError(
                 "failed",
                 f"{message}; no agent was started",
-                f"Read its output, {error.log}, correct --setup, and race again.",
+                f"Read the output in {error.log}, fix --setup, and run the race again.",
             ) from error
 
-    async def _rehearse(self) -> None:
-        """Test the base as candidates will be; raise `environment` where tests cannot run here.
+    async def _run_baseline(self) -> None:
+        """Run the tests on the base, and raise `environment` if they cannot run here.
 
-        That they fail is what one races for.
+        Failing tests are expected: fixing them is the point of a race.
         """
         body = self.task.body
-        if self.publish is not None or exam.was_rehearsed(self.space, self.task.id):
+        if self.publish is not None or exam.has_baseline(self.space, self.task.id):
             return
         if not body.tests:
-            exam.rehearsed(self.space, self.task.id, [])
+            exam.save_baseline(self.space, self.task.id, [])
             return
-        test_plan = self._test_plan(body.base, body.tests)
-        folder = os.path.join(self.options.folder, "check-base")
-        self._say(
-            "rehearsal", message="first the tests run without any change; no agent starts before"
+        test_plan = self._build_test_plan(body.base, body.tests)
+        directory = os.path.join(self.options.directory, "check-base")
+        self._emit("rehearsal", message="Running baseline tests...")
+        test_runs = await exam.run_baseline(
+            self.test_env, test_plan, directory, f"{self.log_dir}/base"
         )
-        test_runs = await exam.rehearse(self.test_env, test_plan, folder, f"{self.logs}/base")
-        hidden = await self._run_kept_back(
-            self.test_env, test_plan, folder, f"{self.logs}/base", exam.rehearse
+        hidden = await self._run_hidden_tests(
+            self.test_env, test_plan, directory, f"{self.log_dir}/base", exam.run_baseline
         )
         blocked = False
         for test_run in test_runs:
-            found = exam.blocker_of(self.test_env, test_run)
-            if found is None:
+            blocker = exam.find_run_blocker(self.test_env, test_run)
+            if blocker is None:
                 continue
             blocked = True
-            if not found.stops:
-                self._say("warning", message=f"{found.words}. {found.next_step}")
+            if not blocker.is_fatal:
+                self._emit("warning", message=f"{blocker.message}. {blocker.next_step}")
                 continue
-            self._say("output", message=last_lines(test_run.log), log=test_run.log)
+            self._emit("output", message=read_last_lines(test_run.log), log=test_run.log)
             raise WaggleError(
                 "environment",
-                f"the tests cannot run here, so no agent was started: {found.words}",
-                found.next_step,
+                f"the tests cannot run here, so no agent was started: {blocker.message}",
+                blocker.next_step,
             )
         for test_run in test_runs:
-            if test_run.way != "controls":
-                what = f"{test_run.command!r} {exam.LESS[test_run.way]}"
-                self._say("warning", message=what)
+            if test_run.reporting_mode != "controls":
+                warning = (
+                    f"{test_run.command!r} "
+                    f"{exam.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"
+                )
+                self._emit("warning", message=warning)
         if not blocked and all(test_run.ended.exit == 0 for test_run in test_runs):
-            what = "the tests pass already, before any change: they only tell what agents break"
-            self._say("warning", message=what)
-        exam.rehearsed(self.space, self.task.id, [*test_runs, *hidden])
-        for part in await asyncio.to_thread(untested, self.space, self.task.id, body.base or ""):
-            self._say("warning", message=f"no test reaches {part}: there it tells nothing")
+            warning = (
+                "the tests already pass without any change, so they can only show what an agent "
+                "breaks"
+            )
+            self._emit("warning", message=warning)
+        exam.save_baseline(self.space, self.task.id, [*test_runs, *hidden])
+        for part in await asyncio.to_thread(
+            describe_untested_parts, self.space, self.task.id, body.base or ""
+        ):
+            self._emit(
+                "warning", message=f"no test covers {part}, so changes there are not verified"
+            )
 
-    # --- the runs --------------------------------------------------------------------------
+    # --- --- Runs ------------------------------------------------------------------------------ -
 
-    def _begin(self, run: Run) -> None:
-        job = self._carry_out(run, halted=run.slot in self._halted)
+    def _schedule_run(self, run: Run) -> None:
+        job = self._execute_run(run, is_stopped=run.slot in self._stopped_slots)
         self._jobs[run.slot] = self._group.create_task(job)
 
-    async def _obey_signals(self, race: asyncio.Task[Any] | None) -> None:
-        """Do what other programs ask: end an agent or the whole race, or carry out one run more."""
+    async def _handle_requests(self, race: asyncio.Task[Any] | None) -> None:
+        """Handle requests from other processes to stop a run or the race, or to start a new run."""
         while True:
-            await asyncio.sleep(signals.LOOK_S)
-            for wish, slot in signals.asked(self.space, self.task.id):
-                if wish == "begin":
-                    self._join(slot)
-                elif slot == signals.ALL and race is not None:
+            await asyncio.sleep(signals.POLL_INTERVAL_S)
+            for action, slot in signals.take_requests(self.space, self.task.id):
+                if action == "begin":
+                    self._start_added_run(slot)
+                elif slot == signals.ALL_RUNS and race is not None:
                     race.cancel()
                 elif slot in self._attempts:
-                    await self._attempts[slot].halt()
+                    await self._attempts[slot].stop()
                 else:
-                    self._give_up(slot)
+                    self._stop_waiting_run(slot)
 
-    def _waiting(self, slot: int) -> Run | None:
-        """A run with work left for its agent, while there is time for it: others are at work."""
-        found = runs(self.space.fresh(), self.task.id, self.space.replica)
+    def _find_waiting_run(self, slot: int) -> Run | None:
+        """Return the run in `slot` if its agent has work left and other jobs are still active."""
+        local_runs = list_runs(self.space.refresh_view(), self.task.id, self.space.replica)
         is_open = any(not job.done() for job in self._jobs.values())
-        return next((one for one in found if is_open and one.slot == slot and one.waits), None)
+        return next(
+            (run for run in local_runs if is_open and run.slot == slot and run.is_pending), None
+        )
 
-    def _join(self, slot: int) -> None:
-        """Carry out a run that was planned since the race began, unless it is about some alone."""
-        run = self._waiting(slot)
-        if run is not None and slot not in self._jobs and not self.only:
-            self._say("planned", run)
-            self._begin(run)
+    def _start_added_run(self, slot: int) -> None:
+        """Start a run that was planned after the race began, unless `only_slots` is set."""
+        run = self._find_waiting_run(slot)
+        if run is not None and slot not in self._jobs and not self.only_slots:
+            self._emit("planned", run)
+            self._schedule_run(run)
 
-    def _give_up(self, slot: int) -> None:
-        """Let a run end that waits for its turn, or for its client's limit, with what it has."""
-        self._halted.add(slot)
-        run = self._waiting(slot)
+    def _stop_waiting_run(self, slot: int) -> None:
+        """Finish a run that is queued or paused on a usage limit, using the work that it has."""
+        self._stopped_slots.add(slot)
+        run = self._find_waiting_run(slot)
         if run is not None and slot in self._jobs:
             self._jobs[slot].cancel()
-            self._begin(run)
+            self._schedule_run(run)
 
-    async def _carry_out(self, run: Run, *, halted: bool) -> None:
-        """Carry out one run; what stops it stops no other."""
+    async def _execute_run(self, run: Run, *, is_stopped: bool) -> None:
+        """Execute one run. Its errors do not affect the other runs."""
         try:
-            await self._carry_out_parts(run, halted=halted)
+            await self._run_agent_and_tests(run, is_stopped=is_stopped)
         except WaggleError as error:
             self.unfinished.append(error)
-            self._say("unfinished", run, message=f"{error.message}. {error.next_step}")
+            self._emit("unfinished", run, message=f"{error.message}. {error.next_step}")
 
-    async def _carry_out_parts(self, run: Run, *, halted: bool) -> None:
-        if run.is_to_race or (self.publish is not None and run.waits):
-            async with contextlib.nullcontext() if halted else self._programs_at_once:
-                if not await self._try(run, halted=halted):
+    async def _run_agent_and_tests(self, run: Run, *, is_stopped: bool) -> None:
+        if run.is_pending_in_race or (self.publish is not None and run.is_pending):
+            async with contextlib.nullcontext() if is_stopped else self._job_semaphore:
+                if not await self._run_attempt(run, is_stopped=is_stopped):
                     return
-        more = len(self.kept_back.tests) if self.kept_back else 0
-        for candidate, commit in unchecked(self.space, self.task, run, more):
-            async with self._checks_at_once, self._programs_at_once:
-                await self._examine(run, candidate, commit)
+        hidden_count = len(self.hidden_tests.tests) if self.hidden_tests else 0
+        for candidate, commit in list_untested_candidates(self.space, self.task, run, hidden_count):
+            async with self._test_semaphore, self._job_semaphore:
+                await self._test_candidate(run, candidate, commit)
         author = f"{self.space.replica}/{run.name}"
-        if not self.task.body.tests and not more and self.publish is None and run.base is None:
-            for candidate, commit in candidates.commits_of(
-                self.space.fresh(), self.task.id, author
+        if (
+            not self.task.body.tests
+            and not hidden_count
+            and self.publish is None
+            and run.base is None
+        ):
+            for candidate, commit in candidates.list_author_commits(
+                self.space.refresh_view(), self.task.id, author
             ):
                 await self._record_verdict(run, candidate, commit, (), ())
-        async with self._programs_at_once:
-            folder = os.path.join(self.options.folder, f"ask-{run.label}")
-            await asking.ask_again(self.test_env, self.space, self.task, author, folder)
+        async with self._job_semaphore:
+            directory = os.path.join(self.options.directory, f"ask-{run.label}")
+            await asking.probe_answered_questions(
+                self.test_env, self.space, self.task, author, directory
+            )
 
-    async def _try(self, run: Run, *, halted: bool) -> bool:
-        """Let a run's agent work to its end; tell whether it could begin."""
-        ground = RaceContext(test_env=self.test_env, doors=self.doors, logins=self._logins)
-        prompt, earlier = remarked.beginning(self.space, self.task, run)
+    async def _run_attempt(self, run: Run, *, is_stopped: bool) -> bool:
+        """Run the agent of `run` to completion, and return whether it could start."""
+        race_context = RaceContext(
+            test_env=self.test_env, brokers=self.brokers, logins=self._logins
+        )
+        prompt, earlier = remarked.plan_run_start(self.space, self.task, run)
         attempt = AttemptRunner(
             self.space,
             self.task,
             run,
             self.options,
-            ground,
-            self.listen,
+            race_context,
+            self.on_event,
             prompt,
             publish=self.publish and self.publish(run),
             earlier=earlier,
         )
-        attempt.halted = halted
+        attempt.is_stopped = is_stopped
         self._attempts[run.slot] = attempt
         try:
-            await self._take_over(run, attempt)
-            fresh = not os.path.exists(attempt.folder)  # noqa: ASYNC240 - the same
-            tree = await attempt.prepare()
-            await asyncio.wait({self._rehearsal})
-            if self._rehearsal.cancelled() or self._rehearsal.exception() is not None:
-                if fresh:
-                    await asyncio.to_thread(folders.remove, attempt.folder)
+            await self._migrate_legacy_run_dir(run, attempt)
+            is_new_dir = not os.path.exists(attempt.directory)  # noqa: ASYNC240 - a quick local check
+            tree = await attempt.prepare_worktree()
+            await asyncio.wait({self._baseline_task})
+            if self._baseline_task.cancelled() or self._baseline_task.exception() is not None:
+                if is_new_dir:
+                    await asyncio.to_thread(folders.remove_run_dir, attempt.directory)
                 return False
-            await attempt.carry_out(tree)
+            await attempt.execute(tree)
         finally:
             del self._attempts[run.slot]
-        self.kept.pop(attempt.folder, None)
-        if attempt.kept is not None:
-            self.kept[attempt.folder] = attempt.kept
+        self.kept_dirs.pop(attempt.directory, None)
+        if attempt.keep_reason is not None:
+            self.kept_dirs[attempt.directory] = attempt.keep_reason
         return True
 
-    async def _take_over(self, run: Run, attempt: AttemptRunner) -> None:
-        """Go on where a killed race of an earlier version has left a run's folder."""
-        if earlier.is_earlier(attempt.folder):
-            if running.end_orphans(attempt.note):
-                self._say("took_over", run, message="ended the agent that a killed race had left")
+    async def _migrate_legacy_run_dir(self, run: Run, attempt: AttemptRunner) -> None:
+        """Take over a run directory that a killed race of an earlier version left behind."""
+        if earlier.is_legacy_run_dir(attempt.directory):
+            if running.kill_orphans(attempt.pid_file):
+                self._emit(
+                    "took_over",
+                    run,
+                    message="stopped an agent that was left running by a killed race",
+                )
             repository = self.space.repository
             await asyncio.to_thread(
-                earlier.take_over, repository, attempt.folder, self.task.body.base or ""
+                earlier.migrate_run_dir, repository, attempt.directory, self.task.body.base or ""
             )
 
-    def _test_plan(self, commit: str | None, tests: tuple[str, ...]) -> TestPlan:
+    def _build_test_plan(self, commit: str | None, tests: tuple[str, ...]) -> TestPlan:
         body = self.task.body
         return TestPlan(
             base=body.base or "",
             commit=commit or "",
             tests=tests,
-            bounds=bounds_of(self.space.fresh(), self.task),
-            results=body.results,
+            work_paths=read_work_paths(self.space.refresh_view(), self.task),
+            report_globs=body.results,
             timeout_s=self.options.test_timeout_s,
         )
 
-    async def _examine(self, run: Run, candidate: str, commit: str) -> None:
-        test_plan = self._test_plan(commit, self.task.body.tests)
-        logs = os.path.join(self.logs, candidate[:12])
-        folder = os.path.join(self.options.folder, f"check-{candidate[:12]}")
-        self._say("checking", run, candidate=candidate)
-        run_tests = functools.partial(exam.examine, exam.known_of(self.space, self.task.id))
+    async def _test_candidate(self, run: Run, candidate: str, commit: str) -> None:
+        test_plan = self._build_test_plan(commit, self.task.body.tests)
+        log_prefix = os.path.join(self.log_dir, candidate[:12])
+        directory = os.path.join(self.options.directory, f"check-{candidate[:12]}")
+        self._emit("checking", run, candidate=candidate)
+        run_tests = functools.partial(
+            exam.run_against_baseline, exam.load_baseline(self.space, self.task.id)
+        )
         test_env = await self._judge.find_environment(commit, self.test_env)
-        test_runs = await run_tests(test_env, test_plan, folder, logs)
-        hidden = await self._run_kept_back(test_env, test_plan, folder, logs, run_tests)
-        # Before the checks: a resumed race repeats all of this for a candidate that lacks one.
+        test_runs = await run_tests(test_env, test_plan, directory, log_prefix)
+        hidden = await self._run_hidden_tests(test_env, test_plan, directory, log_prefix, run_tests)
+        # Record the verdict before the checks: a resumed race repeats all of this for a candidate
+        # that lacks a check.
         await self._record_verdict(run, candidate, commit, test_runs, hidden)
         for number, test_run in enumerate([*test_runs, *hidden], 1):
-            more = number - len(test_runs)
-            exam.record(
+            hidden_number = number - len(test_runs)
+            exam.record_check(
                 self.space,
                 self.task.id,
                 candidate,
                 test_run,
                 key=f"race/{self.task.id[:16]}/check/{candidate[:16]}/{number}",
-                kept_back=f"kept-back test {more}" if more > 0 else None,
+                hidden_label=f"kept-back test {hidden_number}" if hidden_number > 0 else None,
             )
-            if test_run.unsteady:
-                names = few(test_run.unsteady, 3, 100)
-                what = f"failed once and passed once, so held against nobody: {names}"
-                self._say("warning", run, candidate=candidate, message=what)
-            output = last_lines(test_run.log) if test_run.ended.exit else None
+            if test_run.flaky:
+                names = format_truncated_list(test_run.flaky, 3, 100)
+                warning = f"ignoring flaky tests that failed once and passed once: {names}"
+                self._emit("warning", run, candidate=candidate, message=warning)
+            output = read_last_lines(test_run.log) if test_run.ended.exit else None
             if output is not None:
-                found = exam.blocker_of(self.test_env, test_run)
+                blocker = exam.find_run_blocker(self.test_env, test_run)
                 failure = Failure(
                     agent=run.name,
                     command=test_run.command,
                     output=output,
                     log=test_run.log,
                     failing=test_run.results.failing if test_run.results else (),
-                    lacks=f"{found.words}. {found.next_step}" if found and found.stops else None,
+                    lacks=f"{blocker.message}. {blocker.next_step}"
+                    if blocker and blocker.is_fatal
+                    else None,
                 )
                 self.failures.append(failure)
-            self._say(
+            self._emit(
                 "check",
                 run,
                 candidate=candidate,
@@ -425,31 +463,37 @@ class Race:
         test_runs: Sequence[exam.TestRun],
         hidden: Sequence[exam.TestRun],
     ) -> None:
-        known = msgspec.structs.replace(
+        evidence = msgspec.structs.replace(
             self._judge.read_agent_outcome(candidate, f"{self.space.replica}/{run.name}"),
             rejection=HIDDEN_TESTS_FAIL if any(result.ended.exit for result in hidden) else "",
-            fooled_tests=(),  # the final checks look for that in whichever candidate leads
+            fooled_tests=(),  # the final checks look for this in the leading candidate
         )
-        record_verdict(self.space, candidate, await self._judge.judge(commit, test_runs, known))
+        record_verdict(
+            self.space, candidate, await self._judge.judge_commit(commit, test_runs, evidence)
+        )
 
-    async def _run_kept_back(
+    async def _run_hidden_tests(
         self,
         visible_env: TestEnvironment,
         test_plan: TestPlan,
-        folder: str,
-        logs: str,
+        directory: str,
+        log_prefix: str,
         run_tests: RunTests,
     ) -> list[exam.TestRun]:
-        """Run the tests that agents do not see, in a layout of their own."""
-        kept = self.kept_back
-        if kept is None:
+        """Run the hidden tests in a separate checkout."""
+        hidden_tests = self.hidden_tests
+        if hidden_tests is None:
             return []
-        test_env = msgspec.structs.replace(kept.test_env, prepared=visible_env.prepared)
-        test_plan = msgspec.structs.replace(test_plan, tests=kept.tests, shown=(kept.files,))
-        return await run_tests(test_env, test_plan, f"{folder}-kept-back", f"{logs}-kept-back")
+        test_env = msgspec.structs.replace(hidden_tests.test_env, prepared=visible_env.prepared)
+        test_plan = msgspec.structs.replace(
+            test_plan, tests=hidden_tests.tests, hidden_mounts=(hidden_tests.directory,)
+        )
+        return await run_tests(
+            test_env, test_plan, f"{directory}-kept-back", f"{log_prefix}-kept-back"
+        )
 
-    async def _finals(self) -> None:
-        """Let whoever would lead be checked once more: who cheats there no longer does."""
+    async def _run_final_checks(self) -> None:
+        """Run extra checks on the leading candidates, so that one that cheats loses its lead."""
         body = self.task.body
         if self.publish is not None or not body.tests:
             return
@@ -457,64 +501,71 @@ class Race:
             space=self.space,
             task=self.task,
             test_env=self.test_env,
-            test_plan=self._test_plan(body.base, body.tests),
-            folder=self.options.folder,
-            logs=self.logs,
-            tell=lambda words: self._say("finals", message=words),
+            test_plan=self._build_test_plan(body.base, body.tests),
+            directory=self.options.directory,
+            logs=self.log_dir,
+            report_progress=lambda message: self._emit("finals", message=message),
         )
-        caught, self.brought = await checks.run()
-        for one in caught:
-            output = last_lines(one.test_run.log)
+        caught, self.distinguishing_tests = await checks.run()
+        for finding in caught:
+            output = read_last_lines(finding.test_run.log)
             failure = Failure(
-                agent=one.author, command=one.test_run.command, output=output, log=one.test_run.log
+                agent=finding.author,
+                command=finding.test_run.command,
+                output=output,
+                log=finding.test_run.log,
             )
             self.failures.append(failure)
 
-    def clear(self) -> None:
-        """Take away what is left of runs, a killed race's too; what was in them is kept.
+    def remove_run_dirs(self) -> None:
+        """Remove the run directories whose work is saved, including those of a killed race.
 
-        Nothing where a run lacks its end.
+        Do nothing if any run is unfinished.
         """
-        if not self.unfinished and os.path.isdir(self.options.folder):
-            entries = [one.path for one in os.scandir(self.options.folder)]
-            stay = {path for path in entries if path in self.kept or leftover.of(path)}
+        if not self.unfinished and os.path.isdir(self.options.directory):
+            entries = [entry.path for entry in os.scandir(self.options.directory)]
+            kept_paths = {
+                path
+                for path in entries
+                if path in self.kept_dirs or leftover.read_uncaptured_work(path)
+            }
             for path in entries:
-                if path not in stay and not os.path.basename(path).startswith("set-up"):
-                    earlier.remove(self.space.repository, path)
-            if not stay:
-                folders.remove(self.options.folder)
+                if path not in kept_paths and not os.path.basename(path).startswith("set-up"):
+                    earlier.remove_path(self.space.repository, path)
+            if not kept_paths:
+                folders.remove_run_dir(self.options.directory)
 
-    def _say(self, event: EventName, run: Run | None = None, **fields: str | int | None) -> None:
-        """Tell what happened: in the whole race, or in one run."""
+    def _emit(self, event: EventName, run: Run | None = None, **fields: str | int | None) -> None:
+        """Emit a progress event for the whole race or for one run."""
         if run is not None:
             fields |= {"slot": run.slot, "agent": run.name}
-        self.listen(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
+        self.on_event(Event(event=event, task=self.task.id, **fields))  # type: ignore[arg-type]
 
 
 @contextlib.contextmanager
-def held(space: LocalSpace, task: str) -> Iterator[None]:
-    """Hold a race while it runs; raise `busy` where another process does."""
+def lock_race(space: LocalSpace, task: str) -> Iterator[None]:
+    """Hold the lock of a task's race. Raise `busy` if another process holds it."""
     with contextlib.ExitStack() as stack:
         try:
-            stack.enter_context(locked(space.store_dir, f"race-{task[:16]}", wait_ms=0))
+            stack.enter_context(hold_lock(space.store_dir, f"race-{task[:16]}", wait_ms=0))
         except WaggleError as error:
             if error.code != "busy":
                 raise
             raise WaggleError(
                 "busy",
-                "this race is running already, in another terminal or program",
-                "Wait for it: its agents go on, and nothing was started or stopped. "
-                f"`waggle show {short(task)}` tells how far it is.",
+                "this race is already running in another terminal or process",
+                "Its agents are still running, and nothing was started or stopped. Wait for it "
+                f"to finish; `waggle show {shorten_id(task)}` shows its progress.",
             ) from error
         yield
 
 
-def is_under_way(space: LocalSpace, task: str) -> bool:
-    """Tell whether a race runs on this device, in whatever program."""
-    if not os.path.exists(space.notes(task, UNDER_WAY)):
+def is_race_running(space: LocalSpace, task: str) -> bool:
+    """Return whether any process on this device is running the race for `task`."""
+    if not os.path.exists(space.get_run_path(task, IN_PROGRESS_MARKER)):
         return False
     try:
-        with held(space, task):
+        with lock_race(space, task):
             return False
     except WaggleError as error:
         if error.code != "busy":
@@ -522,40 +573,62 @@ def is_under_way(space: LocalSpace, task: str) -> bool:
         return True
 
 
-def was_stopped(space: LocalSpace, task: str) -> bool:
-    """Tell whether a race on this device came to no end, and does not run."""
-    return os.path.exists(space.notes(task, UNDER_WAY)) and not is_under_way(space, task)
+def was_race_interrupted(space: LocalSpace, task: str) -> bool:
+    """Return whether a race on this device stopped before it completed and is not running."""
+    return os.path.exists(space.get_run_path(task, IN_PROGRESS_MARKER)) and not is_race_running(
+        space, task
+    )
 
 
-def under_way(space: LocalSpace) -> list[Task]:
-    """Tasks that are raced on this device now."""
-    db = space.fresh()
-    return [one for one in some(db, planned(db, space.replica)) if is_under_way(space, one.id)]
+def list_running_races(space: LocalSpace) -> list[Task]:
+    """Return the tasks whose races are running on this device."""
+    db = space.refresh_view()
+    return [
+        task
+        for task in list_tasks_by_id(db, list_planned_tasks(db, space.replica))
+        if is_race_running(space, task.id)
+    ]
 
 
-def unchecked(space: LocalSpace, task: Task, run: Run, more: int = 0) -> list[tuple[str, str]]:
-    """A run's candidates, with their commits, that lack one of the task's checks by a race.
+def list_untested_candidates(
+    space: LocalSpace, task: Task, run: Run, hidden_count: int = 0
+) -> list[tuple[str, str]]:
+    """Return the (candidate, commit) pairs of `run` that lack one of the race's checks.
 
-    `more` is how many there are besides the task's own tests.
+    `hidden_count` is the number of checks in addition to the task's own tests.
     """
-    db, checker = space.fresh(), f"{space.replica}/{CHECKER.name}"
+    db, checker = space.refresh_view(), f"{space.replica}/{CHECKER.name}"
 
-    def tested(candidate: str) -> int:
-        environments = checks.environments(db, candidate, checker)
-        return sum(one not in {CHANGED, RIVALS} for one in environments)
+    def count_checks(candidate: str) -> int:
+        environments = checks.list_environments(db, candidate, checker)
+        return sum(entry not in {MUTATED_TESTS, PEER_TESTS} for entry in environments)
 
-    mine = candidates.commits_of(db, task.id, f"{space.replica}/{run.name}")
-    return [one for one in mine if tested(one[0]) < len(set(task.body.tests)) + more]
+    own_candidates = candidates.list_author_commits(db, task.id, f"{space.replica}/{run.name}")
+    return [
+        entry
+        for entry in own_candidates
+        if count_checks(entry[0]) < len(set(task.body.tests)) + hidden_count
+    ]
 
 
-def unfinished(space: LocalSpace) -> list[Task]:
-    """This replica's races that lack an end or a check and were not removed, newest first."""
-    db, here = space.fresh(), space.replica
-    raced = [one for one in some(db, planned(db, here)) if not is_removed(db, one, [here])]
-    raced.sort(key=lambda one: (-one.at, one.id))
+def list_unfinished_races(space: LocalSpace) -> list[Task]:
+    """Return this replica's races that have an unfinished run or missing check, newest first.
+
+    Removed tasks are left out.
+    """
+    db, replica = space.refresh_view(), space.replica
+    raced = [
+        raced_task
+        for raced_task in list_tasks_by_id(db, list_planned_tasks(db, replica))
+        if not is_removed(db, raced_task, [replica])
+    ]
+    raced.sort(key=lambda raced_task: (-raced_task.at, raced_task.id))
     return [
         task
         for task in raced
-        if os.path.exists(space.notes(task.id, UNDER_WAY))
-        or any(run.is_to_race or unchecked(space, task, run) for run in runs(db, task.id, here))
+        if os.path.exists(space.get_run_path(task.id, IN_PROGRESS_MARKER))
+        or any(
+            run.is_pending_in_race or list_untested_candidates(space, task, run)
+            for run in list_runs(db, task.id, replica)
+        )
     ]

@@ -1,7 +1,8 @@
-"""What races leave on this disk: folders of runs that had to stay, and transcripts.
+"""The disk space that races use: kept run directories and transcripts.
 
-What came of a race is in the log and in git. A run's folder stays for a reason (its agent can go
-on, its work could not be saved whole), so such a race is never taken away here; the reason is told.
+A race's results are in the log and in git. A run directory is kept only for a reason (its agent can
+be resumed, or some of its work could not be saved), so this module reports that reason and never
+removes such a race.
 """
 
 from __future__ import annotations
@@ -12,67 +13,69 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from waggle.agents import leftover
-from waggle.agents.race import held
+from waggle.agents.race import lock_race
 from waggle.base.errors import WaggleError
-from waggle.base.words import short
+from waggle.base.words import shorten_id
 from waggle.space import LocalSpace
-from waggle.state.runs import Run, checkpoints, runs
+from waggle.state.runs import Run, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task, find_task, is_removed
 from waggle.worktree import folders
-from waggle.worktree.commits import tree_of
+from waggle.worktree.commits import get_tree_id
 from waggle.worktree.folders import Worktree
-from waggle.worktree.reading import capture, lacking
+from waggle.worktree.reading import capture_tree, find_changed_submodules
 
 
-class Remains(Struct, frozen=True, kw_only=True):
-    """What one race has left."""
+class RaceDiskUsage(Struct, frozen=True, kw_only=True):
+    """The files that one race has left on disk."""
 
     task: Task
-    transcripts: str
-    """The folder of its transcripts and of the output of its tests."""
-    runs: str
-    """The folder of its runs' folders."""
+    transcript_dir: str
+    """The directory with its transcripts and test output."""
+    runs_dir: str
+    """The parent of its run directories."""
     size: int
-    """Bytes on the disk."""
-    at_ms: int
-    """When something in it changed last, in milliseconds since 1970."""
-    stays: str | None
-    """Why it has to stay, where it has to."""
+    """The disk usage in bytes."""
+    modified_ms: int
+    """The time of the last modification, in Unix milliseconds."""
+    keep_reason: str | None
+    """The reason why the files must be kept, if there is one."""
 
 
-def remains(space: LocalSpace, worktrees: str) -> list[Remains]:
-    """What races of this space have left, the largest first; `worktrees` holds their runs."""
+def list_race_disk_usage(space: LocalSpace, worktrees: str) -> list[RaceDiskUsage]:
+    """Return the disk usage of this space's races, largest first. `worktrees` holds their runs."""
     logs, trees = os.path.join(space.store_dir, "runs"), os.path.join(worktrees, space.replica[:12])
-    names = {name for place in (logs, trees) if os.path.isdir(place) for name in os.listdir(place)}
-    found = []
+    names = {name for root in (logs, trees) if os.path.isdir(root) for name in os.listdir(root)}
+    usages = []
     for name in names:
         try:
-            task = find_task(space.fresh(), name)
+            task = find_task(space.refresh_view(), name)
         except WaggleError:
-            continue  # of another space
-        transcripts, folder = os.path.join(logs, name), os.path.join(trees, name)
-        states = [os.lstat(path) for place in (transcripts, folder) for path in _inside(place)]
-        found.append(
-            Remains(
+            continue  # belongs to another space
+        transcripts, directory = os.path.join(logs, name), os.path.join(trees, name)
+        stats = [os.lstat(path) for root in (transcripts, directory) for path in _walk_paths(root)]
+        usages.append(
+            RaceDiskUsage(
                 task=task,
-                transcripts=transcripts,
-                runs=folder,
-                size=sum(state.st_blocks * 512 for state in states),
-                at_ms=max((state.st_mtime_ns for state in states), default=0) // 1_000_000,
-                stays="it runs now" if _lives(space, task) else _needed(space, task, folder),
+                transcript_dir=transcripts,
+                runs_dir=directory,
+                size=sum(stat.st_blocks * 512 for stat in stats),
+                modified_ms=max((stat.st_mtime_ns for stat in stats), default=0) // 1_000_000,
+                keep_reason="it is running"
+                if _is_race_locked(space, task)
+                else _find_keep_reason(space, task, directory),
             )
         )
-    return sorted(found, key=lambda one: (-one.size, one.task.id))
+    return sorted(usages, key=lambda usage: (-usage.size, usage.task.id))
 
 
-def give_back(space: LocalSpace, one: Remains) -> bool:
-    """Take away what a race has left; tell whether it went: one that goes on by now stays."""
+def remove_race_files(space: LocalSpace, usage: RaceDiskUsage) -> bool:
+    """Remove a race's files and return True, or return False if they are needed after all."""
     try:
-        with held(space, one.task.id):
-            if _needed(space, one.task, one.runs):
+        with lock_race(space, usage.task.id):
+            if _find_keep_reason(space, usage.task, usage.runs_dir):
                 return False
-            folders.remove(one.runs)
-            folders.remove(one.transcripts)
+            folders.remove_run_dir(usage.runs_dir)
+            folders.remove_run_dir(usage.transcript_dir)
     except WaggleError as error:
         if error.code != "busy":
             raise
@@ -80,14 +83,14 @@ def give_back(space: LocalSpace, one: Remains) -> bool:
     return True
 
 
-def _inside(folder: str) -> Iterator[str]:
-    for top, inner, names in os.walk(folder):
-        yield from (os.path.join(top, name) for name in (*inner, *names))
+def _walk_paths(directory: str) -> Iterator[str]:
+    for parent, subdirs, names in os.walk(directory):
+        yield from (os.path.join(parent, name) for name in (*subdirs, *names))
 
 
-def _lives(space: LocalSpace, task: Task) -> bool:
+def _is_race_locked(space: LocalSpace, task: Task) -> bool:
     try:
-        with held(space, task.id):
+        with lock_race(space, task.id):
             return False
     except WaggleError as error:
         if error.code != "busy":
@@ -95,29 +98,37 @@ def _lives(space: LocalSpace, task: Task) -> bool:
         return True
 
 
-def _is_saved(space: LocalSpace, task: Task, run: Run, tree: Worktree) -> bool:
-    """Tell whether a run's last checkpoint has all that is in its folder."""
+def _is_fully_checkpointed(space: LocalSpace, task: Task, run: Run, tree: Worktree) -> bool:
+    """Return whether a run's last checkpoint has everything in its directory."""
     if not os.path.isdir(tree.tree):
         return True
-    found = {(one.run, one.writer): one.commit for one in checkpoints(space.fresh(), task.id)}
-    saved = found.get((run.label, f"{space.replica}/{run.name}"), tree.base)
-    return capture(space.repository, tree) == tree_of(space.repository, saved)
+    commit_by_run = {
+        (checkpoint.run, checkpoint.writer): checkpoint.commit
+        for checkpoint in list_latest_checkpoints(space.refresh_view(), task.id)
+    }
+    saved = commit_by_run.get((run.label, f"{space.replica}/{run.name}"), tree.base)
+    return capture_tree(space.repository, tree) == get_tree_id(space.repository, saved)
 
 
-def _needed(space: LocalSpace, task: Task, folder: str) -> str | None:
-    """Why the folder of a race's runs has to stay, where it has to."""
-    gone = is_removed(space.fresh(), task, [space.replica])  # as is one that started no agent
-    for run in runs(space.fresh(), task.id, space.replica):
-        tree = Worktree(folder=os.path.join(folder, run.label), base=task.body.base or "")
-        if run.status is None and (not gone or not _is_saved(space, task, run, tree)):
-            which = f" --task {short(task.id)}" if gone else ""
-            return f"{run.name} is not finished: `waggle race --resume{which}`"
+def _find_keep_reason(space: LocalSpace, task: Task, directory: str) -> str | None:
+    """Return the reason why a race's run directories must be kept, or None."""
+    was_removed = is_removed(
+        space.refresh_view(), task, [space.replica]
+    )  # includes a race that started no agent
+    for run in list_runs(space.refresh_view(), task.id, space.replica):
+        tree = Worktree(folder=os.path.join(directory, run.label), base=task.body.base or "")
+        if run.status is None and (
+            not was_removed or not _is_fully_checkpointed(space, task, run, tree)
+        ):
+            task_option = f" --task {shorten_id(task.id)}" if was_removed else ""
+            return f"{run.name} is not finished: `waggle race --resume{task_option}`"
         if run.status == "paused" and task.state == "open":
-            return f"{run.name} can go on: `waggle race --resume`"
-        if left := leftover.of(tree.folder):
+            return f"{run.name} can be resumed: `waggle race --resume`"
+        if uncaptured := leftover.read_uncaptured_work(tree.folder):
             return (
-                f"{run.name}'s folder holds what is nowhere else, {'; '.join(left)}: {tree.folder}"
+                f"{run.name}'s directory has work that is not saved elsewhere "
+                f"({'; '.join(uncaptured)}): {tree.folder}"
             )
-        if os.path.isdir(tree.tree) and (paths := lacking(space.repository, tree)):
-            return f"{run.name}'s work in {', '.join(paths)} is nowhere else: {tree.tree}"
+        if os.path.isdir(tree.tree) and (paths := find_changed_submodules(space.repository, tree)):
+            return f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere: {tree.tree}"
     return None

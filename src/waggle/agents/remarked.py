@@ -1,7 +1,7 @@
-"""A result goes back to its agent: what it goes on from, and what it is told of a person's remarks.
+"""Sending a candidate back to an agent with review comments: its prompt and starting point.
 
-The agent has the result's files before it and, where its client can take it up, the conversation in
-which it made them. Who comes anew is told the task and the change besides.
+The agent starts from the candidate's files and, if its client can resume it, from the conversation
+that produced them. An agent without that conversation also gets the task and the diff.
 """
 
 from __future__ import annotations
@@ -11,92 +11,110 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from waggle.agents import prompts, resuming
-from waggle.agents.conversations import EarlierWork, continue_run
+from waggle.agents.conversations import EarlierWork, build_earlier_work
 from waggle.choice import candidates
 from waggle.git.locate import Repository
 from waggle.space import LocalSpace
 from waggle.state import remarks
-from waggle.state.remarks import StoredRemark, place_of
-from waggle.state.runs import Run, runs
+from waggle.state.remarks import StoredRemark, format_location
+from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
 from waggle.worktree import commits
-from waggle.worktree.change import as_told
+from waggle.worktree.change import format_diff_for_prompt
 
 LINE_CHARS_MAX = 200
-_ANEW = """{task}
+_PREVIOUS_ATTEMPT_PROMPT = """\
+{task}
 
 ---
 
-This was tried before, and the result is in your files. It changed:
+This task was attempted before, and your files contain that attempt. It made these changes:
 
 {change}
 
 """
-_REMARKS = """A person has looked at {whose} result and remarks:
+_REVIEW_COMMENTS_PROMPT = """\
+A person reviewed {whose} change and left these comments:
 
 {remarks}
 
-The files are as in that result. Change what is asked for, and leave the rest as it is."""
+The files already contain that change. Make the requested edits and leave the rest as it is."""
 
 
-def maker(space: LocalSpace, task: str, candidate: str) -> Run | None:
-    """The run of this device that made a result; None where there is none."""
-    mine = runs(space.fresh(), task, space.replica)
-    author = candidates.origin(space.fresh(), candidate).author
-    by_name = (one for one in mine if f"{space.replica}/{one.name}" == author)
-    return next((one for one in mine if one.candidate == candidate), None) or next(by_name, None)
+def find_authoring_run(space: LocalSpace, task: str, candidate: str) -> Run | None:
+    """Return the run on this device that produced `candidate`, or None."""
+    local_runs = list_runs(space.refresh_view(), task, space.replica)
+    author = candidates.get_origin(space.refresh_view(), candidate).author
+    by_name = (run for run in local_runs if f"{space.replica}/{run.name}" == author)
+    return next((run for run in local_runs if run.candidate == candidate), None) or next(
+        by_name, None
+    )
 
 
-def beginning(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork | None]:
-    """What a run's agent is told who comes anew, and what the run goes on from.
+def plan_run_start(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork | None]:
+    """Return the prompt for a new conversation, and the earlier work that `run` continues.
 
-    None for a first try, which follows neither remarks nor an answer.
+    The earlier work is None for a first attempt, which follows neither comments nor an answer.
     """
     chain = resuming.trace_questions(space, run)
     if not chain:
-        return _begin_with_remarks(space, task, run)
-    prompt, first = _begin_with_remarks(space, task, chain[0][0])
-    results = [first.result if first else None, *(asker.candidate for asker, _ in chain)]
-    result = next(filter(None, reversed(results)), None)
-    commit = candidates.origin(space.fresh(), result).commit if result else None
+        return _plan_start_from_comments(space, task, run)
+    prompt, first = _plan_start_from_comments(space, task, chain[0][0])
+    candidate_ids = [first.candidate if first else None, *(asker.candidate for asker, _ in chain)]
+    candidate = next(filter(None, reversed(candidate_ids)), None)
+    commit = candidates.get_origin(space.refresh_view(), candidate).commit if candidate else None
     # Only its own questions: those of other agents in the race would reveal their work.
     questions = [question for _, question in chain]
-    earlier = resuming.plan_race_resumption(space, run, questions[-1], result, commit)
+    earlier = resuming.plan_race_resumption(space, run, questions[-1], candidate, commit)
     return prompt + resuming.format_answers(questions), earlier
 
 
-def _begin_with_remarks(space: LocalSpace, task: Task, run: Run) -> tuple[str, EarlierWork | None]:
-    whole = prompts.whole(space, task)
-    said = remarks.sent_back(space.fresh(), task.id, space.replica, run.slot)
-    if not said:
-        return whole, None
-    result, before = said[0].candidate, maker(space, task.id, said[0].candidate)
-    made = candidates.origin(space.fresh(), result)
-    base, commit = run.base or task.body.base or "", made.commit or ""
-    listed = _listed(space.repository, commit, said)
-    change = as_told(space.repository, base, commit)
-    continued = continue_run(space, before, run, _REMARKS.format(whose="your", remarks=listed))
-    earlier = replace(continued, result=result, commit=commit, must_change=True)
-    told = _REMARKS.format(whose="that", remarks=listed)
-    return f"{_ANEW.format(task=whole, change=change)}{told}", earlier
+def _plan_start_from_comments(
+    space: LocalSpace, task: Task, run: Run
+) -> tuple[str, EarlierWork | None]:
+    task_prompt = prompts.load_prompt_with_note(space, task)
+    comments = remarks.list_comments_for_run(space.refresh_view(), task.id, space.replica, run.slot)
+    if not comments:
+        return task_prompt, None
+    candidate, previous_run = (
+        comments[0].candidate,
+        find_authoring_run(space, task.id, comments[0].candidate),
+    )
+    origin = candidates.get_origin(space.refresh_view(), candidate)
+    base, commit = run.base or task.body.base or "", origin.commit or ""
+    comment_list = _format_comments(space.repository, commit, comments)
+    change = format_diff_for_prompt(space.repository, base, commit)
+    continued = build_earlier_work(
+        space, previous_run, run, _REVIEW_COMMENTS_PROMPT.format(whose="your", remarks=comment_list)
+    )
+    earlier = replace(continued, candidate=candidate, commit=commit, must_change=True)
+    comments_prompt = _REVIEW_COMMENTS_PROMPT.format(whose="that", remarks=comment_list)
+    return (
+        f"{_PREVIOUS_ATTEMPT_PROMPT.format(task=task_prompt, change=change)}{comments_prompt}",
+        earlier,
+    )
 
 
-def _listed(repository: Repository, commit: str, said: Sequence[StoredRemark]) -> str:
-    """The remarks as a list, each with its place and the line as it stands there."""
+def _format_comments(repository: Repository, commit: str, comments: Sequence[StoredRemark]) -> str:
+    """Format review comments as a list, each with its location and the line that it refers to."""
     rows = []
-    for one in said:
-        text = one.text.strip().replace("\n", "\n  ")
-        line = line_of(repository, commit, one.path, one.line) if one.path and one.line else ""
-        shown = f" `{line.strip()[:LINE_CHARS_MAX]}`" if line and line.strip() else ""
-        place = place_of(one.path, one.line)
-        rows.append(f"- {place}{shown}: {text}" if place else f"- {text}")
+    for comment in comments:
+        text = comment.text.strip().replace("\n", "\n  ")
+        line = (
+            read_file_line(repository, commit, comment.path, comment.line)
+            if comment.path and comment.line
+            else ""
+        )
+        quoted_line = f" `{line.strip()[:LINE_CHARS_MAX]}`" if line and line.strip() else ""
+        location = format_location(comment.path, comment.line)
+        rows.append(f"- {location}{quoted_line}: {text}" if location else f"- {text}")
     return "\n".join(rows)
 
 
-def line_of(repository: Repository, commit: str, path: str, line: int) -> str | None:
-    """A line of a file as a commit has it, counted from 1; None where it has no such line."""
-    git = commits.main_git(repository)
-    data = git.run("cat-file", "blob", f"{commit}:{path}", ok=(0, 128))
+def read_file_line(repository: Repository, commit: str, path: str, line: int) -> str | None:
+    """Return a line of `path` in `commit`, counting from 1, or None if there is no such line."""
+    git = commits.open_common_git(repository)
+    data = git.run("cat-file", "blob", f"{commit}:{path}", ok_statuses=(0, 128))
     rows = data.decode(errors="replace").split("\n")
     if rows[-1] == "":
         del rows[-1]

@@ -6,7 +6,7 @@ import msgspec
 
 from waggle.agents import clients, final_message
 from waggle.agents.publish import Claims
-from waggle.base.words import short
+from waggle.base.words import shorten_id
 from waggle.choice.candidates import MESSAGE_CHARS_MAX
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
@@ -14,10 +14,10 @@ from waggle.state.agent_questions import QUESTION_CHARS_MAX, RunQuestion, find_q
 from waggle.state.runs import Run
 from waggle.worktree import homes
 
-REPORT = ".waggle-report.json"
+REPORT_FILE = ".waggle-report.json"
 """The file in an agent's home directory that $WAGGLE_REPORT names."""
 SUMMARY_CHARS_MAX = 1000
-_CUT = "\n[...]\n"
+_ELLIPSIS = "\n[...]\n"
 
 
 class AgentReport(Claims, frozen=True, kw_only=True):
@@ -28,7 +28,7 @@ class AgentReport(Claims, frozen=True, kw_only=True):
 
 def read_report(home: str) -> AgentReport:
     """Return the report in the directory `home`; raise ValueError if it is malformed."""
-    data = homes.beginning(home, REPORT, homes.FILE_BYTES_MAX)
+    data = homes.read_file_start(home, REPORT_FILE, homes.FILE_BYTES_MAX)
     try:
         return AgentReport() if data is None else msgspec.json.decode(data, type=AgentReport)
     except msgspec.MsgspecError as error:
@@ -41,7 +41,9 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
     if confidence is not None and not 0 <= confidence <= 100:
         confidence = None
     claimed_tokens = report.tokens if report.tokens is None or report.tokens >= 0 else None
-    summary = clients.for_others(report.summary)[:SUMMARY_CHARS_MAX] if report.summary else None
+    summary = (
+        clients.abbreviate_home(report.summary)[:SUMMARY_CHARS_MAX] if report.summary else None
+    )
     return Claims(
         confidence=confidence, tokens=tokens or claimed_tokens, summary=summary, message=message
     )
@@ -49,38 +51,40 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
 
 def prepare_commit_message(space: LocalSpace, text: str) -> str | None:
     """Return `text` as it can be stored with a candidate, or None if it may hold a secret."""
-    message = clients.for_others(final_message.clean_text(text))
+    message = clients.abbreviate_home(final_message.clean_text(text))
     stored = message[:MESSAGE_CHARS_MAX].rstrip()
     return None if _may_hold_secret(space, message, stored) else stored
 
 
 def record_question(space: LocalSpace, run: Run, text: str, by: Agent) -> str:
     """Append the question `text` of `run` to the log, once, and return it as it was stored."""
-    question = clients.for_others(text)
+    question = clients.abbreviate_home(text)
     stored = shorten_text(question, QUESTION_CHARS_MAX)
     if _may_hold_secret(space, question, stored):
         stored = (
-            "The agent's question looks like it holds a secret, so it was not stored. On the device"
-            f" that ran the agent, `waggle transcript {short(run.task)}` shows what it said."
+            "The agent's question may contain a secret, so it was not stored. To read it, run "
+            f"`waggle transcript {shorten_id(run.task)}` on the device that ran the agent."
         )
-    known = find_question(space.fresh(), run.task, space.replica, run.slot)
-    if known is None or known.text != stored:  # a killed process may have recorded it already
+    existing = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    if existing is None or existing.text != stored:  # a killed process may have recorded it already
         space.append(Draft(body=RunQuestion(task=run.task, slot=run.slot, text=stored)), by)
     return stored
 
 
 def format_question_note(task: str, question: str) -> str:
-    """Return a run's note on one line, with the command first so that no cut hides it."""
-    return f"asks (reply with `waggle answer {short(task)} TEXT`): {' '.join(question.split())}"
+    """Return a one-line note for a run. The command comes first, so truncation cannot hide it."""
+    return (
+        f"asks (reply with `waggle answer {shorten_id(task)} TEXT`): {' '.join(question.split())}"
+    )
 
 
 def shorten_text(text: str, chars_max: int) -> str:
     """Return `text` with its middle left out if it is longer than `chars_max`."""
     if len(text) <= chars_max:
         return text
-    half = (chars_max - len(_CUT)) // 2
-    return f"{text[:half]}{_CUT}{text[-half:]}"
+    half = (chars_max - len(_ELLIPSIS)) // 2
+    return f"{text[:half]}{_ELLIPSIS}{text[-half:]}"
 
 
 def _may_hold_secret(space: LocalSpace, *texts: str) -> bool:
-    return any(space.suspects(text, place="report") for text in set(texts))
+    return any(space.scan_for_secrets(text, location="report") for text in set(texts))

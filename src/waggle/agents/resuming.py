@@ -1,4 +1,4 @@
-"""Resuming an agent after its question was answered: what it is told, and in which conversation."""
+"""Resuming an agent after its question was answered: its prompt and its conversation."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from waggle.agents.conversations import EarlierWork, continue_run
+from waggle.agents.conversations import EarlierWork, build_earlier_work
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import AgentQuestion, find_resumed_question, list_questions
-from waggle.state.runs import Run, runs
+from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 
 _ANSWER = "The answer to your question:\n\n{answer}\n\nContinue with the task."
 _BASE_MOVED = (
@@ -26,11 +26,11 @@ def plan_resumption(
 ) -> tuple[str, EarlierWork | None]:
     """Return the prompt and `earlier` argument of `AttemptRunner` for a `run` after `question`.
 
-    The agent that asked resumes its conversation and is told only the answer. The returned prompt
-    is for any other agent, and for a client that has lost the conversation.
+    The agent that asked resumes its conversation and gets only the answer. The returned prompt is
+    for any other agent, and for a client that has lost the conversation.
     """
-    db = space.fresh()
-    questions = list_questions(db, believed(db, space.replica), task.id)
+    db = space.refresh_view()
+    questions = list_questions(db, get_trusted_replicas(db, space.replica), task.id)
     earlier = _continue_conversation(space, run, question)
     return prompt + format_answers(questions), earlier if earlier.session else None
 
@@ -47,8 +47,10 @@ def format_answers(questions: Iterable[AgentQuestion]) -> str:
 
 def trace_questions(space: LocalSpace, run: Run) -> list[tuple[Run, AgentQuestion]]:
     """Return the runs and questions that led to `run` through `waggle answer`, oldest first."""
-    db = space.fresh()
-    runs_by_slot = {known.slot: known for known in runs(db, run.task, space.replica)}
+    db = space.refresh_view()
+    runs_by_slot = {
+        local_run.slot: local_run for local_run in list_runs(db, run.task, space.replica)
+    }
     chain: list[tuple[Run, AgentQuestion]] = []
     while question := find_resumed_question(db, run.task, space.replica, run.slot):
         run = runs_by_slot[question.slot]
@@ -57,20 +59,23 @@ def trace_questions(space: LocalSpace, run: Run) -> list[tuple[Run, AgentQuestio
 
 
 def plan_race_resumption(
-    space: LocalSpace, run: Run, question: AgentQuestion, result: str | None, commit: str | None
+    space: LocalSpace, run: Run, question: AgentQuestion, candidate: str | None, commit: str | None
 ) -> EarlierWork:
-    """Return what `run` continues from in a race: the candidate `result` and its `commit`."""
-    return replace(_continue_conversation(space, run, question), result=result, commit=commit)
+    """Return what `run` continues from in a race: `candidate` and its `commit`."""
+    return replace(_continue_conversation(space, run, question), candidate=candidate, commit=commit)
 
 
 def _continue_conversation(space: LocalSpace, run: Run, question: AgentQuestion) -> EarlierWork:
-    local_runs = runs(space.fresh(), run.task, space.replica)
+    local_runs = list_runs(space.refresh_view(), run.task, space.replica)
     is_local = question.replica == space.replica
-    asker = next((known for known in local_runs if is_local and known.slot == question.slot), None)
+    asker = next(
+        (local_run for local_run in local_runs if is_local and local_run.slot == question.slot),
+        None,
+    )
     message = _ANSWER.format(answer=question.answer)
     if asker is not None and asker.base != run.base:
         message += _BASE_MOVED
-    return continue_run(space, asker, run, message)
+    return build_earlier_work(space, asker, run, message)
 
 
 def _quote(text: str) -> str:

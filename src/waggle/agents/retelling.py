@@ -1,7 +1,7 @@
-"""A transcript as a person reads it: what the model said, what it did, and what came of that.
+"""Rendering a transcript for people: the model's messages, its tool calls and their output.
 
-Of a known client its events are told (`transcript` has their dialects); of any other command, its
-lines as they are. Whatever stands there was written by agents: it is text and nothing else.
+A known client's events are decoded by `transcript_parser`. The lines of any other command are shown
+as they are. Agents wrote all of this, so it is treated only as text.
 """
 
 from __future__ import annotations
@@ -12,148 +12,162 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal
 
-from waggle.agents.claimed import ClaimsReader
-from waggle.agents.transcript import Kind, TranscriptReader
-from waggle.base.shape import Shape
+from waggle.agents.claimed import TestCountReader
+from waggle.agents.transcript import ClientErrorKind, TranscriptReader
+from waggle.base.shape import Model
 
 PassageKind = Literal["says", "does", "gives", "trouble", "prints"]
-"""The model's words; its call of a tool; what that gave; why it cannot work; a line of a command
-that is no known client, or that a client prints beside its events."""
-GIVEN_LINES = 5
-"""So much is shown of what a tool gave."""
+"""A model message, a tool call, tool output, an error, or a line of output that is not an event."""
+TOOL_OUTPUT_LINES_MAX = 5
+"""The number of lines of tool output that are shown."""
 PASSAGE_CHARS_MAX = 20_000
-FOUND_LINES = 5
-"""So many lines of one passage are shown that have what is looked for."""
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
-"""What paints a terminal's text, and says nothing."""
+MATCHING_LINES_MAX = 5
+"""The number of matching lines that a search shows per passage."""
+_ANSI_COLOR = re.compile(r"\x1b\[[0-9;]*m")
+"""Matches terminal color codes."""
 
 
-class Passage(Shape, frozen=True):
-    """A piece of a transcript."""
+class Passage(Model, frozen=True):
+    """One item in a transcript."""
 
     n: int
-    """Its number, from 1."""
+    """Its position, starting at 1."""
     kind: PassageKind
     text: str
     more: int = 0
-    """How many lines it has besides."""
+    """The number of omitted lines."""
 
 
-Told = tuple[PassageKind, str]
+RawPassage = tuple[PassageKind, str]
 
 
-def retold(
-    log: bytes, client: str | None, now: Callable[[], datetime], folder: str = ""
-) -> tuple[list[Told], TranscriptReader]:
-    """All that an output says, in its order, and the reader that knows what it cost.
+def parse_passages(
+    log: bytes, client: str | None, now: Callable[[], datetime], directory: str = ""
+) -> tuple[list[RawPassage], TranscriptReader]:
+    """Return the passages of `log` in order, and the reader, which knows the cost.
 
-    `client` and the others are as TranscriptReader takes them.
+    The other arguments are the same as for TranscriptReader.
     """
-    reader = _Teller(client, now, folder=folder)
+    reader = _PassageCollector(client, now, directory=directory)
     if client is None:
         rows = log.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n").split("\n")
-        rows = [_COLOUR.sub("", row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
-        return [("prints", row) for row in _trimmed(rows)], reader
+        rows = [_ANSI_COLOR.sub("", row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
+        return [("prints", row) for row in _collapse_blank_lines(rows)], reader
     reader.feed(log)
     reader.feed(b"\n")
-    return reader.all, reader
+    return reader.passages, reader
 
 
-def _trimmed(rows: Sequence[str]) -> Iterator[str]:
-    """Lines without empty ones at both ends, and with one in place of several."""
-    begun = gap = False
+def _collapse_blank_lines(rows: Sequence[str]) -> Iterator[str]:
+    """Yield `rows` without leading or trailing blank lines, and with runs of them collapsed."""
+    has_started = has_gap = False
     for row in rows:
         if not row.strip():
-            gap = begun
+            has_gap = has_started
             continue
-        if gap:
+        if has_gap:
             yield ""
         yield row
-        begun, gap = True, False
+        has_started, has_gap = True, False
 
 
-class _Teller(ClaimsReader):
-    """Keeps all that a client says and does."""
+class _PassageCollector(TestCountReader):
+    """A transcript reader that keeps every message and tool call."""
 
-    def __init__(self, client: str | None, now: Callable[[], datetime], *, folder: str) -> None:
-        super().__init__(client, now, folder=folder)
-        self.all: list[Told] = []
+    def __init__(self, client: str | None, now: Callable[[], datetime], *, directory: str) -> None:
+        super().__init__(client, now, directory=directory)
+        self.passages: list[RawPassage] = []
 
-    def _add(self, kind: PassageKind, text: str) -> None:
-        text = _COLOUR.sub("", text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
-        if self._client == "gemini" and kind == "says" and self.all and self.all[-1][0] == "says":
-            self.all[-1] = "says", self.all[-1][1] + text  # it says a sentence in pieces
-        elif text.strip() and (not self.all or self.all[-1] != (kind, text)):
-            self.all.append((kind, text))
+    def _add_passage(self, kind: PassageKind, text: str) -> None:
+        text = _ANSI_COLOR.sub("", text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
+        if (
+            self._client == "gemini"
+            and kind == "says"
+            and self.passages
+            and self.passages[-1][0] == "says"
+        ):
+            self.passages[-1] = "says", self.passages[-1][1] + text  # it streams in pieces
+        elif text.strip() and (not self.passages or self.passages[-1] != (kind, text)):
+            self.passages.append((kind, text))
 
-    def _text(self, text: str) -> str | None:
-        before = len(self.all)
-        live = super()._text(text)
-        if len(self.all) == before:  # else it was a complaint
-            self._add("prints", text)
-        return live
+    def _parse_plain_text(self, text: str) -> str | None:
+        count_before = len(self.passages)
+        activity = super()._parse_plain_text(text)
+        if len(self.passages) == count_before:  # otherwise it was recorded as an error
+            self._add_passage("prints", text)
+        return activity
 
-    def gives(self, text: str) -> None:
-        self._add("gives", text)
+    def record_tool_output(self, text: str) -> None:
+        self._add_passage("gives", text)
 
-    def says(self, words: object) -> str:
-        self._add("says", str(words))
-        return super().says(words)
+    def record_message(self, message: object) -> str:
+        self._add_passage("says", str(message))
+        return super().record_message(message)
 
-    def does(self, tool: str, given: Mapping[str, Any]) -> str:
-        live = super().does(tool, given)
-        self._add("does", live)
-        return live
+    def record_tool_call(self, tool: str, tool_input: Mapping[str, Any]) -> str:
+        activity = super().record_tool_call(tool, tool_input)
+        self._add_passage("does", activity)
+        return activity
 
-    def trouble(self, words: object, kind: Kind | None, until_ms: int | None = None) -> str:
-        live = super().trouble(words, kind, until_ms)
-        self._add("trouble", live)
-        return live
+    def record_error(
+        self, message: object, kind: ClientErrorKind | None, until_ms: int | None = None
+    ) -> str:
+        activity = super().record_error(message, kind, until_ms)
+        self._add_passage("trouble", activity)
+        return activity
 
 
-# --- a part of it --------------------------------------------------------------------------------
+# --- --- Pagination ----------------------------------------------------------------------------------
 
 
-class TranscriptPart(Shape, frozen=True, kw_only=True):
-    """Passages that stand together, and how many there are besides."""
+class TranscriptPart(Model, frozen=True, kw_only=True):
+    """Consecutive passages, and the number of passages before and after them."""
 
     passages: list[Passage]
     before: int
-    """How many that fit stand before them."""
+    """The number of matching passages before these."""
     after: int
 
 
-def part(
-    told: Sequence[Told], bytes_max: int, begin: int | None = None, find: str = ""
+def select_passages(
+    raw_passages: Sequence[RawPassage], bytes_max: int, begin: int | None = None, find: str = ""
 ) -> TranscriptPart:
-    """So much of a transcript as `bytes_max` allows: its end, or from its passage `begin` on.
+    """Return up to `bytes_max` of a transcript: its end, or from passage number `begin`.
 
-    With `find`, only passages that have that text, in capitals or not, and of long ones its lines.
-    One passage there is always, where there is any.
+    With `find`, only passages that contain that text are returned, ignoring case, and long ones are
+    reduced to their matching lines. At least one passage is returned if any matches.
     """
-    wanted = find.casefold()
-    fit = [at for at, (_, text) in enumerate(told) if not wanted or wanted in text.casefold()]
-    first = len(fit) if begin is None else bisect_left(fit, begin - 1)
-    end, left = first, bytes_max
-    found: list[Passage] = []
-    while first > 0 if begin is None else end < len(fit):
-        at = fit[first - 1 if begin is None else end]
-        passage = _shortened(at + 1, *told[at], wanted)
-        left -= len(passage.text.encode(errors="replace")) + 1
-        if left < 0 and found:
+    needle = find.casefold()
+    matching = [
+        index
+        for index, (_, text) in enumerate(raw_passages)
+        if not needle or needle in text.casefold()
+    ]
+    first = len(matching) if begin is None else bisect_left(matching, begin - 1)
+    end, bytes_left = first, bytes_max
+    selected: list[Passage] = []
+    while first > 0 if begin is None else end < len(matching):
+        index = matching[first - 1 if begin is None else end]
+        passage = _truncate_passage(index + 1, *raw_passages[index], needle)
+        bytes_left -= len(passage.text.encode(errors="replace")) + 1
+        if bytes_left < 0 and selected:
             break
-        found.append(passage)
+        selected.append(passage)
         first, end = (first - 1, end) if begin is None else (first, end + 1)
-    passages = found[::-1] if begin is None else found
-    return TranscriptPart(passages=passages, before=first, after=len(fit) - end)
+    passages = selected[::-1] if begin is None else selected
+    return TranscriptPart(passages=passages, before=first, after=len(matching) - end)
 
 
-def _shortened(n: int, kind: PassageKind, text: str, wanted: str) -> Passage:
+def _truncate_passage(n: int, kind: PassageKind, text: str, needle: str) -> Passage:
     rows = text.split("\n")
-    if wanted and len(rows) > FOUND_LINES:
-        shown = [row for row in rows if wanted in row.casefold()][:FOUND_LINES]
-        # What goes over a line's end is found, too, but stands in no line.
-        return Passage(n, kind, "\n".join(shown or rows[:FOUND_LINES]), len(rows) - len(shown))
-    if kind == "gives" and len(rows) > GIVEN_LINES + 1:
-        return Passage(n, kind, "\n".join(rows[:GIVEN_LINES]), len(rows) - GIVEN_LINES)
+    if needle and len(rows) > MATCHING_LINES_MAX:
+        shown = [row for row in rows if needle in row.casefold()][:MATCHING_LINES_MAX]
+        # A match that spans a line break is in no single line.
+        return Passage(
+            n, kind, "\n".join(shown or rows[:MATCHING_LINES_MAX]), len(rows) - len(shown)
+        )
+    if kind == "gives" and len(rows) > TOOL_OUTPUT_LINES_MAX + 1:
+        return Passage(
+            n, kind, "\n".join(rows[:TOOL_OUTPUT_LINES_MAX]), len(rows) - TOOL_OUTPUT_LINES_MAX
+        )
     return Passage(n, kind, text)

@@ -9,25 +9,25 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from waggle.agents import clients
-from waggle.agents.answering import ClientAnswer, ask
+from waggle.agents.answering import ClientAnswer, query_agent
 from waggle.agents.instruction_files import list_changed_instructions
 from waggle.agents.reports import shorten_text
 from waggle.base.errors import WaggleError
-from waggle.base.words import few
+from waggle.base.words import format_truncated_list
 from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict, format_verdict, list_evidence
 from waggle.exam.exam import TestEnvironment
-from waggle.exam.work import is_test
+from waggle.exam.work import is_test_path
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.store.secrets import scan_text
 from waggle.worktree import commits
-from waggle.worktree.change import file_parts, patch
+from waggle.worktree.change import build_patch, split_patch_by_file
 
-REVIEW_S = 600.0
+REVIEW_TIMEOUT_S = 600.0
 DIFF_CHARS_MAX = 60_000
-"""A longer diff is cut, so that the prompt still fits into a command-line argument."""
+"""A longer diff is truncated, so that the prompt still fits in a command-line argument."""
 FILE_CHARS_MIN = 2000
-"""A file's share of a cut diff is never smaller than this."""
+"""A file's share of a truncated diff is never smaller than this."""
 
 _PROMPT = """\
 Review a change that another agent made for this task:
@@ -80,9 +80,9 @@ _REJECTION_LINE = re.compile(r"^[\s#*_`]*(?:(?:Verdict|Decision)[\W_]+)?REJECT\b
 class Review(Struct, frozen=True, kw_only=True):
     """A reviewer's vote on a candidate."""
 
-    refuses: bool
+    rejects: bool
     by: Agent
-    why: str
+    reason: str
 
 
 def choose_reviewer(author: str, agents: Sequence[str]) -> str | None:
@@ -91,10 +91,10 @@ def choose_reviewer(author: str, agents: Sequence[str]) -> str | None:
     Another vendor is preferred, then another model. A plain command line is never chosen, because
     it may not understand the request.
     """
-    writer = clients.resolve(author)
-    commands = {spec: clients.resolve(spec) for spec in agents}
+    writer = clients.resolve_agent_spec(author)
+    commands = {spec: clients.resolve_agent_spec(spec) for spec in agents}
     return min(
-        (spec for spec, command in commands.items() if command.dialect is not None),
+        (spec for spec, command in commands.items() if command.output_format is not None),
         key=lambda spec: (
             commands[spec].vendor == writer.vendor,
             commands[spec].model == writer.model and commands[spec].vendor == writer.vendor,
@@ -103,42 +103,52 @@ def choose_reviewer(author: str, agents: Sequence[str]) -> str | None:
     )
 
 
-async def review(
+async def review_candidate(
     test_env: TestEnvironment,
     change: tuple[str, str],
     spec: str,
     prompt: str,
-    folder: str,
-    log: str,
-    heard: Callable[[ClientAnswer], object],
+    directory: str,
+    log_path: str,
+    on_answer: Callable[[ClientAnswer], object],
     *,
     verdict: Verdict,
 ) -> Review:
-    """Let the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
+    """Have the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
-    `heard` gets the answer, with its cost, however the reviewer ends. Raise `failed` if the
-    reviewer reaches no decision.
+    `on_answer` receives the answer, with its cost, however the reviewer exits. Raise `failed` if
+    the reviewer reaches no decision.
     """
     commit, request = await asyncio.to_thread(
         _prepare_review, test_env.repository, change, prompt, verdict
     )
-    answer = await ask(
-        test_env, commit, spec, request, folder, log, limit_s=REVIEW_S, run="review", heard=heard
+    answer = await query_agent(
+        test_env,
+        commit,
+        spec,
+        request,
+        directory,
+        log_path,
+        timeout_s=REVIEW_TIMEOUT_S,
+        run_label="review",
+        on_answer=on_answer,
     )
-    command, ended = answer.command, answer.ended
-    refuses, reason = parse_decision(answer.final_message)
-    if refuses is None or (not refuses and (ended.exit or ended.timed_out)):
-        why = "it ran out of time" if ended.timed_out else answer.told.last_words
+    command, process_end = answer.command, answer.process_end
+    rejects, reason = parse_decision(answer.final_message)
+    if rejects is None or (not rejects and (process_end.exit or process_end.timed_out)):
+        detail = "it ran out of time" if process_end.timed_out else answer.summary.last_message
         raise WaggleError(
             "failed",
-            f"{command.name} came to no verdict: {why or 'it said nothing'}",
-            f"Its whole output: {log}.",
+            f"{command.name} reached no decision: {detail or 'no output'}",
+            f"Its full output is in {log_path}.",
         )
-    by = Agent(name=command.name, model=answer.told.model or command.model, vendor=command.vendor)
-    if scan_text(reason, place="review"):  # it would get the vote held, and the decision lost
+    by = Agent(
+        name=command.name, model=answer.summary.model or command.model, vendor=command.vendor
+    )
+    if scan_text(reason, location="review"):  # it would get the vote quarantined
         reason = "(its reason may hold a secret and was dropped)"
-    reason = shorten_text(clients.for_others(reason), REASON_CHARS_MAX)
-    return Review(refuses=refuses, by=by, why=reason)
+    reason = shorten_text(clients.abbreviate_home(reason), REASON_CHARS_MAX)
+    return Review(rejects=rejects, by=by, reason=reason)
 
 
 def parse_decision(message: str) -> tuple[bool | None, str]:
@@ -161,47 +171,50 @@ def _prepare_review(
     """Return the commit that the reviewer works in, and its prompt."""
     restored = list_changed_instructions(repository, *change)
     evidence = [format_verdict(verdict), *list_evidence(verdict)]
-    paths = few([commits.readable(path) for path in restored], 20)
+    paths = format_truncated_list([commits.to_display_path(path) for path in restored], 20)
     request = _PROMPT.format(
         task=task,
         verdict="\n- ".join(evidence),
         restored=_RESTORED.format(paths=paths) if restored else "",
-        diff=format_diff(patch(repository, *change), verdict.edited_tests),
+        diff=format_diff(build_patch(repository, *change), verdict.edited_tests),
     )
-    return commits.without(repository, *change, restored), request
+    return commits.revert_paths(repository, *change, restored), request
 
 
 def format_diff(raw_patch: bytes, edited_tests: Sequence[str] = ()) -> str:
     """Return `raw_patch` with edits to existing tests first, then new tests, then the rest.
 
-    If it is too long, the largest files are cut first, so that one of them cannot hide the others.
+    If it is too long, the largest files are truncated first, so that one cannot hide the others.
     """
 
-    def rank(part: str) -> int:
+    def get_priority(part: str) -> int:
         header = part.partition("\n")[0]
         paths = re.split(r' "?[ab]/', header.replace('"', ""))[1:]
-        if not any(is_test(path) or path in edited_tests for path in paths):
+        if not any(is_test_path(path) or path in edited_tests for path in paths):
             return 2
         return int(part.startswith(f"{header}\nnew file"))
 
     texts = (
-        part.decode(errors="replace").replace("\0", "\ufffd") for part in file_parts(raw_patch)
+        part.decode(errors="replace").replace("\0", "\ufffd")
+        for part in split_patch_by_file(raw_patch)
     )
-    parts = sorted(texts, key=rank)
+    parts = sorted(texts, key=get_priority)
     share = DIFF_CHARS_MAX
     while share > FILE_CHARS_MIN and sum(min(len(part), share) for part in parts) > DIFF_CHARS_MAX:
         share = max(FILE_CHARS_MIN, share * 9 // 10)
     shown: list[str] = []
-    room = DIFF_CHARS_MAX
+    chars_left = DIFF_CHARS_MAX
     for index, part in enumerate(parts):
         # Edits to existing tests are what the reviewer is for, and the old lines are only here.
-        limit = min(room, max(share, room // 2) if rank(part) == 0 else share)
-        if room <= 0:
+        limit = min(chars_left, max(share, chars_left // 2) if get_priority(part) == 0 else share)
+        if chars_left <= 0:
             headers = [
                 rest.partition("\n")[0].removeprefix("diff --git ") for rest in parts[index:]
             ]
-            shown.append(f"[Not shown, read them in the directory: {few(headers, 50)}]\n")
+            shown.append(
+                f"[Not shown, read them in the directory: {format_truncated_list(headers, 50)}]\n"
+            )
             break
-        shown.append(part if len(part) <= limit else f"{part[:limit]}\n[This file is cut here.]\n")
-        room -= min(len(part), limit)
+        shown.append(part if len(part) <= limit else f"{part[:limit]}\n[This file is truncated.]\n")
+        chars_left -= min(len(part), limit)
     return "".join(shown)

@@ -1,7 +1,7 @@
-"""What other programs ask of a race under way: notes beside its transcripts, which it looks for.
+"""Requests from other processes to a running race, as files next to its transcripts.
 
-A race that ends without seeing a note leaves it; the next one of that task takes it away before it
-starts anything.
+The race polls for these files. If it ends without seeing one, the task's next race removes the file
+before it starts anything.
 """
 
 from __future__ import annotations
@@ -12,32 +12,36 @@ import os
 import re
 from typing import Literal
 
-from waggle.base.files import write_private
+from waggle.base.files import write_private_file
 from waggle.space import LocalSpace
 
-LOOK_S = 0.2
-"""How often a race looks."""
-ALL = 0
-"""Stands for the whole race; runs are numbered from 1."""
-Wish = Literal["stop", "begin"]
-"""To end a run, or the whole race; or to carry out one that was planned meanwhile."""
-_NOTE = "asked-"
+POLL_INTERVAL_S = 0.2
+"""How often a race checks for requests."""
+ALL_RUNS = 0
+"""The slot that means the whole race. Runs are numbered from 1."""
+RequestAction = Literal["stop", "begin"]
+"""Stop a run or the whole race, or start a run that was planned after the race began."""
+_REQUEST_PREFIX = "asked-"
 
 
-def ask(space: LocalSpace, task: str, wish: Wish, slot: int = ALL) -> str:
-    """Ask something of a race; give the note, which goes as soon as it hears."""
-    note = space.notes(task, f"{_NOTE}{wish}-{slot}")
-    write_private(note, "")
-    return note
+def send_request(space: LocalSpace, task: str, action: RequestAction, slot: int = ALL_RUNS) -> str:
+    """Send a request to a race, and return the path of its file, which is removed on receipt."""
+    request_path = space.get_run_path(task, f"{_REQUEST_PREFIX}{action}-{slot}")
+    write_private_file(request_path, "")
+    return request_path
 
 
-def asked(space: LocalSpace, task: str) -> list[tuple[str, int]]:
-    """Take what a race was asked: each wish, with the slot of its run or ALL."""
-    heard = []
-    for note in sorted(glob.glob(glob.escape(space.notes(task, _NOTE)) + "*")):
-        found = re.fullmatch(r"(stop|begin)-([0-9]+)", os.path.basename(note).removeprefix(_NOTE))
-        if found is not None:  # else it is still being written
-            with contextlib.suppress(FileNotFoundError):  # it was taken just now
-                os.remove(note)
-                heard.append((found[1], int(found[2])))
-    return heard
+def take_requests(space: LocalSpace, task: str) -> list[tuple[str, int]]:
+    """Remove and return a race's pending requests, each as its action and slot."""
+    requests = []
+    for request_path in sorted(
+        glob.glob(glob.escape(space.get_run_path(task, _REQUEST_PREFIX)) + "*")
+    ):
+        match = re.fullmatch(
+            r"(stop|begin)-([0-9]+)", os.path.basename(request_path).removeprefix(_REQUEST_PREFIX)
+        )
+        if match is not None:  # otherwise it is still being written
+            with contextlib.suppress(FileNotFoundError):  # it has just been taken
+                os.remove(request_path)
+                requests.append((match[1], int(match[2])))
+    return requests

@@ -1,8 +1,10 @@
-"""Program that speaks the Agent Client Protocol with an agent: `speak_acp.py -- COMMAND < PROMPT`.
+"""An Agent Client Protocol (ACP) client: `acp_client.py -- COMMAND < PROMPT`.
 
-It starts the agent, hands over the prompt, answers what is asked, and prints what the agent says
-and does, one JSON object a line (`acp_events` reads them). Asked to end, it cancels the turn first.
-It stands alone, as it runs where the agent does, and is no guard: what holds an agent is its box.
+This script starts the agent, sends it the prompt, answers its requests, and prints its messages and
+tool calls as one JSON object per line, which `acp_events` parses. When told to terminate, it first
+cancels the turn. It does not import waggle, because it runs in the agent's sandbox. It is not a
+security boundary; the sandbox is.
+
 The protocol: https://agentclientprotocol.com/protocol/v1/overview
 """
 
@@ -24,530 +26,579 @@ from typing import Any
 Fields = Mapping[str, Any]
 
 LINE_BYTES_MAX = 8 * 1024 * 1024
-"""A longer line of the agent is left out."""
+"""A longer line from the agent is dropped."""
 TEXT_CHARS_MAX = 64 * 1024
-"""So much of one message is printed at once, and of what a tool gave at all."""
-NOTE_CHARS_MAX = 16 * TEXT_CHARS_MAX
-"""As JSON a text may be longer."""
+"""The limit for one printed part of a message, and for a tool's whole output."""
+OUTPUT_LINE_CHARS_MAX = 16 * TEXT_CHARS_MAX
+"""Leaves room for JSON escaping."""
 CALLS_MAX = 256
-"""So many tool calls are remembered at once."""
-CANCEL_S = 1.5
-"""How long a cancelled turn may take; waggle ends everything after 3 s."""
-CLOSE_S = 2.0
-"""How long an agent may take to end when nobody speaks with it any more."""
-VERSION = 1
-NO_METHOD, BAD_PARAMS, LOGIN = -32601, -32602, -32000
-LOST = 3
-"""Exit status where a conversation cannot be continued."""
+"""The number of tool calls that are tracked at a time."""
+CANCEL_TIMEOUT_S = 1.5
+"""The time limit for canceling a turn. waggle kills everything after 3 s."""
+CLOSE_TIMEOUT_S = 2.0
+"""How long an agent may take to exit after its input is closed."""
+PROTOCOL_VERSION = 1
+METHOD_NOT_FOUND, INVALID_PARAMS, AUTH_REQUIRED = -32601, -32602, -32000
+SESSION_LOST = 3
+"""The exit status if a conversation cannot be resumed."""
 
-FREE_MODES = ("bypassPermissions", "agent-full-access", "full-access", "yolo")
-CAREFUL_MODES = ("acceptEdits", "autoEdit", "auto-edit", "agent")
-"""What agents call the mode for a box, and the one in which they may edit alone."""
-_TITLED = frozenset({"gemini-cli"})
-"""Agents that tell a command by its call's title alone."""
-_LAST_STEP = frozenset({"OpenCode"})
-"""Agents that tell what their last step took, and not the turn."""
-_PATHS = ("file_path", "filePath", "absolute_path", "path", "fileName")
-_ASIDE = re.compile(r"\**(Warning|Info):\** \w+ \w+")
-"""What agents say themselves between the words of their model."""
-_MOVES = re.compile(r"""cd (?:(['"])(?P<quoted>[\w./ -]+)\1|(?P<plain>[\w./-]+)) && """)
-"""How agents begin a command that they want to run here."""
+SANDBOXED_MODES = ("bypassPermissions", "agent-full-access", "full-access", "yolo")
+EDIT_ONLY_MODES = ("acceptEdits", "autoEdit", "auto-edit", "agent")
+"""Agents' names for the mode that allows everything, and for the one that allows only edits."""
+_COMMAND_IN_TITLE = frozenset({"gemini-cli"})
+"""Agents that report a command only in the title of its tool call."""
+_LAST_STEP_USAGE_ONLY = frozenset({"OpenCode"})
+"""Agents that report the token usage of their last step instead of the whole turn."""
+_PATH_FIELDS = ("file_path", "filePath", "absolute_path", "path", "fileName")
+_AGENT_NOTICE = re.compile(r"\**(Warning|Info):\** \w+ \w+")
+"""Matches notices that an agent inserts between its model's messages."""
+_CD_PREFIX = re.compile(r"""cd (?:(['"])(?P<quoted>[\w./ -]+)\1|(?P<plain>[\w./-]+)) && """)
+"""Matches the `cd DIRECTORY &&` with which agents often start a command."""
 
 
 class AgentError(Exception):
-    """The agent refused."""
+    """The agent returned an error."""
 
-    def __init__(self, words: str, code: int = 0) -> None:
-        super().__init__(words)
+    def __init__(self, message: str, code: int = 0) -> None:
+        super().__init__(message)
         self.code = code
 
 
-class AgentEndedError(Exception):
-    """The agent has ended, or speaks no more."""
+class AgentExitedError(Exception):
+    """The agent has exited or closed its output."""
 
 
-def note(words: str) -> None:
-    """Print a line: an aside, or one event."""
-    sys.stdout.buffer.write(f"{words[:NOTE_CHARS_MAX]}\n".encode(errors="replace"))
+def print_line(line: str) -> None:
+    """Print one line, which is either a notice or an event."""
+    sys.stdout.buffer.write(f"{line[:OUTPUT_LINE_CHARS_MAX]}\n".encode(errors="replace"))
     sys.stdout.buffer.flush()
 
 
-def say(**event: object) -> None:
-    note(json.dumps(event))
+def emit_event(**event: object) -> None:
+    print_line(json.dumps(event))
 
 
-def field(found: object, *names: str) -> Any:  # noqa: ANN401 - whatever the agent sent
-    """What stands in objects within each other; None where anything is of another form."""
+def get_field(value: object, *names: str) -> Any:  # noqa: ANN401 - arbitrary JSON from the agent
+    """Return the value at the path `names` in nested objects, or None if there is none."""
     for name in names:
-        found = found.get(name) if isinstance(found, dict) else None
-    return found
+        value = value.get(name) if isinstance(value, dict) else None
+    return value
 
 
-def text(found: object, *names: str) -> str:
-    """A text that stands there; empty where there is none."""
-    value = field(found, *names)
+def get_text(document: object, *names: str) -> str:
+    """Return the string at the path `names`, or "" if there is none."""
+    value = get_field(document, *names)
     return value if isinstance(value, str) else ""
 
 
-def listed(found: object) -> list[Any]:
-    return found if isinstance(found, list) else []
+def coerce_list(value: object) -> list[Any]:
+    return value if isinstance(value, list) else []
 
 
-def number(found: object) -> float:
-    """A count or a price; 0 for what can be none."""
-    return found if isinstance(found, int | float) and 0 <= found < 1e15 else 0
+def coerce_number(value: object) -> float:
+    """Return `value` if it is a plausible count or price, otherwise 0."""
+    return value if isinstance(value, int | float) and 0 <= value < 1e15 else 0
 
 
-async def lines(stream: asyncio.StreamReader | None) -> AsyncIterator[bytes]:
-    """Each line of an output; of one that is too long only that it was there."""
-    rest, skips = b"", False
-    while stream is not None and (piece := await stream.read(1 << 16)):
-        *whole, rest = (rest + piece).split(b"\n")
-        if whole and skips:
-            whole[0], skips = b"[waggle left out a line that is too long]", False
-        for line in whole:
+async def iter_lines(stream: asyncio.StreamReader | None) -> AsyncIterator[bytes]:
+    """Yield the lines of `stream`, with a placeholder for each line that is too long."""
+    rest, is_skipping = b"", False
+    while stream is not None and (chunk := await stream.read(1 << 16)):
+        *complete_lines, rest = (rest + chunk).split(b"\n")
+        if complete_lines and is_skipping:
+            complete_lines[0], is_skipping = b"[waggle left out a line that is too long]", False
+        for line in complete_lines:
             yield line
         if len(rest) > LINE_BYTES_MAX:
-            skips = True
-        if skips:
+            is_skipping = True
+        if is_skipping:
             rest = b""
     if rest:
         yield rest
 
 
-def words_of(error: object) -> str:
-    """An error in the agent's own words, which stand at several places."""
-    words = text(error, "message").removeprefix("Internal error: ") or "it gives no reason"
-    with contextlib.suppress(ValueError, RecursionError):  # gemini hands on what its service sent
-        words = text(json.loads(words), "error", "message") or words
-    more = text(error, "data", "message") or text(error, "data", "details")
-    return more if more and words == "Internal error" else words
+def extract_error_message(error: object) -> str:
+    """Return the message of a JSON-RPC error. Agents put it in different places."""
+    message = get_text(error, "message").removeprefix("Internal error: ") or "no reason given"
+    with contextlib.suppress(ValueError, RecursionError):  # Gemini CLI nests its API's JSON
+        message = get_text(json.loads(message), "error", "message") or message
+    details = get_text(error, "data", "message") or get_text(error, "data", "details")
+    return details if details and message == "Internal error" else message
 
 
-class AcpCall:
-    """What is known of one call; the agent tells it bit by bit."""
+class ToolCall:
+    """The state of one tool call, which the agent reports incrementally."""
 
     def __init__(self) -> None:
         self.kind, self.title, self.command, self.query = "other", "", "", ""
         self.paths: list[str] = []
-        self.has_input = self.is_told = False
+        self.has_input = self.was_emitted = False
 
-    def learn(self, update: Fields) -> None:
-        given = field(update, "rawInput")
-        self.kind = text(update, "kind") or self.kind
-        self.title = (text(update, "title") or self.title)[:TEXT_CHARS_MAX]
-        self.has_input = self.has_input or bool(given)
-        command = field(given, "command")
-        if isinstance(command, list):  # for a shell its last word is the line
-            words = list(map(str, command))
-            command = words[-1] if words[1:2] in (["-c"], ["-lc"]) else shlex.join(words)
+    def apply_update(self, update: Fields) -> None:
+        raw_input = get_field(update, "rawInput")
+        self.kind = get_text(update, "kind") or self.kind
+        self.title = (get_text(update, "title") or self.title)[:TEXT_CHARS_MAX]
+        self.has_input = self.has_input or bool(raw_input)
+        command = get_field(raw_input, "command")
+        if isinstance(command, list):  # for a shell, the last argument is the command line
+            argv = list(map(str, command))
+            command = argv[-1] if argv[1:2] in (["-c"], ["-lc"]) else shlex.join(argv)
         if isinstance(command, str) and command:
             self.command = command[:TEXT_CHARS_MAX]
-        query = text(given, "pattern") or text(given, "query")
+        query = get_text(raw_input, "pattern") or get_text(raw_input, "query")
         self.query = query[:TEXT_CHARS_MAX] or self.query
-        places = [text(one, "path") for one in listed(field(update, "locations"))]
-        places += [text(one, "path") for one in listed(field(update, "content"))]
-        places += [text(given, name) for name in _PATHS]
-        if any(places):  # of too many none counts: the root is nowhere to work
-            self.paths = list(dict.fromkeys(filter(None, places)))
+        paths = [get_text(item, "path") for item in coerce_list(get_field(update, "locations"))]
+        paths += [get_text(item, "path") for item in coerce_list(get_field(update, "content"))]
+        paths += [get_text(raw_input, name) for name in _PATH_FIELDS]
+        if any(paths):  # too many paths are replaced by the root, which is never allowed
+            self.paths = list(dict.fromkeys(filter(None, paths)))
             self.paths = self.paths if sum(map(len, self.paths)) < TEXT_CHARS_MAX else [os.sep]
 
-    def tell(self, top: str, *, at_last: bool) -> None:
-        """Print it once, as soon as it is known what it is about; paths below `top` from there."""
-        place = "" if self.kind == "execute" else next(iter(self.paths), "")
-        what = self.command or self.query or place
-        if not self.is_told and (what or at_last):
-            self.is_told = True
-            what = (what or self.title).replace(f"{top}/", "")
-            say(type="does", kind=self.kind, what=what[:TEXT_CHARS_MAX])
+    def emit_once(self, repo_root: str, *, force: bool) -> None:
+        """Emit the call once, as soon as its subject is known, with paths relative to `repo_root`."""
+        path = "" if self.kind == "execute" else next(iter(self.paths), "")
+        subject = self.command or self.query or path
+        if not self.was_emitted and (subject or force):
+            self.was_emitted = True
+            subject = (subject or self.title).replace(f"{repo_root}/", "")
+            emit_event(type="does", kind=self.kind, what=subject[:TEXT_CHARS_MAX])
 
 
 class Permissions:
-    """What the agent may do: in a box everything, else edit here and run the tests."""
+    """What the agent may do: anything in a sandbox, otherwise only edit files and run the tests."""
 
-    def __init__(self, *, free: bool, allowed: Sequence[str]) -> None:
-        self.free = free
-        self.allowed = frozenset(one.strip() for one in allowed)
-        top = here = os.path.realpath(os.getcwd())
-        while here != os.path.dirname(here) and not os.path.lexists(os.path.join(here, ".git")):
-            here = os.path.dirname(here)
-        self.top = here if here != os.path.dirname(here) else top
+    def __init__(self, *, allow_all: bool, allowed_commands: Sequence[str]) -> None:
+        self.allow_all = allow_all
+        self.allowed_commands = frozenset(command.strip() for command in allowed_commands)
+        cwd = directory = os.path.realpath(os.getcwd())
+        while directory != os.path.dirname(directory) and not os.path.lexists(
+            os.path.join(directory, ".git")
+        ):
+            directory = os.path.dirname(directory)
+        self.repo_root = directory if directory != os.path.dirname(directory) else cwd
 
-    def allow(self, call: AcpCall, agent: str) -> bool:
-        if self.free:
+    def is_allowed(self, call: ToolCall, agent: str) -> bool:
+        if self.allow_all:
             return True
         if call.kind == "execute":
-            is_titled = agent in _TITLED and not call.has_input
+            is_titled = agent in _COMMAND_IN_TITLE and not call.has_input
             command = (call.title if is_titled else call.command).strip()
-            moves = _MOVES.match(command)
-            if moves and self._is_here(moves["quoted"] or moves["plain"]):
-                command = command[moves.end() :]
-            return command in self.allowed
-        may = call.kind in {"read", "search", "edit", "delete"}
-        return may and bool(call.paths) and all(map(self._is_here, call.paths))
+            cd_match = _CD_PREFIX.match(command)
+            if cd_match and self._is_in_worktree(cd_match["quoted"] or cd_match["plain"]):
+                command = command[cd_match.end() :]
+            return command in self.allowed_commands
+        is_file_operation = call.kind in {"read", "search", "edit", "delete"}
+        return is_file_operation and bool(call.paths) and all(map(self._is_in_worktree, call.paths))
 
-    def _is_here(self, path: str) -> bool:
+    def _is_in_worktree(self, path: str) -> bool:
         if "\0" in path:
             return False
-        parts = os.path.relpath(os.path.realpath(path), self.top).split(os.sep)
+        parts = os.path.relpath(os.path.realpath(path), self.repo_root).split(os.sep)
         return os.pardir not in parts and ".git" not in parts
 
 
 class Connection:
-    """One agent: what is asked of it, and what it asks."""
+    """A JSON-RPC connection to one agent."""
 
     def __init__(self, process: asyncio.subprocess.Process, permissions: Permissions) -> None:
         self.process = process
         self.permissions = permissions
         self.agent = ""
         self.session = ""
-        self.mute = True
-        """Whether what comes is an earlier conversation."""
+        self.is_replaying = True
+        """Whether incoming updates replay an earlier conversation."""
         self.cancelled = False
-        self.last_words = ""
+        self.last_message = ""
         self.cost = 0.0
-        """Of the whole session, in dollars, as told last."""
+        """The most recently reported cost of the whole session, in dollars."""
         self.tokens = 0
         self._message: list[str] = []
-        self._calls: dict[str, AcpCall] = {}
-        self._waiting: dict[int, asyncio.Future[Any]] = {}
-        self._asked = 0
-        self._is_over = False
+        self._calls: dict[str, ToolCall] = {}
+        self._pending: dict[int, asyncio.Future[Any]] = {}
+        self._last_request_id = 0
+        self._is_closed = False
 
-    # --- what we ask -----------------------------------------------------------------------
+    # --- --- Outgoing messages ----------------------------------------------------------------- -
 
     async def _send(self, **message: object) -> None:
         data = json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n"
         if self.process.stdin is not None:
-            with contextlib.suppress(ConnectionError):  # it has ended: its output tells
+            with contextlib.suppress(ConnectionError):  # it has exited; the reader notices
                 self.process.stdin.write(data)
                 await self.process.stdin.drain()
 
-    async def ask(self, method: str, **params: object) -> Any:  # noqa: ANN401 - as it answers
-        """Give the agent's answer; raise AgentError for a refusal, or where it ends."""
-        if self._is_over:
-            raise AgentEndedError
-        self._asked += 1
-        answer = self._waiting[self._asked] = asyncio.get_running_loop().create_future()
-        await self._send(id=self._asked, method=method, params=params)
-        return await answer
+    async def send_request(self, method: str, **params: object) -> Any:  # noqa: ANN401 - arbitrary JSON
+        """Send a request and return its result. Raise AgentError or AgentExitedError on failure."""
+        if self._is_closed:
+            raise AgentExitedError
+        self._last_request_id += 1
+        response = self._pending[self._last_request_id] = asyncio.get_running_loop().create_future()
+        await self._send(id=self._last_request_id, method=method, params=params)
+        return await response
 
-    async def cancel(self) -> None:
+    async def cancel_turn(self) -> None:
         self.cancelled = True
         await self._send(method="session/cancel", params={"sessionId": self.session})
 
-    # --- what it says ----------------------------------------------------------------------
+    # --- --- Incoming messages ----------------------------------------------------------------- -
 
-    async def listen(self) -> None:
-        """Take in all that the agent prints, to its end."""
+    async def read_messages(self) -> None:
+        """Handle everything that the agent prints, until it closes its output."""
         try:
-            async for line in lines(self.process.stdout):
-                await self._hear(line)
-        finally:  # nobody waits for an answer that cannot come
-            self._is_over = True
-            for answer in self._waiting.values():
-                if not answer.done():
-                    answer.set_exception(AgentEndedError)
+            async for line in iter_lines(self.process.stdout):
+                await self._handle_line(line)
+        finally:  # fail the requests that can no longer be answered
+            self._is_closed = True
+            for response in self._pending.values():
+                if not response.done():
+                    response.set_exception(AgentExitedError)
 
-    async def _hear(self, line: bytes) -> None:
+    async def _handle_line(self, line: bytes) -> None:
         try:
             message = json.loads(line)
         except (ValueError, RecursionError):
             message = None
         if not isinstance(message, dict):
             if line.strip():
-                note(line.decode(errors="replace"))
+                print_line(line.decode(errors="replace"))
         elif "method" in message:
-            await self._take(text(message, "method"), message)
+            await self._handle_request(get_text(message, "method"), message)
         elif isinstance(message.get("id"), int):
-            self._answered(message)
+            self._handle_response(message)
 
-    def _answered(self, message: Fields) -> None:
-        answer = self._waiting.pop(message["id"], None)
-        if answer is None or answer.done():
+    def _handle_response(self, message: Fields) -> None:
+        response = self._pending.pop(message["id"], None)
+        if response is None or response.done():
             return
         if error := message.get("error"):
-            code = field(error, "code")
-            answer.set_exception(AgentError(words_of(error), code if isinstance(code, int) else 0))
+            code = get_field(error, "code")
+            response.set_exception(
+                AgentError(extract_error_message(error), code if isinstance(code, int) else 0)
+            )
         else:
-            answer.set_result(message.get("result"))
+            response.set_result(message.get("result"))
 
-    async def _take(self, method: str, message: Fields) -> None:
+    async def _handle_request(self, method: str, message: Fields) -> None:
         params = message.get("params")
-        if method == "session/update" and isinstance(field(params, "update"), dict):
-            self._update(field(params, "update"))
+        if method == "session/update" and isinstance(get_field(params, "update"), dict):
+            self._handle_session_update(get_field(params, "update"))
         if "id" not in message:
-            return  # other notifications tell nothing of the work
+            return  # other notifications are irrelevant
         if method != "session/request_permission":
-            error = {"code": NO_METHOD, "message": f"Method not found: {method[:100]}"}
+            error = {"code": METHOD_NOT_FOUND, "message": f"Method not found: {method[:100]}"}
             await self._send(id=message["id"], error=error)
-        elif not isinstance(field(params, "toolCall"), dict):
-            error = {"code": BAD_PARAMS, "message": "Invalid params: no toolCall"}
+        elif not isinstance(get_field(params, "toolCall"), dict):
+            error = {"code": INVALID_PARAMS, "message": "Invalid params: no toolCall"}
             await self._send(id=message["id"], error=error)
         else:
-            result = {"outcome": self._permit(field(params, "toolCall"), params)}
+            result = {"outcome": self._decide_permission(get_field(params, "toolCall"), params)}
             await self._send(id=message["id"], result=result)
 
-    def _permit(self, told: Fields, params: object) -> Fields:
-        call = self._call(told)
-        call.tell(self.permissions.top, at_last=True)
-        may = self.permissions.allow(call, self.agent)
-        # Never for always: some agents write that into their user's settings.
-        wanted = ("allow_once", "allow_always") if may else ("reject_once", "reject_always")
-        options = listed(field(params, "options"))
-        offered = {text(one, "kind"): text(one, "optionId") for one in options}
-        chosen = next((offered[kind] for kind in wanted if kind in offered), None)
+    def _decide_permission(self, update: Fields, params: object) -> Fields:
+        call = self._track_tool_call(update)
+        call.emit_once(self.permissions.repo_root, force=True)
+        is_allowed = self.permissions.is_allowed(call, self.agent)
+        # Prefer "once": some agents save "always" to the user's settings.
+        preferred_kinds = (
+            ("allow_once", "allow_always") if is_allowed else ("reject_once", "reject_always")
+        )
+        options = coerce_list(get_field(params, "options"))
+        offered = {get_text(option, "kind"): get_text(option, "optionId") for option in options}
+        chosen = next((offered[kind] for kind in preferred_kinds if kind in offered), None)
         if self.cancelled or chosen is None:
             return {"outcome": "cancelled"}
-        if not may:
-            note(f"waggle does not allow this without a box: {call.command or call.title}")
+        if not is_allowed:
+            print_line(
+                f"waggle does not allow this without a sandbox: {call.command or call.title}"
+            )
         return {"outcome": "selected", "optionId": chosen}
 
-    def _call(self, update: Fields) -> AcpCall:
-        name = text(update, "toolCallId")[:100]
-        call = self._calls.pop(name, None) or AcpCall()
-        call.learn(update)
-        self._calls[name] = call
+    def _track_tool_call(self, update: Fields) -> ToolCall:
+        call_id = get_text(update, "toolCallId")[:100]
+        call = self._calls.pop(call_id, None) or ToolCall()
+        call.apply_update(update)
+        self._calls[call_id] = call
         if len(self._calls) > CALLS_MAX:
             del self._calls[next(iter(self._calls))]
         return call
 
-    def _update(self, update: Fields) -> None:
-        kind = text(update, "sessionUpdate")
-        if kind == "usage_update" and field(update, "cost", "currency") == "USD":
-            self.cost = max(self.cost, number(field(update, "cost", "amount")))
-        if self.mute:
+    def _handle_session_update(self, update: Fields) -> None:
+        kind = get_text(update, "sessionUpdate")
+        if kind == "usage_update" and get_field(update, "cost", "currency") == "USD":
+            self.cost = max(self.cost, coerce_number(get_field(update, "cost", "amount")))
+        if self.is_replaying:
             return
-        self.tokens += int(number(field(update, "_meta", "usage", "totalTokens")))
+        self.tokens += int(coerce_number(get_field(update, "_meta", "usage", "totalTokens")))
         if kind == "agent_message_chunk":
-            self._chunk(text(update, "content", "text"))
+            self._buffer_message_chunk(get_text(update, "content", "text"))
         elif kind in {"tool_call", "tool_call_update"}:
-            self.finish_message()
-            self._tool(update)
+            self.flush_message()
+            self._handle_tool_update(update)
         elif kind == "agent_thought_chunk":
-            self.finish_message()
+            self.flush_message()
 
-    def _chunk(self, piece: str) -> None:
-        """Keep a piece of a message: it is printed as a whole."""
-        if _ASIDE.match(piece):
-            self.finish_message()
-            note(piece)
-        elif piece:
-            self._message.append(piece)
+    def _buffer_message_chunk(self, chunk: str) -> None:
+        """Buffer a chunk of a message, so that the message is printed as a whole."""
+        if _AGENT_NOTICE.match(chunk):
+            self.flush_message()
+            print_line(chunk)
+        elif chunk:
+            self._message.append(chunk)
             if sum(map(len, self._message)) > TEXT_CHARS_MAX:
-                self.finish_message()
+                self.flush_message()
 
-    def finish_message(self) -> None:
-        said, self._message = "".join(self._message).strip()[:TEXT_CHARS_MAX], []
-        if said:
-            self.last_words = said
-            say(type="says", text=said)
+    def flush_message(self) -> None:
+        message, self._message = "".join(self._message).strip()[:TEXT_CHARS_MAX], []
+        if message:
+            self.last_message = message
+            emit_event(type="says", text=message)
 
-    def _tool(self, update: Fields) -> None:
-        call = self._call(update)
-        is_over = text(update, "status") in {"completed", "failed"}
-        call.tell(self.permissions.top, at_last=is_over)
-        printed = text(update, "_meta", "terminal_output_delta", "data")  # codex, while it runs
-        texts = [text(one, "content", "text") for one in listed(update.get("content"))]
-        given = printed or "\n".join(filter(None, texts))
-        if given and (is_over or printed):
-            say(type="gives", text=given[:TEXT_CHARS_MAX])
-        if is_over:
-            self._calls.pop(text(update, "toolCallId")[:100], None)
+    def _handle_tool_update(self, update: Fields) -> None:
+        call = self._track_tool_call(update)
+        is_finished = get_text(update, "status") in {"completed", "failed"}
+        call.emit_once(self.permissions.repo_root, force=is_finished)
+        streamed_output = get_text(
+            update, "_meta", "terminal_output_delta", "data"
+        )  # Codex streams this
+        texts = [get_text(item, "content", "text") for item in coerce_list(update.get("content"))]
+        output = streamed_output or "\n".join(filter(None, texts))
+        if output and (is_finished or streamed_output):
+            emit_event(type="gives", text=output[:TEXT_CHARS_MAX])
+        if is_finished:
+            self._calls.pop(get_text(update, "toolCallId")[:100], None)
 
 
-async def _logged_in(agent: Connection, hello: object, method: str, **params: object) -> Any:  # noqa: ANN401 - as it answers
-    """Ask what needs a login: in a box the key of the environment is one, if the agent takes it."""
+async def _request_with_auth(
+    agent: Connection, init_response: object, method: str, **params: object
+) -> Any:  # noqa: ANN401 - arbitrary JSON
+    """Send a request that needs a login. In a sandbox, fall back to API key authentication."""
     try:
-        return await agent.ask(method, **params)
+        return await agent.send_request(method, **params)
     except AgentError as error:
-        ways = [text(one, "id") for one in listed(field(hello, "authMethods"))]
-        by_key = next((one for one in ways if "api-key" in one), None)
-        if error.code != LOGIN or by_key is None or not agent.permissions.free:
+        auth_methods = [
+            get_text(method_id, "id")
+            for method_id in coerce_list(get_field(init_response, "authMethods"))
+        ]
+        api_key_method = next(
+            (method_id for method_id in auth_methods if "api-key" in method_id), None
+        )
+        if error.code != AUTH_REQUIRED or api_key_method is None or not agent.permissions.allow_all:
             raise
-    await agent.ask("authenticate", methodId=by_key)
-    return await agent.ask(method, **params)
+    await agent.send_request("authenticate", methodId=api_key_method)
+    return await agent.send_request(method, **params)
 
 
-async def opened(agent: Connection, session: str | None) -> Any:  # noqa: ANN401 - as it answers
-    """Begin a conversation, or continue one; give what the agent says of it."""
-    hello = await agent.ask(
+async def open_session(agent: Connection, session: str | None) -> Any:  # noqa: ANN401 - arbitrary JSON
+    """Start or resume a conversation, and return the agent's description of it."""
+    init_response = await agent.send_request(
         "initialize",
-        protocolVersion=VERSION,
+        protocolVersion=PROTOCOL_VERSION,
         clientCapabilities={
             "fs": {"readTextFile": False, "writeTextFile": False},
             "terminal": False,
         },
         clientInfo={"name": "waggle", "title": "waggle", "version": "1"},
     )
-    if field(hello, "protocolVersion") != VERSION:
-        spoken = str(field(hello, "protocolVersion"))[:20]
-        raise AgentError(f"it speaks version {spoken} of the protocol, and not {VERSION}")
-    agent.agent = text(hello, "agentInfo", "name")
-    can_load = field(hello, "agentCapabilities", "loadSession") is True
-    place = {"cwd": os.getcwd(), "mcpServers": []}
+    if get_field(init_response, "protocolVersion") != PROTOCOL_VERSION:
+        version = str(get_field(init_response, "protocolVersion"))[:20]
+        raise AgentError(
+            f"the agent uses protocol version {version}, but waggle requires version "
+            f"{PROTOCOL_VERSION}"
+        )
+    agent.agent = get_text(init_response, "agentInfo", "name")
+    can_load = get_field(init_response, "agentCapabilities", "loadSession") is True
+    session_params = {"cwd": os.getcwd(), "mcpServers": []}
     if session is None:
-        found = await _logged_in(agent, hello, "session/new", **place)
-        agent.session = text(found, "sessionId")
+        session_info = await _request_with_auth(
+            agent, init_response, "session/new", **session_params
+        )
+        agent.session = get_text(session_info, "sessionId")
     else:
         if not can_load:
-            raise AgentError("it cannot continue a conversation", LOST)
+            raise AgentError("the agent cannot resume a conversation", SESSION_LOST)
         agent.session = session
         try:
-            found = await _logged_in(agent, hello, "session/load", sessionId=session, **place)
+            session_info = await _request_with_auth(
+                agent, init_response, "session/load", sessionId=session, **session_params
+            )
         except AgentError as error:
-            raise AgentError(str(error), LOST) from error
+            raise AgentError(str(error), SESSION_LOST) from error
     if can_load:
-        say(type="session", id=agent.session)
-    return found
+        emit_event(type="session", id=agent.session)
+    return session_info
 
 
-async def set_mode(agent: Connection, found: object) -> None:
-    """Let the agent work without questions that nobody answers."""
-    wanted = FREE_MODES if agent.permissions.free else CAREFUL_MODES
-    for option in listed(field(found, "configOptions")):
-        if text(option, "category") == "mode":
-            offered = {text(one, "value") for one in listed(field(option, "options"))}
-            if mode := next((one for one in wanted if one in offered), None):
-                asked = {"configId": text(option, "id"), "value": mode}
-                await agent.ask("session/set_config_option", sessionId=agent.session, **asked)
+async def set_unattended_mode(agent: Connection, session_info: object) -> None:
+    """Select a mode in which the agent does not wait for interactive approval."""
+    preferred_modes = SANDBOXED_MODES if agent.permissions.allow_all else EDIT_ONLY_MODES
+    for option in coerce_list(get_field(session_info, "configOptions")):
+        if get_text(option, "category") == "mode":
+            offered = {
+                get_text(item, "value") for item in coerce_list(get_field(option, "options"))
+            }
+            if mode := next((item for item in preferred_modes if item in offered), None):
+                params = {"configId": get_text(option, "id"), "value": mode}
+                await agent.send_request(
+                    "session/set_config_option", sessionId=agent.session, **params
+                )
             return
-    modes = {text(one, "id") for one in listed(field(found, "modes", "availableModes"))}
-    if mode := next((one for one in wanted if one in modes), None):
-        await agent.ask("session/set_mode", sessionId=agent.session, modeId=mode)
-
-
-def model_of(done: object, found: object) -> str | None:
-    """The model that did most, by the agent's account; else the one that it is set to."""
-    used = {
-        text(one, "model"): number(field(one, "token_count", "totalTokens"))
-        or number(field(one, "token_count", "input_tokens"))
-        for one in listed(field(done, "_meta", "quota", "model_usage"))
+    modes = {
+        get_text(item, "id")
+        for item in coerce_list(get_field(session_info, "modes", "availableModes"))
     }
-    if used:
-        return _named(max(used, key=lambda name: used[name]))
-    for option in listed(field(found, "configOptions")):
-        if text(option, "category") == "model":
-            names = {text(one, "value"): text(one, "name") for one in listed(option.get("options"))}
-            chosen = text(option, "currentValue")
-            return _named(names.get(chosen, "") if "|" in chosen else chosen)  # qwen
+    if mode := next((item for item in preferred_modes if item in modes), None):
+        await agent.send_request("session/set_mode", sessionId=agent.session, modeId=mode)
+
+
+def find_model(response: object, session_info: object) -> str | None:
+    """Return the model that the agent reports as most used, or else its configured model."""
+    tokens_by_model = {
+        get_text(item, "model"): coerce_number(get_field(item, "token_count", "totalTokens"))
+        or coerce_number(get_field(item, "token_count", "input_tokens"))
+        for item in coerce_list(get_field(response, "_meta", "quota", "model_usage"))
+    }
+    if tokens_by_model:
+        return _normalize_model_name(max(tokens_by_model, key=lambda name: tokens_by_model[name]))
+    for option in coerce_list(get_field(session_info, "configOptions")):
+        if get_text(option, "category") == "model":
+            names = {
+                get_text(item, "value"): get_text(item, "name")
+                for item in coerce_list(option.get("options"))
+            }
+            chosen = get_text(option, "currentValue")
+            return _normalize_model_name(
+                names.get(chosen, "") if "|" in chosen else chosen
+            )  # Qwen Code
     return None
 
 
-def _named(model: str) -> str | None:
-    """A model's name; None where the agent only says that it chooses one."""
+def _normalize_model_name(model: str) -> str | None:
+    """Return `model`, or None if it only means that the agent chooses one."""
     return None if model in {"", "auto", "default"} else model
 
 
-async def turn(agent: Connection, session: str | None, prompt: str) -> dict[str, Any]:
-    """Let the agent work on the prompt; give how that ended."""
-    found = await opened(agent, session)
+async def run_turn(agent: Connection, session: str | None, prompt: str) -> dict[str, Any]:
+    """Send `prompt`, wait for the turn to finish, and return its end event."""
+    session_info = await open_session(agent, session)
     try:
-        await set_mode(agent, found)
+        await set_unattended_mode(agent, session_info)
     except AgentError as error:
-        note(f"its mode stays as it was: {error}")
-    agent.mute = False
+        print_line(f"could not change the agent's mode: {error}")
+    agent.is_replaying = False
     content = [{"type": "text", "text": prompt}]
-    done = await agent.ask("session/prompt", sessionId=agent.session, prompt=content)
-    agent.finish_message()
-    if agent.agent not in _LAST_STEP:
-        agent.tokens = int(number(field(done, "usage", "totalTokens"))) or agent.tokens
+    response = await agent.send_request("session/prompt", sessionId=agent.session, prompt=content)
+    agent.flush_message()
+    if agent.agent not in _LAST_STEP_USAGE_ONLY:
+        agent.tokens = (
+            int(coerce_number(get_field(response, "usage", "totalTokens"))) or agent.tokens
+        )
     return {
         "type": "ended",
-        "why": text(done, "stopReason"),
-        "words": agent.last_words,
-        "model": model_of(done, found),
+        "why": get_text(response, "stopReason"),
+        "words": agent.last_message,
+        "model": find_model(response, session_info),
     }
 
 
-async def close(process: asyncio.subprocess.Process) -> None:
-    """Let the agent end by itself, else end it."""
+async def shut_down_agent(process: asyncio.subprocess.Process) -> None:
+    """Close the agent's input so that it exits, and terminate or kill it if it does not."""
     if process.stdin is not None:
         process.stdin.close()
-    for end in (process.terminate, process.kill):
-        with contextlib.suppress(TimeoutError):  # it is made to
-            await asyncio.wait_for(process.wait(), CLOSE_S)
+    for send_signal in (process.terminate, process.kill):
+        with contextlib.suppress(TimeoutError):  # escalate to the next signal
+            await asyncio.wait_for(process.wait(), CLOSE_TIMEOUT_S)
             return
-        with contextlib.suppress(ProcessLookupError):  # it ended just now
-            end()
+        with contextlib.suppress(ProcessLookupError):  # it has just exited
+            send_signal()
 
 
-async def work(given: argparse.Namespace, prompt: str) -> int:
-    """Start the agent, let it work, and end it."""
+async def run_agent(args: argparse.Namespace, prompt: str) -> int:
+    """Start the agent, run one turn, shut it down, and return the exit status."""
     environ = {name: value for name, value in os.environ.items() if name != "WAGGLE_ENDS_OTHERS"}
     try:
         process = await asyncio.create_subprocess_exec(
-            *given.command, env=environ, stdin=PIPE, stdout=PIPE, stderr=PIPE
+            *args.command, env=environ, stdin=PIPE, stdout=PIPE, stderr=PIPE
         )
     except OSError as error:
-        note(f"cannot start {given.command[0]}: {error.strerror}")
+        print_line(f"cannot start {args.command[0]}: {error.strerror}")
         return 127
-    agent = Connection(process, Permissions(free=given.free, allowed=given.allow))
-    asides = asyncio.create_task(_asides(process))
-    listening = asyncio.create_task(agent.listen())
-    working = asyncio.create_task(turn(agent, given.session, prompt))
+    agent = Connection(process, Permissions(allow_all=args.free, allowed_commands=args.allow))
+    stderr_task = asyncio.create_task(_forward_stderr(process))
+    reader_task = asyncio.create_task(agent.read_messages())
+    turn_task = asyncio.create_task(run_turn(agent, args.session, prompt))
     stopped = asyncio.Event()
-    for one in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(one, stopped.set)
-    stopping = asyncio.create_task(stopped.wait())
-    await asyncio.wait({working, stopping}, return_when=asyncio.FIRST_COMPLETED)
-    if not working.done() and agent.session:
-        await agent.cancel()
-        await asyncio.wait({working}, timeout=CANCEL_S)
-    stopping.cancel()
+    for signum in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(signum, stopped.set)
+    stop_task = asyncio.create_task(stopped.wait())
+    await asyncio.wait({turn_task, stop_task}, return_when=asyncio.FIRST_COMPLETED)
+    if not turn_task.done() and agent.session:
+        await agent.cancel_turn()
+        await asyncio.wait({turn_task}, timeout=CANCEL_TIMEOUT_S)
+    stop_task.cancel()
     if agent.tokens or agent.cost:
         cost = round(agent.cost * 1e6) or None
-        say(type="spent", tokens=agent.tokens, microusd=cost, in_all=given.session is not None)
-    done, status = None, 128 + signal.SIGTERM if stopped.is_set() else 0
-    if not working.done():
-        working.cancel()
+        emit_event(
+            type="spent", tokens=agent.tokens, microusd=cost, in_all=args.session is not None
+        )
+    end_event, status = None, 128 + signal.SIGTERM if stopped.is_set() else 0
+    if not turn_task.done():
+        turn_task.cancel()
         process.terminate()
-    elif failure := working.exception():
-        status = await _failed(agent, failure)
+    elif failure := turn_task.exception():
+        status = await _report_failure(agent, failure)
     else:
-        done = working.result()
-    if done and stopped.is_set():  # there may be no time later
-        say(**done)
-    await close(process)
-    await asyncio.wait({asides, listening}, timeout=CLOSE_S)
-    if done and not stopped.is_set():  # behind all asides: these are its last words
-        say(**done)
+        end_event = turn_task.result()
+    if end_event and stopped.is_set():  # there may be no time later
+        emit_event(**end_event)
+    await shut_down_agent(process)
+    await asyncio.wait({stderr_task, reader_task}, timeout=CLOSE_TIMEOUT_S)
+    if end_event and not stopped.is_set():  # after all stderr output, so that it comes last
+        emit_event(**end_event)
     return status
 
 
-async def _failed(agent: Connection, error: BaseException) -> int:
-    """Tell why a turn failed; give the exit status."""
-    agent.finish_message()
+async def _report_failure(agent: Connection, error: BaseException) -> int:
+    """Report why a turn failed, and return the exit status."""
+    agent.flush_message()
     if agent.cancelled and isinstance(error, AgentError):
-        return 128 + signal.SIGTERM  # some call that an error
+        return 128 + signal.SIGTERM  # some agents report cancellation as an error
     if isinstance(error, AgentError):
-        say(type="trouble", words=str(error), kind={LOGIN: "login", LOST: "failed"}.get(error.code))
-        return LOST if error.code == LOST else 1
-    if not isinstance(error, AgentEndedError):
+        emit_event(
+            type="trouble",
+            words=str(error),
+            kind={AUTH_REQUIRED: "login", SESSION_LOST: "failed"}.get(error.code),
+        )
+        return SESSION_LOST if error.code == SESSION_LOST else 1
+    if not isinstance(error, AgentExitedError):
         raise error
-    await close(agent.process)
+    await shut_down_agent(agent.process)
     return agent.process.returncode or 1
 
 
-async def _asides(process: asyncio.subprocess.Process) -> None:
-    async for line in lines(process.stderr):
+async def _forward_stderr(process: asyncio.subprocess.Process) -> None:
+    async for line in iter_lines(process.stderr):
         if line.strip():
-            note(line.decode(errors="replace"))
+            print_line(line.decode(errors="replace"))
 
 
-async def _work_and_end(given: argparse.Namespace, prompt: str) -> None:
-    # At once: what the agent started may hold its pipes, and the loop would complain.
-    os._exit(await work(given, prompt))
+async def _run_agent_and_exit(args: argparse.Namespace, prompt: str) -> None:
+    # Exit immediately: the agent's children may hold its pipes open, which asyncio would warn
+    # about.
+    os._exit(await run_agent(args, prompt))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="speak_acp.py")
-    parser.add_argument("--free", action="store_true", help="everything is allowed: it is in a box")
-    parser.add_argument("--allow", action="append", default=[], help="a command that may run")
-    parser.add_argument("--session", help="continue this conversation")
+    parser.add_argument(
+        "--free", action="store_true", help="allow everything (for use in a sandbox)"
+    )
+    parser.add_argument(
+        "--allow", action="append", default=[], help="a command that the agent may run"
+    )
+    parser.add_argument("--session", help="resume this conversation")
     parser.add_argument("command", nargs="+")
-    given = parser.parse_args()
-    asyncio.run(_work_and_end(given, sys.stdin.buffer.read().decode(errors="replace")))
+    args = parser.parse_args()
+    asyncio.run(_run_agent_and_exit(args, sys.stdin.buffer.read().decode(errors="replace")))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What an agent hands in at the end of its run, and how it is passed on for publishing."""
+"""What an agent submits at the end of its run, and how it is passed on for publishing."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from collections.abc import Awaitable, Callable
 
 from msgspec import Struct
 
-from waggle.agents.publish import Claims, Made
-from waggle.state.runs import Ended
+from waggle.agents.publish import CandidateOrigin, Claims
+from waggle.state.runs import EndStatus
 
 
 class DeliveryResult(Struct, frozen=True):
-    """What became of a commit: a candidate, unless the agent had published the same, and a note."""
+    """The outcome of publishing a commit. `candidate` is None if it was already published."""
 
     candidate: str | None
     note: str = ""
@@ -24,8 +24,8 @@ class Submission(Struct, frozen=True, kw_only=True):
     commit: str
     claims: Claims
     flags: tuple[str, ...]
-    """Warnings for whoever reads the candidate."""
-    made: Made
+    """Warnings to show with the candidate."""
+    origin: CandidateOrigin
     unfinished: str = ""
     """Why the agent did not finish: it crashed, timed out or was stopped. Empty if it finished."""
     question: str = ""
@@ -36,7 +36,7 @@ Publish = Callable[[Submission], Awaitable[DeliveryResult]]
 """Publishes a submission as a candidate."""
 
 
-def describe_unfinished(status: Ended | None, exit_status: int | None) -> str:
+def describe_unfinished(status: EndStatus | None, exit_status: int | None) -> str:
     """Return why a run that ended with `status` did not finish, or "" if it did."""
     if status == "timeout":
         return "the agent ran out of time"

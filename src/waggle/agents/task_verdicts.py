@@ -16,7 +16,7 @@ from waggle.agents.submission import describe_unfinished
 from waggle.choice.verdicts import Verdict
 from waggle.exam import exam
 from waggle.exam.environments import EnvironmentCache, SetupError
-from waggle.exam.exam import TEST_S, TestEnvironment, TestPlan, TestRun
+from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, TestPlan, TestRun
 from waggle.exam.gate import GateRequest, judge_candidate
 from waggle.exam.mixed_trees import TreeMixer
 from waggle.exam.suite_run import SuiteRun
@@ -24,10 +24,10 @@ from waggle.exam.suite_runner import SuiteRunner
 from waggle.exam.verdict import Evidence, RunName
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import find_question
-from waggle.state.runs import runs
+from waggle.state.runs import list_runs
 
 HIDDEN_TESTS_FAIL = "hidden tests fail"
-ENVIRONMENTS = "set-up-environments"
+ENVIRONMENTS_DIR = "set-up-environments"
 """The directory of a race in which its environments are set up."""
 
 
@@ -40,20 +40,22 @@ class TaskJudge:
         task: str,
         environments: EnvironmentCache,
         plan: TestPlan,
-        folder: str,
+        directory: str,
     ) -> None:
-        """`plan` has the task's base, tests and limits; trees are checked out below `folder`."""
+        """Use the base, tests and limits in `plan`, and check out trees below `directory`."""
         self._space = space
         self._task = task
         self._environments = environments
         self._plan = plan
-        timeout_s = plan.timeout_s or TEST_S
-        self._runner = SuiteRunner(space, environments, plan.tests, folder, timeout_s, plan.results)
+        timeout_s = plan.timeout_s or DEFAULT_TEST_TIMEOUT_S
+        self._runner = SuiteRunner(
+            space, environments, plan.tests, directory, timeout_s, plan.report_globs
+        )
 
     async def find_environment(self, commit: str, base_env: TestEnvironment) -> TestEnvironment:
         """Return the environment for the base's tests on the code of `commit`.
 
-        If its set-up fails, `base_env` is returned, and the verdict reports the failure.
+        If its setup fails, `base_env` is returned, and the verdict reports the failure.
         """
         plan, environments = self._plan, self._environments
         keys = await asyncio.to_thread(
@@ -61,32 +63,38 @@ class TaskJudge:
         )
         if len(keys) == 1:
             return base_env
-        mixer = TreeMixer(self._space.repository, plan.tests, plan.bounds, base_env.environ)
-        mixed = await asyncio.to_thread(mixer.combine, harness=plan.base, work=commit)
+        mixer = TreeMixer(self._space.repository, plan.tests, plan.work_paths, base_env.environ)
+        mixed = await asyncio.to_thread(mixer.build_mixed_commit, harness=plan.base, work=commit)
         try:
             return await environments.prepare(mixed)
         except SetupError:
             return base_env
 
-    async def judge(self, commit: str, old_runs: Sequence[TestRun], known: Evidence) -> Verdict:
+    async def judge_commit(
+        self, commit: str, old_runs: Sequence[TestRun], evidence: Evidence
+    ) -> Verdict:
         """Return the verdict on `commit`, given the base's tests on its code."""
-        plan, runner = self._plan, self._runner
-        baseline = exam.known_of(self._space, self._task)
+        plan, suite_runner = self._plan, self._runner
+        baseline = exam.load_baseline(self._space, self._task)
         known_runs: dict[RunName, SuiteRun] = {}
         if plan.tests and baseline.keys() >= set(plan.tests):
-            known_runs["base"] = runner.adopt_baseline(plan.base, baseline).suite
-        elif not known.unfinished and not known.question:
-            await runner.run_baseline(plan.base)
-        if old_runs and old_runs[0].laid is not None:
-            known_runs["old"] = runner.adopt_runs(old_runs[0].laid.commit, old_runs).suite
-        known = replace(known, required_commands=plan.tests, runs=known_runs)
-        request = GateRequest(base=plan.base, commit=commit, bounds=plan.bounds, evidence=known)
-        return (await judge_candidate(runner, request)).verdict
+            known_runs["base"] = suite_runner.adopt_baseline(plan.base, baseline).suite
+        elif not evidence.unfinished and not evidence.question:
+            await suite_runner.run_baseline(plan.base)
+        if old_runs and old_runs[0].test_commit is not None:
+            known_runs["old"] = suite_runner.adopt_runs(
+                old_runs[0].test_commit.commit, old_runs
+            ).suite
+        evidence = replace(evidence, required_commands=plan.tests, runs=known_runs)
+        request = GateRequest(
+            base=plan.base, commit=commit, work_paths=plan.work_paths, evidence=evidence
+        )
+        return (await judge_candidate(suite_runner, request)).verdict
 
     def read_agent_outcome(self, candidate: str, author: str) -> Evidence:
-        """Return what the log says about how the agent ended that made `candidate`."""
-        db, replica = self._space.fresh(), author.partition("/")[0]
-        for run in runs(db, self._task, replica):
+        """Return what the log records about how the run that produced `candidate` ended."""
+        db, replica = self._space.refresh_view(), author.partition("/")[0]
+        for run in list_runs(db, self._task, replica):
             if run.candidate == candidate:
                 question = find_question(db, self._task, replica, run.slot)
                 return Evidence(

@@ -1,11 +1,11 @@
-"""What everything else stands on, with no knowledge of waggle.
+"""General-purpose utilities that the other packages build on.
 
-errors    what happened or not, whose fault it is, the safe next step
-ids       ids and the running hash; clock: hybrid logical time, and every limit
-globs     paths as users name them
-files     durable small files, disposable SQLite files, a lock between processes
-process   programs that are started here, what they print, how they end
-words     texts, sizes and times as people are shown them
-shape     what all values have in common that programs are given
-spans     where two sequences differ
+clock         the hybrid logical clock, and the size limits of the log
+common_affix  the range in which two sequences differ
+files         durable writes, SQLite connections and caches, inter-process locks
+globs         glob matching for repository paths
+ids           entry ids, replica ids and the hash chain
+model         the base class of result types
+process       subprocesses and signal handling
+text          sanitizing untrusted text; formatting sizes, times and ids
 """

@@ -1,15 +1,16 @@
-"""Errors say what happened, whose fault it is, and the safe next step.
+"""Errors that say whether the operation happened, who is at fault, and what to do next.
 
-After jepsen-io/maelstrom's `errors.edn`: an error is *definite* when the operation certainly did
-not happen and *indefinite* when it may have. Agents read messages as instructions, so `next_step`
-is always safe to follow: never a destructive command. This table is the source of docs/ERRORS.md.
+Modeled on `errors.edn` in jepsen-io/maelstrom: an error is *definite* if the operation certainly
+did not happen and *indefinite* if it may have. Agents follow error messages literally, so
+`next_step` must always be safe and never a destructive command. The table in
+docs/reference/errors.md is generated from this module.
 """
 
 from __future__ import annotations
 
 from errno import EACCES, EDQUOT, EIO, ENOSPC, EROFS
 
-TYPE_CHECKING = False  # a vote gets by without loading `typing`
+TYPE_CHECKING = False  # avoids importing `typing` on the fast vote path
 if TYPE_CHECKING:
     from typing import Literal, TypeAlias
 
@@ -21,38 +22,47 @@ if TYPE_CHECKING:
 
 
 class ErrorKind:
-    """One row of the table: exit status, definite or not, whose fault, what it means."""
+    """The properties of an error code: exit status, definiteness, fault and description."""
 
     __slots__ = ("definite", "fault", "happened", "meaning", "status")
 
     def __init__(
-        self, *, status: int, fault: str, meaning: str, definite: bool = True, done: bool = False
+        self,
+        *,
+        status: int,
+        fault: str,
+        meaning: str,
+        definite: bool = True,
+        completed: bool = False,
     ) -> None:
         self.status = status
         self.fault = fault
         self.meaning = meaning
         self.definite = definite
-        self.happened = "yes" if done else "no" if definite else "maybe"
+        self.happened = "yes" if completed else "no" if definite else "maybe"
 
 
-KINDS: dict[str, ErrorKind] = {}
-"""The table, filled in by the classes of errors below: each is a row."""
-_CLASSES: dict[str, type[WaggleError]] = {}
+ERROR_KINDS: dict[str, ErrorKind] = {}
+"""The properties of each error code, registered by the error classes below."""
+_CLASS_BY_CODE: dict[str, type[WaggleError]] = {}
 
 
-FAILED, PARTLY, TAKEN = 10, 11, 13
-OUTCOMES: dict[int, str] = {
-    FAILED: "tests failed, or a race has no winner that passed them all",
-    PARTLY: "done in part: a line was not read, or something did not reach a remote",
-    TAKEN: "another agent holds the task that was to be taken",
+EXIT_FAILED, EXIT_PARTIAL, EXIT_TAKEN = 10, 11, 13
+OUTCOME_DESCRIPTIONS: dict[int, str] = {
+    EXIT_FAILED: "tests failed, or no candidate in a race passed all tests",
+    EXIT_PARTIAL: (
+        "partial success: a line could not be read, or something was not pushed to a remote"
+    ),
+    EXIT_TAKEN: "the requested task is claimed by another agent",
 }
-"""Exit statuses of what was done and did not come to what was hoped for: no errors."""
+"""Exit statuses of commands that ran without an error but had an unfavorable outcome."""
 
 
 class WaggleError(Exception):
-    """An error with a stable code out of `KINDS`, a message and the safe next step.
+    """An error with a stable code, a message and a safe next step.
 
-    It is of its code's class: `except waggle.NotFoundError` catches every `not_found`.
+    Each instance has the subclass for its code, so `except waggle.NotFoundError` catches every
+    `not_found` error.
     """
 
     def __init_subclass__(
@@ -62,41 +72,45 @@ class WaggleError(Exception):
         status: int = 0,
         fault: str = "",
         definite: bool = True,
-        done: bool = False,
+        completed: bool = False,
     ) -> None:
         if code:
-            about = cls.__doc__ or ""
-            KINDS[code] = ErrorKind(
-                status=status, fault=fault, meaning=about, definite=definite, done=done
+            description = cls.__doc__ or ""
+            ERROR_KINDS[code] = ErrorKind(
+                status=status,
+                fault=fault,
+                meaning=description,
+                definite=definite,
+                completed=completed,
             )
-            _CLASSES[code] = cls
+            _CLASS_BY_CODE[code] = cls
 
     def __init__(self, code: str, message: str, next_step: str) -> None:
         super().__init__(message)
         if type(self) is WaggleError:
-            self.__class__ = _CLASSES.get(code, WaggleError)
-        self.code: ErrorCode = code  # type: ignore[assignment]  # of the table
+            self.__class__ = _CLASS_BY_CODE.get(code, WaggleError)
+        self.code: ErrorCode = code  # type: ignore[assignment]  # a key of ERROR_KINDS
         self.message = message
         self.next_step = next_step
-        self.add_note(next_step)  # a traceback ends with it
+        self.add_note(next_step)  # shown at the end of a traceback
 
     def __reduce__(self) -> tuple[type[WaggleError], tuple[str, str, str]]:
-        """Let it come out of another process, whatever the arguments of its own class are."""
+        """Support pickling regardless of the subclass's constructor arguments."""
         return WaggleError, (self.code, self.message, self.next_step)
 
     @property
     def kind(self) -> ErrorKind:
-        """The table's row for this code."""
-        return KINDS[self.code]
+        """The properties of this error's code."""
+        return ERROR_KINDS[self.code]
 
     @property
     def doubt(self) -> str:
-        """What follows the message; some say themselves how far it came."""
-        clear = self.kind.definite or self.code in {"interrupted", "unfinished"}
-        return "" if clear else " It may have happened."
+        """A suffix for indefinite errors whose message does not already say what happened."""
+        is_clear = self.kind.definite or self.code in {"interrupted", "unfinished"}
+        return "" if is_clear else " The operation may have taken effect."
 
     def to_dict(self) -> dict[str, object]:
-        """Fields that `--json` prints under `error`."""
+        """Return the fields that `--json` prints under `error`."""
         return {
             "code": self.code,
             "message": self.message,
@@ -106,110 +120,114 @@ class WaggleError(Exception):
         }
 
 
-# --- the table: an error is of its code's class ---------------------------------------------------
+# --- one class for each error code ---------------------------------------------------------------
 
 
 class InternalError(WaggleError, code="internal", status=1, fault="waggle", definite=False):
-    """A defect of waggle; please report it."""
+    """A bug in waggle; please report it."""
 
 
 class UsageError(WaggleError, code="usage", status=2, fault="caller"):
-    """The command's words are off."""
+    """The command was called with incorrect arguments or options."""
 
 
 class InvalidError(WaggleError, code="invalid", status=2, fault="caller"):
-    """A value is not of the form it needs."""
+    """A value has an invalid format."""
 
 
 class NotFoundError(WaggleError, code="not_found", status=3, fault="caller"):
-    """Nothing here has that id, name or path."""
+    """No item with that id, name or path exists."""
 
 
 class AmbiguousError(WaggleError, code="ambiguous", status=3, fault="caller"):
-    """The abbreviated id fits several."""
+    """The abbreviated id matches more than one item."""
 
 
 class LimitError(WaggleError, code="limit", status=4, fault="caller"):
-    """Larger than a limit; the entry was not appended."""
+    """A size limit was exceeded; the entry was not appended."""
 
 
 class HeldError(WaggleError, code="held", status=5, fault="caller"):
-    """It looks like a secret; kept locally, not in the log."""
+    """The entry appears to contain a secret; it was quarantined locally instead of logged."""
 
 
 class WouldLoseError(WaggleError, code="would_lose", status=6, fault="caller"):
-    """Going on would lose changes of yours."""
+    """Continuing would overwrite or discard your changes."""
 
 
 class NotAllowedError(WaggleError, code="not_allowed", status=6, fault="caller"):
-    """Only the operator may do this, not an agent."""
+    """Only the operator may do this; agents may not."""
 
 
 class NoRepositoryError(WaggleError, code="no_repository", status=7, fault="environment"):
-    """There is no git repository here."""
+    """The current directory is not in a git repository."""
 
 
 class NotInitialisedError(WaggleError, code="not_initialised", status=7, fault="environment"):
-    """The repository has no waggle store yet."""
+    """waggle has not been set up in this repository."""
 
 
-class EnvironmentError(WaggleError, code="environment", status=7, fault="environment"):  # noqa: A001 - its code says so
-    """Disk, permissions or a missing program stopped it before anything was written."""
+class EnvironmentError(WaggleError, code="environment", status=7, fault="environment"):  # noqa: A001 - named after its error code
+    """A disk error, permission error or missing program prevented it; nothing was written."""
 
 
 class UnreachableError(WaggleError, code="unreachable", status=7, fault="environment"):
-    """No remote took part; what was appended is safe in this store, and only there."""
+    """No remote could be reached; appended entries are safe but exist only on this device."""
 
 
 class InDoubtError(WaggleError, code="in_doubt", status=8, fault="environment", definite=False):
-    """The disk failed while writing: it may or may not be durable."""
+    """The disk failed during a write, which may or may not have been saved."""
 
 
 class UnfinishedError(
     WaggleError, code="unfinished", status=8, fault="environment", definite=False, done=True
 ):
-    """What was asked for is in the log; something that belongs to it failed."""
+    """The requested entry is in the log, but a follow-up step failed."""
 
 
 class DamagedError(WaggleError, code="damaged", status=8, fault="environment"):
-    """What is stored does not verify; nothing was changed."""
+    """Stored data failed verification; nothing was changed."""
 
 
 class BusyError(WaggleError, code="busy", status=9, fault="environment"):
-    """Another process holds a lock for very long."""
+    """Timed out waiting for a lock held by another process."""
 
 
 class BehindError(WaggleError, code="behind", status=12, fault="environment"):
-    """What a session has written or read is not here yet."""
+    """Entries that the session has already written or read have not reached this device yet."""
 
 
 class FailedError(WaggleError, code="failed", status=10, fault="caller"):
-    """The work itself failed: no candidate came out of it."""
+    """The work failed and produced no candidate."""
 
 
 class UndecidedError(WaggleError, code="undecided", status=124, fault="environment"):
-    """An effect may have happened; it was not run again, and a person has to look."""
+    """An effect may have happened; it was not run again, and a person must check it."""
 
 
 class NotRunError(WaggleError, code="not_run", status=125, fault="environment"):
     """The command was not started; nothing happened."""
 
 
-class InterruptedError(  # noqa: A001 - the same
+class InterruptedError(  # noqa: A001 - named after its error code
     WaggleError, code="interrupted", status=130, fault="caller", definite=False
 ):
-    """Stopped by Ctrl-C or a signal."""
+    """Interrupted by Ctrl-C or a signal."""
 
 
-def unforeseen(error: BaseException, report: str) -> WaggleError:
-    """Error for an exception that nobody caught: the disk's refusal, or a defect of ours.
+def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError:
+    """Convert an uncaught exception into an `list_effects_in_doubt` disk error or an `internal` error.
 
-    `report` says what to report it with.
+    `report_hint` tells the user how to report an internal error.
     """
     if isinstance(error, OSError) and error.errno in {EACCES, EDQUOT, EIO, ENOSPC, EROFS}:
-        where = f" for {error.filename}" if error.filename else ""
-        step = "Free some disk space or make the folder writable, then repeat the command."
-        return WaggleError(
-            "in_doubt", f"the disk gave out{where}, perhaps half-way: {error.strerror}", step
+        location = f" for {error.filename}" if error.filename else ""
+        next_step = (
+            "Free some disk space or make the directory writable, then run the command again."
         )
-    return WaggleError("internal", f"{type(error).__name__}: {error}", report)
+        return WaggleError(
+            "in_doubt",
+            f"disk operation failed{location} and may be incomplete: {error.strerror}",
+            next_step,
+        )
+    return WaggleError("internal", f"{type(error).__name__}: {error}", report_hint)

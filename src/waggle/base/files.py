@@ -1,4 +1,4 @@
-"""Files on this disk: small ones written durably, SQLite's, and locks between processes."""
+"""Durable file writes, SQLite connections and caches, and inter-process locks."""
 
 from __future__ import annotations
 
@@ -15,351 +15,368 @@ if TYPE_CHECKING:
     from typing import BinaryIO, TypeAlias, TypeVar
 
     T = TypeVar("T")
-    Work: TypeAlias = Callable[[sqlite3.Connection], T]
-    """Something done in one transaction. Rows that are not of their form raise DamagedFileError or
-    msgspec.ValidationError."""
+    Transaction: TypeAlias = Callable[[sqlite3.Connection], T]
+    """A function that runs in one transaction and raises DamagedFileError or
+    msgspec.ValidationError for malformed rows.
+    """
 
 
 @contextmanager
-def writing(path: str) -> Iterator[None]:
-    """Raise `environment` where a file or a folder cannot be written."""
+def translate_write_errors(path: str) -> Iterator[None]:
+    """Convert an OSError raised while writing `path` into an `environment` error."""
     try:
         yield
     except OSError as error:
         raise WaggleError(
             "environment",
             f"cannot write {path}: {error.strerror}",
-            "See that its folder is there and writable, and the disk not full; then repeat this.",
+            "Check that the directory exists and is writable and that the disk is not full, then "
+            "try again.",
         ) from error
 
 
 @contextmanager
-def replacing(path: str) -> Iterator[BinaryIO]:
-    """A file that takes the place of a user's as soon as it is whole, with its permissions.
+def open_atomic_write(path: str) -> Iterator[BinaryIO]:
+    """Yield a temporary file that atomically replaces `path` once it is fully written.
 
-    A symbolic link stays one. Raises `environment`; then what was there is as it was.
+    Permissions and symbolic links are preserved. On failure, raise `environment` and leave the
+    original file unchanged.
     """
-    from threading import get_ident  # here: a vote does without
+    from threading import get_ident  # imported lazily to keep votes fast
 
-    folder, name = os.path.split(os.path.realpath(path))
-    path = os.path.join(folder, name)
-    # Two may write the same at once: the last one's stands, whole.
-    fresh = os.path.join(folder, f".{name}.{os.getpid()}.{get_ident()}.new")
-    with writing(path):
+    directory, name = os.path.split(os.path.realpath(path))
+    path = os.path.join(directory, name)
+    # A unique name per process and thread: with concurrent writers, the last complete file wins.
+    temp_path = os.path.join(directory, f".{name}.{os.getpid()}.{get_ident()}.new")
+    with translate_write_errors(path):
         try:
-            with open(fresh, "wb") as file:
+            with open(temp_path, "wb") as file:
                 yield file
                 file.flush()
                 os.fsync(file.fileno())
             if os.path.exists(path):
-                os.chmod(fresh, os.stat(path).st_mode & 0o7777)
-            os.replace(fresh, path)
+                os.chmod(temp_path, os.stat(path).st_mode & 0o7777)
+            os.replace(temp_path, path)
         except BaseException:
-            with suppress(FileNotFoundError):  # it could not be made
-                os.remove(fresh)
+            with suppress(FileNotFoundError):  # it was never created
+                os.remove(temp_path)
             raise
 
 
-def decoded(data: bytes) -> str:
-    """A text as editors and shells save it: UTF-8, or UTF-16 where its first bytes say so.
+def decode_text(data: bytes) -> str:
+    """Decode a text file as UTF-8, or as UTF-16 if it starts with that byte order mark.
 
-    Raises ValueError with the line that is neither.
+    Raise ValueError with the number of the first line that cannot be decoded.
     """
-    if data.startswith((b"\xff\xfe", b"\xfe\xff")):  # as PowerShell 5 writes what is sent to a file
+    if data.startswith((b"\xff\xfe", b"\xfe\xff")):  # PowerShell 5 redirects output as UTF-16
         return data.decode("utf-16", errors="replace")
     try:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
-        raise ValueError(f"line {line} is no UTF-8: save it as UTF-8") from error
+        raise ValueError(f"line {line} is not valid UTF-8: save the file as UTF-8") from error
 
 
-def write_private(path: str, text: str) -> None:
-    """Write a small file that only its owner may read, atomically and durably.
+def write_private_file(path: str, text: str) -> None:
+    """Atomically and durably write a small file that only its owner can read.
 
-    Raises `environment` where the disk is full or the folder cannot be written.
+    Raise `environment` if the disk is full or the directory is not writable.
     """
-    temporary = f"{path}.new"
-    with writing(path):
-        handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with open(handle, "w", encoding="utf-8") as file:
+    temp_path = f"{path}.new"
+    with translate_write_errors(path):
+        fd = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with open(fd, "w", encoding="utf-8") as file:
             file.write(text)
             file.flush()
             os.fsync(file.fileno())
-        os.replace(temporary, path)
-        sync_folder(os.path.dirname(path))
+        os.replace(temp_path, path)
+        fsync_directory(os.path.dirname(path))
 
 
-def write_note(path: str, data: bytes) -> None:
-    """Write a small file atomically that may get lost: not synced, and never raises OSError."""
-    temporary = f"{path}.{os.getpid()}.new"
+def write_cache_file(path: str, data: bytes) -> None:
+    """Atomically write a small, non-essential file without fsync, ignoring any OSError."""
+    temp_path = f"{path}.{os.getpid()}.new"
     try:
         os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(temporary, "wb") as file:
+        with open(temp_path, "wb") as file:
             file.write(data)
-        os.replace(temporary, path)
+        os.replace(temp_path, path)
     except OSError:
-        return  # a full disk, say: who needs what would stand here does without
+        return  # for example a full disk; readers cope with a missing file
 
 
-def read_note(path: str, kind: type[T]) -> T | None:
-    """What a note of JSON says; None where there is none, or none of this form."""
-    import msgspec  # here: a vote does without
+def read_cache_file(path: str, value_type: type[T]) -> T | None:
+    """Decode a JSON cache file, or return None if it is missing or malformed."""
+    import msgspec  # imported lazily to keep votes fast
 
     try:
         with open(path, "rb") as file:
-            return msgspec.json.decode(file.read(), type=kind)
+            return msgspec.json.decode(file.read(), type=value_type)
     except (OSError, msgspec.DecodeError):
-        return None  # torn, or another version's: who needs it makes it anew
+        return None  # truncated or from another version; the caller recreates it
 
 
-SYNCS_MAX = 4
-"""How many files are synced at the same time."""
+FSYNC_THREADS_MAX = 4
+"""The maximum number of files that are synced concurrently."""
 
 
-def sync_folder(path: str) -> None:
-    """Make the names in a folder durable (Windows does so by itself)."""
+def fsync_directory(path: str) -> None:
+    """Make the entries of a directory durable. Windows needs no such call."""
     if sys.platform == "win32":
         return
-    handle = os.open(path, os.O_RDONLY)
+    fd = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(handle)
+        os.fsync(fd)
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
-def sync_all(paths: Iterable[str]) -> None:
-    """Make files, and the names in folders, durable; what is gone by now is left out.
+def fsync_paths(paths: Iterable[str]) -> None:
+    """Make files and directories durable, skipping any that no longer exist.
 
-    A few at a time: where others use the disk, too, it takes hardly longer for them than for one.
+    Several are synced concurrently, which on a busy disk takes hardly longer than syncing one.
     """
-    import threading  # here: votes sync no files
+    import threading  # imported lazily: votes do not sync files
 
-    left, failed = list(paths), list[OSError]()
+    pending, errors = list(paths), list[OSError]()
 
-    def work() -> None:
-        while left and not failed:
-            with suppress(IndexError):  # another thread took the last one
-                _sync(left.pop())
+    def fsync_pending() -> None:
+        while pending and not errors:
+            with suppress(IndexError):  # another thread took the last path
+                _fsync_path(pending.pop())
 
-    def work_apart() -> None:
+    def fsync_in_thread() -> None:
         try:
-            work()
+            fsync_pending()
         except OSError as error:
-            failed.append(error)
+            errors.append(error)
 
-    threads = [threading.Thread(target=work_apart) for _ in range(min(len(left), SYNCS_MAX) - 1)]
+    threads = [
+        threading.Thread(target=fsync_in_thread)
+        for _ in range(min(len(pending), FSYNC_THREADS_MAX) - 1)
+    ]
     for thread in threads:
         thread.start()
     try:
-        work()
+        fsync_pending()
     finally:
         for thread in threads:
             thread.join()
-    if failed:
-        raise failed[0]
+    if errors:
+        raise errors[0]
 
 
-def _sync(path: str) -> None:
-    with suppress(FileNotFoundError):  # it was moved into a pack, or let go
+def _fsync_path(path: str) -> None:
+    with suppress(FileNotFoundError):  # it was packed or pruned
         if os.path.isdir(path):
-            sync_folder(path)
+            fsync_directory(path)
         else:
             with open(path, "rb") as file:
                 os.fsync(file.fileno())
 
 
-# --- SQLite files, and what their errors mean for whoever asked ----------------------------------
+# --- SQLite connections and error translation ----------------------------------------------------
 
-BUSY_MS = 60_000
-"""How long a writer waits for another, in milliseconds."""
-STATEMENTS = 256
-"""How many statements are kept compiled."""
+BUSY_TIMEOUT_MS = 60_000
+"""How long a writer waits for another writer."""
+CACHED_STATEMENTS = 256
+"""The number of prepared statements cached per connection."""
 
 
-def _name_of(error: BaseException | None) -> str:
-    """SQLite's name for an error; those that Python itself raises have none."""
+def _get_sqlite_error_name(error: BaseException | None) -> str:
+    """Return SQLite's name for `error`, or "" if the error did not come from SQLite."""
     return getattr(error, "sqlite_errorname", "") or ""
 
 
-def explain(error: sqlite3.Error, path: str, *, committing: bool = False) -> WaggleError:
-    """Turn an SQLite error into one that says what happened and what is safe to do.
+def translate_sqlite_error(
+    error: sqlite3.Error, path: str, *, committing: bool = False
+) -> WaggleError:
+    """Convert an SQLite error into a WaggleError with a safe next step.
 
-    Only a commit that failed (`committing`) leaves it in doubt whether anything was appended.
+    Only a failed commit (`committing`) leaves it uncertain whether anything was appended.
     """
-    name = _name_of(error)
-    text = f"{os.path.basename(path)}: {error}"
+    name = _get_sqlite_error_name(error)
+    message = f"{os.path.basename(path)}: {error}"
     if name == "SQLITE_FULL":
         return WaggleError(
             "environment",
-            f"{text}; nothing was appended",
-            "Free some disk space and repeat the command; the journal is whole.",
+            f"{message}; nothing was appended",
+            "Free some disk space and run the command again; the journal is intact.",
         )
     if name.startswith("SQLITE_IOERR") and not committing:
         return WaggleError(
             "environment",
-            f"{text} ({name}); nothing was appended",
-            "Look whether the disk is full or failing, then repeat the command.",
+            f"{message} ({name}); nothing was appended",
+            "Check whether the disk is full or failing, then run the command again.",
         )
     if name.startswith("SQLITE_IOERR"):
         return WaggleError(
             "in_doubt",
-            text,
-            "Look at the disk, then run `waggle log`; repeat the command with the same --key.",
+            message,
+            "Check the disk, then run `waggle log`. To retry safely, use the same --key.",
         )
     if name.startswith(("SQLITE_BUSY", "SQLITE_LOCKED")):
         return WaggleError(
-            "busy", f"{text}; nothing was appended", "Repeat the command when the other is done."
+            "busy",
+            f"{message}; nothing was appended",
+            "Run the command again when the other process has finished.",
         )
     if name.startswith(("SQLITE_READONLY", "SQLITE_CANTOPEN", "SQLITE_PERM")):
         return WaggleError(
             "environment",
-            f"{text} ({path}); nothing was appended",
-            "Make the folder writable for this user, or work in a clone of your own.",
+            f"{message} ({path}); nothing was appended",
+            "Make the directory writable for this user, or work in your own clone.",
         )
     return WaggleError(
         "damaged",
-        f"{text} ({path})",
-        "Run `waggle doctor`; keep the file, it may hold entries that are not in git yet.",
+        f"{message} ({path})",
+        "Run `waggle doctor`. Keep the file: it may contain entries that are not in git yet.",
     )
 
 
-# Files are used by one thread at a time, but not always the same: a library's program hands an open
-# space from thread to thread (faces/library.py). So SQLite is not to hold them to one.
+# A connection is used by one thread at a time, but a program using the Python API may pass an open
+# space between threads (api/space.py), so SQLite's same-thread check is disabled.
 
 
-def connect(path: str) -> sqlite3.Connection:
-    """Open an SQLite file that is to be kept."""
+def connect_database(path: str) -> sqlite3.Connection:
+    """Open a persistent SQLite database in write-ahead log mode."""
     try:
         db = sqlite3.connect(
             path,
             isolation_level=None,
-            timeout=BUSY_MS / 1000,
-            cached_statements=STATEMENTS,
+            timeout=BUSY_TIMEOUT_MS / 1000,
+            cached_statements=CACHED_STATEMENTS,
             check_same_thread=False,
         )
     except sqlite3.Error as error:
-        raise explain(error, path) from error
+        raise translate_sqlite_error(error, path) from error
     try:
         if db.execute("PRAGMA journal_mode=WAL").fetchone()[0] != "wal":
             raise WaggleError(
                 "environment",
                 f"SQLite cannot use its write-ahead log at {path}",
-                "Keep the repository on a local disk; network file systems are not safe for it.",
+                "Keep the repository on a local disk; SQLite is not safe on network file systems.",
             )
     except sqlite3.Error as error:
         db.close()
-        raise explain(error, path) from error
+        raise translate_sqlite_error(error, path) from error
     except UnicodeDecodeError as error:
-        # SQLite quotes a damaged schema in its message, and Python wants that to be text.
+        # SQLite quotes a corrupt schema in its error message, which Python then fails to decode.
         db.close()
-        raise explain(sqlite3.DatabaseError("its schema is no text"), path) from error
+        raise translate_sqlite_error(
+            sqlite3.DatabaseError("its schema is not valid text"), path
+        ) from error
     return db
 
 
-COPY_LOOKS = 100
-COPY_LOOK_S = 0.05
-"""How often a file that is to be copied is tried while another holds it, and how far apart."""
-LEFT_BYTES_MAX = 512 * 1024
-left_open: list[sqlite3.Connection] = []
-"""Files that the end of this process closes."""
+COPY_ATTEMPTS_MAX = 100
+COPY_RETRY_DELAY_S = 0.05
+"""The delay between attempts to copy a database that another process has locked."""
+OPEN_WAL_BYTES_MAX = 512 * 1024
+open_connections: list[sqlite3.Connection] = []
+"""Connections that stay open until the process exits."""
 
 
-def leave_open(db: sqlite3.Connection, path: str) -> None:
-    """Leave an SQLite file to the end of this process, which is as safe as a kill.
+def defer_close(db: sqlite3.Connection, path: str) -> None:
+    """Leave a connection open until the process exits, which is as safe as being killed.
 
-    Whoever is last to close one writes its log back and removes it, and the next one makes it anew:
-    five syncs more for each command. Only a long log is closed, as the next one has to read it.
+    The last connection to close checkpoints and deletes the write-ahead log, and the next one
+    recreates it, which adds five fsyncs to every command. The connection is closed only if the log
+    is long, because the next process would have to read it.
     """
     try:
-        short = os.path.getsize(f"{path}-wal") <= LEFT_BYTES_MAX
+        is_wal_small = os.path.getsize(f"{path}-wal") <= OPEN_WAL_BYTES_MAX
     except OSError:
-        short = False  # there is nothing to leave
-    if short:
-        left_open.append(db)
+        is_wal_small = False  # there is no write-ahead log to keep
+    if is_wal_small:
+        open_connections.append(db)
     else:
         db.close()
 
 
-def is_unwritable(error: WaggleError) -> bool:
-    """Tell whether SQLite failed because it could write no file, which it does even to read."""
-    return _name_of(error.__cause__).startswith(("SQLITE_FULL", "SQLITE_IOERR", "SQLITE_CANTOPEN"))
+def is_unwritable_error(error: WaggleError) -> bool:
+    """Return whether SQLite failed because it could not write, which it does even for reads."""
+    return _get_sqlite_error_name(error.__cause__).startswith(
+        ("SQLITE_FULL", "SQLITE_IOERR", "SQLITE_CANTOPEN")
+    )
 
 
-def copied(path: str) -> sqlite3.Connection:
-    """A copy in memory of an SQLite file, of nothing where there is none."""
+def load_in_memory_copy(path: str) -> sqlite3.Connection:
+    """Return an in-memory copy of an SQLite file, or an empty database if the file is missing."""
     try:
-        return _copied(path)
+        return _load_in_memory_copy(path)
     except sqlite3.Error as error:
-        raise explain(error, path) from error
+        raise translate_sqlite_error(error, path) from error
 
 
-def _copied(path: str) -> sqlite3.Connection:
+def _load_in_memory_copy(path: str) -> sqlite3.Connection:
     db = sqlite3.connect(":memory:", isolation_level=None)
     if os.path.exists(path):
         try:
-            _copy(path, db, "NORMAL")
+            _backup_database(path, db, "NORMAL")
         except sqlite3.OperationalError:
-            # It lacks the file for its locks, which a full disk cannot take: they are in memory
-            # then, as nobody else has it open.
-            _copy(path, db, "EXCLUSIVE")
+            # A full disk has no room for SQLite's shared-memory file. No other process has the
+            # database open in that case, and exclusive mode keeps the locks in memory.
+            _backup_database(path, db, "EXCLUSIVE")
     return db
 
 
-def _copy(path: str, db: sqlite3.Connection, locking: str) -> None:
-    from urllib.parse import quote  # rare, and slow to load
+def _backup_database(path: str, db: sqlite3.Connection, locking_mode: str) -> None:
+    from urllib.parse import quote  # rarely needed and slow to import
 
-    # What nobody can write, and was closed well, cannot be locked and needs no lock.
-    is_fixed = not (os.access(path, os.W_OK) or os.path.exists(f"{path}-wal"))
-    name = f"file:{quote(path)}?immutable={int(is_fixed)}"
-    looks = 0
+    # A read-only database that was closed cleanly cannot be locked and needs no lock.
+    is_immutable = not (os.access(path, os.W_OK) or os.path.exists(f"{path}-wal"))
+    uri = f"file:{quote(path)}?immutable={int(is_immutable)}"
+    attempts = 0
 
-    def look(_status: int, _left: int, _pages: int) -> None:
-        """Count how often it was locked: SQLite itself would ask for ever."""
-        nonlocal looks
-        looks += 1
-        if looks > COPY_LOOKS:
-            what = f"another process holds {path}"
-            raise WaggleError("busy", what, "Repeat the command when that has ended.")
+    def count_attempt(_status: int, _remaining: int, _pages: int) -> None:
+        """Raise `busy` after too many attempts, because SQLite would retry forever."""
+        nonlocal attempts
+        attempts += 1
+        if attempts > COPY_ATTEMPTS_MAX:
+            message = f"{path} is locked by another process"
+            raise WaggleError(
+                "busy", message, "Run the command again when that process has finished."
+            )
 
-    with closing(sqlite3.connect(name, uri=True, timeout=0)) as source:
-        source.execute(f"PRAGMA locking_mode={locking}")
-        source.backup(db, progress=look, sleep=COPY_LOOK_S)
+    with closing(sqlite3.connect(uri, uri=True, timeout=0)) as source:
+        source.execute(f"PRAGMA locking_mode={locking_mode}")
+        source.backup(db, progress=count_attempt, sleep=COPY_RETRY_DELAY_S)
 
 
-# --- locks between processes ---------------------------------------------------------------------
+# --- inter-process locks -------------------------------------------------------------------------
 
 
 @contextmanager
-def locked(store_dir: str, name: str, wait_ms: int = BUSY_MS) -> Iterator[None]:
-    """Hold the lock `name` of a store; raise `busy` after `wait_ms` milliseconds.
+def hold_lock(store_dir: str, name: str, wait_ms: int = BUSY_TIMEOUT_MS) -> Iterator[None]:
+    """Hold the store's lock `name`, or raise `busy` after waiting `wait_ms` milliseconds.
 
-    It dies with its holder: it is an exclusive transaction on a tiny file.
+    The lock is an exclusive transaction on a tiny file, so it is released if its holder dies.
     """
     path = os.path.join(store_dir, f"{name}.lock")
     try:
         db = sqlite3.connect(path, isolation_level=None, timeout=wait_ms / 1000)
     except sqlite3.Error as error:
-        raise explain(error, path) from error
+        raise translate_sqlite_error(error, path) from error
     try:
         try:
             db.execute("BEGIN EXCLUSIVE")
         except sqlite3.OperationalError as error:
             if "locked" not in str(error):
-                raise explain(error, path) from error
+                raise translate_sqlite_error(error, path) from error
             raise WaggleError(
                 "busy",
-                f"another process holds {path}",
-                "Wait for it, or end the process that `waggle doctor` names.",
+                f"{path} is locked by another process",
+                "Wait for it to finish, or stop the process that `waggle doctor` reports.",
             ) from error
         yield
     finally:
         db.close()
 
 
-# --- disposable files ----------------------------------------------------------------------------
+# --- disposable databases ------------------------------------------------------------------------
 
-NO_DAMAGE = (
+NON_CORRUPTION_ERRORS = (
     "SQLITE_BUSY",
     "SQLITE_LOCKED",
     "SQLITE_FULL",
@@ -369,149 +386,154 @@ NO_DAMAGE = (
     "SQLITE_PERM",
     "SQLITE_NOMEM",
 )
-"""What SQLite calls troubles that are none of the file's content."""
+"""SQLite error names that do not indicate a corrupt file."""
 
 
 class DamagedFileError(Exception):
-    """The file is not as it was written."""
+    """The database is corrupt or has an unexpected schema."""
 
 
-def _misread() -> tuple[type[Exception], ...]:
-    """What is raised by rows of another form; a vote gets by without loading msgspec."""
+def _get_decode_error_types() -> tuple[type[Exception], ...]:
+    """Return the exceptions that malformed rows raise. msgspec is imported lazily for votes."""
     import msgspec
 
     return msgspec.ValidationError, msgspec.DecodeError, UnicodeDecodeError
 
 
-def made_of(schema: Sequence[str], version: int) -> Callable[[sqlite3.Connection], None]:
-    """What makes a file's tables where there are none; `version` is raised when they change.
+def make_schema_initializer(
+    schema: Sequence[str], version: int
+) -> Callable[[sqlite3.Connection], None]:
+    """Return a function that creates the tables in `schema` if the database is empty.
 
-    Another version's tables are damage like any other.
+    Increase `version` whenever the schema changes. A database with another version is treated as
+    corrupt.
     """
 
-    def ready(db: sqlite3.Connection) -> None:
+    def initialize_schema(db: sqlite3.Connection) -> None:
         if db.execute("PRAGMA user_version").fetchone() == (version,):
             return
         db.execute("BEGIN IMMEDIATE")
         if db.execute("PRAGMA user_version").fetchone() != (version,):
             if db.execute("SELECT 1 FROM sqlite_master").fetchone():
-                raise DamagedFileError("another version's tables")
+                raise DamagedFileError("the schema belongs to another version")
             for statement in (*schema, f"PRAGMA user_version={version}"):
                 db.execute(statement)
         db.execute("COMMIT")
 
-    return ready
+    return initialize_schema
 
 
-class Disposable:
-    """An SQLite file that is worth no more than its loss: made anew where it is damaged.
+class DisposableDatabase:
+    """An SQLite database that is safe to lose and is recreated when it is corrupt.
 
-    Who keeps it open calls `open`. `do` and `look` open it for one transaction and close it, from
-    any thread and process, so that nobody holds a file that another has replaced.
+    Use `open` for a long-lived connection. `read` and `write` open the file for a single
+    transaction and work from any thread or process, so nobody keeps using a file that has been
+    replaced.
     """
 
     def __init__(
         self,
         path: str,
-        ready: Callable[[sqlite3.Connection], None],
-        *settings: str,
-        wait_ms: int = BUSY_MS,
+        initialize: Callable[[sqlite3.Connection], None],
+        *pragmas: str,
+        wait_ms: int = BUSY_TIMEOUT_MS,
     ) -> None:
-        """`ready` makes the tables, or raises DamagedFileError; `settings` are SQLite's.
+        """Describe the database at `path` without opening it.
 
-        `wait_ms`: how long to wait for other processes until it is `busy`.
+        `initialize` creates the tables or raises DamagedFileError. `pragmas` are applied to every
+        connection. `wait_ms` is how long to wait for other processes before raising `busy`.
         """
         self.path = path
-        self._ready = ready
-        self._settings = settings
+        self._initialize = initialize
+        self._pragmas = pragmas
         self._wait_ms = wait_ms
 
     def open(self, *, copy: bool = False) -> sqlite3.Connection:
-        """The file open, or a `copy` of it in memory; raise `environment`, `busy`."""
-        return self._mended(lambda: self._open(copy=copy))
+        """Open the database, or an in-memory `copy` of it. May raise `environment` or `busy`."""
+        return self._run_with_recovery(lambda: self._open(copy=copy))
 
-    def look(self, work: Work[T], nothing: T) -> T:
-        """Do something that only reads; give `nothing` where there is no file yet."""
-        return self._do(work, "BEGIN") if os.path.exists(self.path) else nothing
+    def read(self, transaction: Transaction[T], default: T) -> T:
+        """Run a read-only transaction, or return `default` if the file does not exist yet."""
+        return self._run_transaction(transaction, "BEGIN") if os.path.exists(self.path) else default
 
-    def do(self, work: Work[T]) -> T:
-        """Do something in one transaction; may do it again. Raises `environment`, `busy`."""
-        return self._do(work, "BEGIN IMMEDIATE")
+    def write(self, transaction: Transaction[T]) -> T:
+        """Run a write transaction, possibly more than once. May raise `environment` or `busy`."""
+        return self._run_transaction(transaction, "BEGIN IMMEDIATE")
 
-    def _do(self, work: Work[T], begin: str) -> T:
-        def once() -> T:
+    def _run_transaction(self, transaction: Transaction[T], begin_statement: str) -> T:
+        def attempt() -> T:
             with closing(self._open()) as db:
-                db.execute(begin)
-                found = work(db)
+                db.execute(begin_statement)
+                result = transaction(db)
                 db.execute("COMMIT")
-                return found
+                return result
 
-        return self._mended(once)
+        return self._run_with_recovery(attempt)
 
-    def _mended(self, once: Callable[[], T]) -> T:
+    def _run_with_recovery(self, attempt: Callable[[], T]) -> T:
         try:
-            with self.explaining():
-                return once()
+            with self.translate_errors():
+                return attempt()
         except DamagedFileError:
-            folder, name = os.path.split(self.path)
-            with locked(folder, name, self._wait_ms):
+            directory, name = os.path.split(self.path)
+            with hold_lock(directory, name, self._wait_ms):
                 try:
-                    with self.explaining():
-                        return once()  # another process may have made it anew meanwhile
+                    with self.translate_errors():
+                        return attempt()  # another process may have recreated it
                 except DamagedFileError:
-                    self.discard()
-                    with self.explaining():
-                        return once()
+                    self.delete()
+                    with self.translate_errors():
+                        return attempt()
 
     def _open(self, *, copy: bool = False) -> sqlite3.Connection:
         if copy:
-            db = _copied(self.path)
+            db = _load_in_memory_copy(self.path)
         else:
             os.makedirs(os.path.dirname(self.path), exist_ok=True)
             db = sqlite3.connect(
                 self.path,
                 isolation_level=None,
                 timeout=self._wait_ms / 1000,
-                cached_statements=STATEMENTS,
+                cached_statements=CACHED_STATEMENTS,
                 check_same_thread=False,
             )
         try:
-            for setting in self._settings:
-                db.execute(f"PRAGMA {setting}")
-            self._ready(db)
+            for pragma in self._pragmas:
+                db.execute(f"PRAGMA {pragma}")
+            self._initialize(db)
         except BaseException:
             db.close()
             raise
         return db
 
     @contextmanager
-    def explaining(self) -> Iterator[None]:
-        """Raise DamagedFileError for wrong content; else `environment` or `busy`."""
+    def translate_errors(self) -> Iterator[None]:
+        """Convert corruption into DamagedFileError and other failures into a WaggleError."""
         try:
             yield
         except sqlite3.ProgrammingError:
-            raise  # a defect of ours
+            raise  # a bug in waggle
         except sqlite3.Error as error:
-            if _name_of(error).startswith(NO_DAMAGE):
-                raise explain(error, self.path) from error
+            if _get_sqlite_error_name(error).startswith(NON_CORRUPTION_ERRORS):
+                raise translate_sqlite_error(error, self.path) from error
             raise DamagedFileError(str(error)) from error
         except OSError as error:
-            raise self._unusable(error) from error
-        except _misread() as error:
+            raise self._make_write_error(error) from error
+        except _get_decode_error_types() as error:
             raise DamagedFileError(str(error)) from error
 
-    def discard(self) -> None:
-        """Take the file away; its logs first, which must not be taken for the next file's."""
+    def delete(self) -> None:
+        """Delete the database, journals first so that they are never applied to a new file."""
         try:
             for suffix in ("-journal", "-wal", "-shm", ""):
                 if os.path.exists(self.path + suffix):
                     os.remove(self.path + suffix)
         except OSError as error:
-            raise self._unusable(error) from error
+            raise self._make_write_error(error) from error
 
-    def _unusable(self, error: OSError) -> WaggleError:
+    def _make_write_error(self, error: OSError) -> WaggleError:
         return WaggleError(
             "environment",
             f"cannot write {self.path}: {error.strerror}",
-            "Free some disk space or make the folder writable; entries are not concerned.",
+            "Free some disk space or make the directory writable; log entries are not affected.",
         )

@@ -1,15 +1,16 @@
-"""Globs over the paths of a repository, as users write them for tasks.
+"""Glob matching for repository paths, with the syntax that users write in tasks.
 
-A glob is matched against a whole path as git prints it, relative to the root, with ``/``:
+A glob is matched against a whole path as git prints it: relative to the root, with ``/``.
 
-- ``*`` any characters but ``/``, ``?`` one, ``[abc]``, ``[a-z]``, ``[!abc]`` one of a class;
-- ``**`` as a whole segment: any number of directories, none too; at the end: all that is inside;
-- a ``/`` at the end means the directory's content, one at the start nothing;
-- nothing is matched at any depth unless the glob starts with ``**/`` (git's ``:(glob)``).
+- ``*`` matches any characters except ``/``, and ``?`` matches one. ``[abc]``, ``[a-z]`` and
+  ``[!abc]`` are character classes.
+- ``**`` as a whole segment matches zero or more directories, or everything inside if it is last.
+- A trailing ``/`` matches the directory's contents. A leading ``/`` is ignored.
+- A glob matches at any depth only if it starts with ``**/``, like git's ``:(glob)``.
 
-Case: a glob without capitals matches in any case, since macOS and Windows load ``ConfTest.py``
-as ``conftest.py``; a glob with capitals matches exactly, since ``*Test.java`` must not protect
-``latest.java``. Both sides are compared in Unicode's composed form (NFC), as macOS does.
+A lower-case glob is case-insensitive, because macOS and Windows load ``ConfTest.py`` as
+``conftest.py``. A glob with capitals is case-sensitive, because ``*Test.java`` must not protect
+``latest.java``. Both sides are normalized to Unicode NFC, as on macOS.
 """
 
 from __future__ import annotations
@@ -21,88 +22,90 @@ from functools import lru_cache
 from unicodedata import normalize
 
 
-def matched(paths: Iterable[str], globs: Sequence[str]) -> list[str]:
-    """The paths that at least one glob matches, in the order given.
+def filter_matching_paths(paths: Iterable[str], globs: Sequence[str]) -> list[str]:
+    """Return the paths that match at least one glob, in their original order.
 
-    Paths are relative to the repository's root, with ``/``, as git prints them with ``-z``. Time
-    is at most proportional to the product of paths, globs and their lengths. Raises ValueError for
-    an empty glob.
+    Paths are relative to the repository root and use ``/``, as git prints them with ``-z``. The
+    running time is at most proportional to the product of the paths, the globs and their lengths.
+    Raise ValueError for an empty glob.
     """
-    matchers = [_matcher(glob) for glob in globs]
-    return [path for path in paths if _any(matchers, path)]
+    matchers = [_compile_matcher(glob) for glob in globs]
+    return [path for path in paths if _matches_any(matchers, path)]
 
 
-def union(globs: Sequence[str]) -> re.Pattern[str]:
-    """Make one pattern of many globs, to match whole paths by: some fifty times as fast.
+def compile_globs(globs: Sequence[str]) -> re.Pattern[str]:
+    """Compile globs into one regex for whole paths, which matches about fifty times faster.
 
-    For lists of our own: a glob with many `**` takes long.
+    Use this only for built-in lists, because a glob with many `**` is slow to match.
     """
-    anywhere = [glob.removeprefix("**/") for glob in globs if glob.startswith("**/")]
-    others = [glob for glob in globs if not glob.startswith("**/")]
-    parts = (*map(_spelt, others), f"(?:.*/)?(?:{'|'.join(map(_spelt, anywhere))})")
+    any_depth = [glob.removeprefix("**/") for glob in globs if glob.startswith("**/")]
+    anchored = [glob for glob in globs if not glob.startswith("**/")]
+    parts = (
+        *map(_translate_glob, anchored),
+        f"(?:.*/)?(?:{'|'.join(map(_translate_glob, any_depth))})",
+    )
     return re.compile("|".join(parts), re.DOTALL)
 
 
-def _spelt(glob: str) -> str:
-    """Spell a glob as a pattern of whole paths."""
-    text = re.escape(glob).replace(r"\*\*/", "(?:.*/)?").replace(r"\*\*", ".+")
-    text = text.replace(r"\*", "[^/]*").replace(r"\[", "[").replace(r"\]", "]")
-    return f"(?{'i' if glob == glob.lower() else ''}:{text})"
+def _translate_glob(glob: str) -> str:
+    """Translate a glob into a regular expression for whole paths."""
+    regex = re.escape(glob).replace(r"\*\*/", "(?:.*/)?").replace(r"\*\*", ".+")
+    regex = regex.replace(r"\*", "[^/]*").replace(r"\[", "[").replace(r"\]", "]")
+    return f"(?{'i' if glob == glob.lower() else ''}:{regex})"
 
 
-def _any(matchers: Iterable[Callable[[str], bool]], path: str) -> bool:
+def _matches_any(matchers: Iterable[Callable[[str], bool]], path: str) -> bool:
     path = normalize("NFC", path)
     return any(matches(path) for matches in matchers)
 
 
-_DIRECTORIES = None
-"""A segment ``**``: any number of directories."""
+_GLOBSTAR = None
+"""Represents a ``**`` segment, which matches any number of directories."""
 
-_NOTHING = re.compile(r"(?!)")
-"""Matches no name: what stands after the last segment."""
+_NEVER_MATCHES = re.compile(r"(?!)")
+"""A sentinel after the last segment that matches no name."""
 
 _Segment = re.Pattern[str] | None
 
 
 @lru_cache(maxsize=1024)
-def _matcher(glob: str) -> Callable[[str], bool]:
+def _compile_matcher(glob: str) -> Callable[[str], bool]:
     pattern = normalize("NFC", glob).removeprefix("/")
     if not pattern:
-        raise ValueError("An empty glob matches nothing: leave it out, or write ** for all.")
+        raise ValueError("An empty glob matches nothing. Omit it, or use ** to match everything.")
     if pattern.endswith("/"):
         pattern += "**"
     flags = re.IGNORECASE if pattern == pattern.lower() else re.NOFLAG
     names = pattern.split("/")
     if names[-1] == "**":
         names.append("*")
-    # fnmatch translates a segment to a pattern with atomic groups, which never backtracks.
-    segments = [
-        _DIRECTORIES if name == "**" else re.compile(translate(name), flags) for name in names
-    ]
-    return lambda path: _match(segments, path.split("/"))
+    # fnmatch translates a segment into a pattern with atomic groups, which never backtracks.
+    segments = [_GLOBSTAR if name == "**" else re.compile(translate(name), flags) for name in names]
+    return lambda path: _match_segments(segments, path.split("/"))
 
 
-def _match(segments: Sequence[_Segment], names: Sequence[str]) -> bool:
-    """Whether the segments match all names; backtracks to the last ``**`` only, which suffices.
+def _match_segments(segments: Sequence[_Segment], names: Sequence[str]) -> bool:
+    """Return whether `segments` match all of `names`, backtracking only to the last ``**``.
 
-    An earlier ``**`` need never be widened: the segments after it were matched as early as can be,
-    so widening it leaves less for what follows. Time is at most their product.
+    An earlier ``**`` never needs to be widened: the segments after it were matched as early as
+    possible, so widening it only leaves fewer names for the rest. The running time is at most the
+    product of the two lengths.
     """
     last = segments[-1]
-    if last is not _DIRECTORIES and not last.match(names[-1]):
+    if last is not _GLOBSTAR and not last.match(names[-1]):
         return False
-    segment = name = 0
-    back: tuple[int, int] | None = None
-    while name < len(names):
-        pattern = segments[segment] if segment < len(segments) else _NOTHING
-        if pattern is _DIRECTORIES:
-            back = (segment, name)
-            segment += 1
-        elif pattern.match(names[name]):
-            segment, name = segment + 1, name + 1
-        elif back:
-            back = (back[0], back[1] + 1)
-            segment, name = back[0] + 1, back[1]
+    segment_index = name_index = 0
+    backtrack: tuple[int, int] | None = None
+    while name_index < len(names):
+        pattern = segments[segment_index] if segment_index < len(segments) else _NEVER_MATCHES
+        if pattern is _GLOBSTAR:
+            backtrack = (segment_index, name_index)
+            segment_index += 1
+        elif pattern.match(names[name_index]):
+            segment_index, name_index = segment_index + 1, name_index + 1
+        elif backtrack:
+            backtrack = (backtrack[0], backtrack[1] + 1)
+            segment_index, name_index = backtrack[0] + 1, backtrack[1]
         else:
             return False
-    return all(pattern is _DIRECTORIES for pattern in segments[segment:])
+    return all(pattern is _GLOBSTAR for pattern in segments[segment_index:])

@@ -1,12 +1,12 @@
-"""Programs that are started here, what they print, how they end, and what asks this one to end.
+"""Short-lived subprocesses and signal handling.
 
-A program that is asked something leads a session of its own: it has no terminal to ask at, Ctrl-C
-reaches waggle alone, and one signal reaches its children (git's ssh, say), too. It has a time limit
-and a bounded answer, and leaves nothing behind. What it says is read by threads, which may outlive
-it: a connection that ssh keeps for later (ControlPersist) holds its standard error open, in OpenSSH
-before 8.5 (bugzilla.mindrot.org 1988).
+Each subprocess runs in its own session. It has no terminal to prompt on, Ctrl-C reaches only
+waggle, and one signal also reaches its children, such as git's ssh. It has a timeout and an output
+limit, and leaves no processes behind. Its output is read by threads that may outlive it, because
+before OpenSSH 8.5 a persistent ssh connection (ControlPersist) keeps stderr open
+(bugzilla.mindrot.org 1988).
 
-Agents and tests work for hours, and are found again after a crash: box/running.py.
+Agents and tests can run for hours and must be found again after a crash; see sandbox/process.py.
 """
 
 from __future__ import annotations
@@ -28,69 +28,71 @@ if TYPE_CHECKING:
     from threading import Thread
     from typing import IO, Self
 
-# Every command heeds signals, and most start no program: what that takes is loaded there.
+# Every command handles signals but few start a subprocess, so `subprocess` is imported lazily.
 
-ANSWER_BYTES_MAX = 128 * 1024 * 1024
-"""The longest answer that is taken: about a million refs of git's."""
-SAID_BYTES_MAX = 64 * 1024
-"""How much of standard error is kept, from its end."""
+STDOUT_BYTES_MAX = 128 * 1024 * 1024
+"""The largest stdout accepted, enough for about a million git refs."""
+STDERR_BYTES_MAX = 64 * 1024
+"""How much of the end of stderr is kept."""
 GRACE_S = 5.0
-"""How long a program that was asked to end may take, until it is made to."""
-ASKED_GRACE_S = 2.0
-"""The same for one that was only asked something; git removes its lock files meanwhile."""
-SHOWN_LINES = 12
-"""So much of a failed test's output is shown."""
-DRAIN_S = 5.0
-"""How long what an ended program has printed may take to arrive."""
-DRAIN_SAID_S = 0.2
-"""The same for standard error, where somebody else may be holding it open."""
+"""How long a process has to exit after SIGTERM before it is killed."""
+JOB_GRACE_S = 2.0
+"""The grace period for a `Job`'s process, during which git removes its lock files."""
+TAIL_LINES = 12
+"""The number of lines shown from the output of a failed test run."""
+STDOUT_DRAIN_S = 5.0
+"""How long to wait for the remaining stdout after a process exits."""
+STDERR_DRAIN_S = 0.2
+"""How long to wait for the remaining stderr, which another process may be holding open."""
 
 
-ENDS_OTHERS = "WAGGLE_ENDS_OTHERS"
-"""Set for a program that is asked to end alone: it first ends what it started."""
+STOPS_CHILDREN_ENV = "WAGGLE_ENDS_OTHERS"
+"""Set for a process that stops its own children, so that only it needs to be signaled."""
 
 
-def signal_group(leader: int, *, at_once: bool) -> None:
-    """Ask a group of processes to end, or end it at once."""
-    # The group may be gone already: then there is nothing left to end.
+def signal_process_group(leader_pid: int, *, force: bool) -> None:
+    """Send SIGTERM to a process group, or SIGKILL if `force` is true."""
+    # The group may have exited already.
     with suppress(ProcessLookupError, PermissionError):
         if sys.platform == "win32":
-            os.kill(leader, signal.SIGTERM)  # which asks nobody there
+            os.kill(leader_pid, signal.SIGTERM)  # terminates immediately on Windows
         else:
-            os.killpg(leader, signal.SIGKILL if at_once else signal.SIGTERM)
+            os.killpg(leader_pid, signal.SIGKILL if force else signal.SIGTERM)
 
 
-def end(running: Popen[bytes], grace_s: float = GRACE_S, *, leads: bool = False) -> None:
-    """Ask a program to end, make it end if need be, and wait for that.
+def terminate_process(
+    process: Popen[bytes], grace_s: float = GRACE_S, *, is_group_leader: bool = False
+) -> None:
+    """Terminate a process, kill it after `grace_s` seconds, and wait for it to exit.
 
-    Where it `leads` a group, all that it started ends with it.
+    If `is_group_leader` is true, terminate its whole process group.
     """
     from subprocess import TimeoutExpired
 
-    if leads:
-        signal_group(running.pid, at_once=False)
+    if is_group_leader:
+        signal_process_group(process.pid, force=False)
     else:
-        running.terminate()
-    with suppress(TimeoutExpired):  # it is made to
-        running.wait(grace_s)
-    if leads:
-        signal_group(running.pid, at_once=True)  # and children that outlived it
+        process.terminate()
+    with suppress(TimeoutExpired):  # it is killed below
+        process.wait(grace_s)
+    if is_group_leader:
+        signal_process_group(process.pid, force=True)  # including children that outlived it
     else:
-        running.kill()
-    running.wait()
+        process.kill()
+    process.wait()
 
 
 class ProcessResult(NamedTuple):
-    """How a program ended that was asked something."""
+    """The exit status and output of a finished process."""
 
     status: int | None
-    """Its exit status (negative: by that signal); None where it was out of time."""
-    out: bytes = b""
-    said: str = ""
-    """The end of its standard error."""
+    """The exit status, the negated signal number, or None if the process timed out."""
+    stdout: bytes = b""
+    stderr: str = ""
+    """The end of the process's standard error."""
 
 
-def ask(
+def run_process(
     argv: Sequence[str],
     *,
     cwd: str,
@@ -98,18 +100,19 @@ def ask(
     timeout_s: float | None = None,
     data: bytes = b"",
 ) -> ProcessResult:
-    """Run a program to its end, and give its answer; raise OSError where it cannot be started."""
+    """Run a process to completion and return its result. Raise OSError if it cannot start."""
     with Job(cwd, environ, timeout_s) as job:
         return job.run(argv, data)
 
 
 class Job:
-    """Programs that run one after another, with one time limit for all of them.
+    """A sequence of processes that share one timeout.
 
-        with Job(where, environ, 60.0) as job:
-            answer = job.run(["git", "fetch"])
+        with Job(cwd, environ, 60.0) as job:
+            result = job.run(["git", "fetch"])
 
-    `stop` may be called from any thread: what runs ends, and whatever is run later ends at once.
+    `stop` may be called from any thread. It terminates the running process and makes later calls to
+    `run` return immediately.
     """
 
     def __init__(self, cwd: str, environ: Mapping[str, str], timeout_s: float | None) -> None:
@@ -120,7 +123,7 @@ class Job:
         self._timer = threading.Timer(timeout_s or threading.TIMEOUT_MAX, self.stop)
         self._timer.daemon = True
         self._lock = threading.Lock()
-        self._running: _Process | None = None
+        self._current_process: _Process | None = None
         self._stopped = threading.Event()
 
     def __enter__(self) -> Self:
@@ -131,58 +134,58 @@ class Job:
         self._timer.cancel()
 
     def run(self, argv: Sequence[str], data: bytes = b"") -> ProcessResult:
-        """Run a program to its end; raise OSError where it cannot be started."""
+        """Run a process to completion. Raise OSError if it cannot start."""
         with self._lock:
             if self._stopped.is_set():
                 return ProcessResult(None)
-            process = self._running = _Process()
+            process = self._current_process = _Process()
         try:
             process.start(argv, self._cwd, self._environ, data)
             if self._stopped.is_set():
-                process.end()  # it was not there yet when it was stopped
-            process.over.wait()
+                process.terminate()  # `stop` was called before the process existed
+            process.exited.wait()
         except BaseException:  # Ctrl-C
-            process.end()
+            process.terminate()
             raise
         finally:
             with self._lock:
-                self._running = None
-        answer = process.answer()
-        if answer.status and self._stopped.is_set():
-            return ProcessResult(None, said=answer.said)
-        return answer
+                self._current_process = None
+        result = process.collect_result()
+        if result.status and self._stopped.is_set():
+            return ProcessResult(None, stderr=result.stderr)
+        return result
 
     def stop(self) -> None:
-        """End what runs, and let nothing run any more."""
+        """Terminate the running process and prevent further ones from starting."""
         with self._lock:
             self._stopped.set()
-            running = self._running
-        if running is not None:
-            running.end()
+            process = self._current_process
+        if process is not None:
+            process.terminate()
 
 
 class _Process:
-    """A program that runs, in a session of its own."""
+    """A subprocess that runs in its own session."""
 
     _popen: Popen[bytes] | None = None
-    _out: _StreamReader
-    _said: _StreamReader
+    _stdout_reader: _StreamReader
+    _stderr_reader: _StreamReader
     status = 0
 
     def __init__(self) -> None:
         import threading
 
-        self.over = threading.Event()
-        """Set when the program itself has ended."""
+        self.exited = threading.Event()
+        """Set when the process itself has exited, even if its children have not."""
 
     def start(self, argv: Sequence[str], cwd: str, environ: Mapping[str, str], data: bytes) -> None:
-        """Start it; raise OSError where it cannot be. Ctrl-C may come at any step."""
+        """Start the process or raise OSError. This is safe to interrupt with Ctrl-C at any point."""
         from subprocess import PIPE, Popen
 
-        with given(data) as source, undisturbed():
+        with open_stdin_file(data) as stdin, defer_interrupts():
             self._popen = Popen(
                 argv,
-                stdin=source,
+                stdin=stdin,
                 stdout=PIPE,
                 stderr=PIPE,
                 env=environ,
@@ -190,35 +193,39 @@ class _Process:
                 bufsize=0,
                 start_new_session=True,
             )
-        assert self._popen.stdout is not None  # noqa: S101 - it was asked for
-        assert self._popen.stderr is not None  # noqa: S101 - the same
-        self._out = _StreamReader(self._popen.stdout, ANSWER_BYTES_MAX, whole=True)
-        self._said = _StreamReader(self._popen.stderr, SAID_BYTES_MAX, whole=False)
-        _beside(self._reap, self._popen)
+        assert self._popen.stdout is not None  # noqa: S101 - PIPE was requested
+        assert self._popen.stderr is not None  # noqa: S101 - PIPE was requested
+        self._stdout_reader = _StreamReader(
+            self._popen.stdout, STDOUT_BYTES_MAX, stop_at_limit=True
+        )
+        self._stderr_reader = _StreamReader(
+            self._popen.stderr, STDERR_BYTES_MAX, stop_at_limit=False
+        )
+        _start_daemon_thread(self._reap, self._popen)
 
     def _reap(self, popen: Popen[bytes]) -> None:
         self.status = popen.wait()
-        self.over.set()
+        self.exited.set()
 
-    def end(self) -> None:
-        """End it and its children."""
+    def terminate(self) -> None:
+        """Terminate the process and its children."""
         if self._popen is not None:
-            end(self._popen, ASKED_GRACE_S, leads=True)
+            terminate_process(self._popen, JOB_GRACE_S, is_group_leader=True)
 
-    def answer(self) -> ProcessResult:
-        """How it ended, once it is over; it failed where its answer is not whole."""
-        self._out.thread.join(DRAIN_S)
-        self._said.thread.join(DRAIN_SAID_S)
-        status, said = self.status, bytes(self._said.data).decode(errors="replace")
-        if self._out.full or self._out.thread.is_alive():
+    def collect_result(self) -> ProcessResult:
+        """Return the result of the exited process. Incomplete stdout is reported as a failure."""
+        self._stdout_reader.thread.join(STDOUT_DRAIN_S)
+        self._stderr_reader.thread.join(STDERR_DRAIN_S)
+        status, stderr = self.status, bytes(self._stderr_reader.data).decode(errors="replace")
+        if self._stdout_reader.overflowed or self._stdout_reader.thread.is_alive():
             status = status or 1
-            said += f"\nthe answer is longer than {self._out.limit} bytes, or does not end"
-        return ProcessResult(status, bytes(self._out.data), said)
+            stderr += f"\nthe output exceeds {self._stdout_reader.limit} bytes or was never closed"
+        return ProcessResult(status, bytes(self._stdout_reader.data), stderr)
 
 
 @contextmanager
-def given(data: bytes) -> Iterator[IO[bytes]]:
-    """A file to be a program's standard input: one that never reads it blocks nobody."""
+def open_stdin_file(data: bytes) -> Iterator[IO[bytes]]:
+    """Yield a file containing `data` for use as stdin. Unlike a pipe, it cannot block."""
     if not data:
         with open(os.devnull, "rb") as file:
             yield file
@@ -232,120 +239,128 @@ def given(data: bytes) -> Iterator[IO[bytes]]:
 
 
 class _StreamReader:
-    """Reads a stream to its end; keeps its last `limit` bytes, or closes it there if `whole`."""
+    """Reads a stream in a thread, keeping the last `limit` bytes or stopping at that limit."""
 
-    def __init__(self, stream: IO[bytes], limit: int, *, whole: bool) -> None:
+    def __init__(self, stream: IO[bytes], limit: int, *, stop_at_limit: bool) -> None:
         self.data = bytearray()
-        self.full = False
+        self.overflowed = False
         self.limit = limit
-        self._whole = whole
-        self.thread = _beside(self._read, stream)
+        self._stop_at_limit = stop_at_limit
+        self.thread = _start_daemon_thread(self._read, stream)
 
     def _read(self, stream: IO[bytes]) -> None:
-        """Read until the stream ends or is full; who writes on ends by SIGPIPE."""
+        """Read until EOF or overflow. A process that keeps writing after that gets SIGPIPE."""
         with stream:
-            while piece := stream.read(65536):
-                self.data += piece
-                if len(self.data) > self.limit and self._whole:
-                    self.full = True
+            while chunk := stream.read(65536):
+                self.data += chunk
+                if len(self.data) > self.limit and self._stop_at_limit:
+                    self.overflowed = True
                     return
                 del self.data[: -self.limit]
 
 
-def _beside(work: Callable[..., None], *args: object) -> Thread:
-    """Do something in a thread that keeps no process from ending."""
+def _start_daemon_thread(target: Callable[..., None], *args: object) -> Thread:
+    """Run `target` in a thread that does not prevent the process from exiting."""
     from threading import Thread
 
-    thread = Thread(target=work, args=args, daemon=True)
+    thread = Thread(target=target, args=args, daemon=True)
     thread.start()
     return thread
 
 
-def digest_of(log: str) -> str:
+def hash_file(log_path: str) -> str:
     hasher = blake2b(digest_size=32)
-    with open(log, "rb") as file:
-        while piece := file.read(1 << 20):
-            hasher.update(piece)
+    with open(log_path, "rb") as file:
+        while chunk := file.read(1 << 20):
+            hasher.update(chunk)
     return hasher.hexdigest()
 
 
-def last_lines(log: str, lines: int = SHOWN_LINES) -> str:
-    """The end of an output, for a person: as text, without colours."""
-    with open(log, "rb") as file:
-        file.seek(max(0, os.path.getsize(log) - lines * 200))
+def read_last_lines(log_path: str, lines: int = TAIL_LINES) -> str:
+    """Return the last lines of an output file as text, without ANSI escape sequences."""
+    with open(log_path, "rb") as file:
+        file.seek(max(0, os.path.getsize(log_path) - lines * 200))
         text = file.read().decode(errors="replace")
     rows = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", text).rstrip().splitlines()
     return "\n".join(rows[-lines:])
 
 
-def _unheard(_number: int, _frame: FrameType | None) -> None:
-    """Do nothing on a signal, and yet leave it to programs that this process starts."""
+def _ignore_signal(_signum: int, _frame: FrameType | None) -> None:
+    """Ignore a signal. Unlike SIG_IGN, this handler is not inherited by child processes."""
 
 
-def _signals(*names: str) -> list[signal.Signals]:
-    """Those of these signals that the system has."""
+def _get_supported_signals(*names: str) -> list[signal.Signals]:
+    """Return the signals among `names` that exist on this platform."""
     return [getattr(signal, name) for name in names if hasattr(signal, name)]
 
 
-def ending() -> list[signal.Signals]:
-    """Those besides Ctrl-C that the system has and this process heeds.
+def get_termination_signals() -> list[signal.Signals]:
+    """Return the signals other than Ctrl-C that should terminate this process.
 
-    SIGHUP tells that the terminal closed. Where it is ignored, as under nohup, it stays ignored.
+    SIGHUP means that the terminal was closed. If it is ignored, as under nohup, it stays ignored.
     """
-    ignored = {signal.SIG_IGN, _unheard}
-    return [one for one in _signals("SIGTERM", "SIGHUP") if signal.getsignal(one) not in ignored]
+    ignored = {signal.SIG_IGN, _ignore_signal}
+    return [
+        signum
+        for signum in _get_supported_signals("SIGTERM", "SIGHUP")
+        if signal.getsignal(signum) not in ignored
+    ]
 
 
-def default_for_children() -> None:
-    """Let programs that are started from here begin with signals as they are by default.
+def reset_signals_for_children() -> None:
+    """Make child processes start with default signal handling. Call this from the main thread.
 
-    What is started in the background of a script has SIGINT ignored, under nohup SIGHUP, and hands
-    that on to everything below it: a test of an agent's that interrupts its own child would hang.
-    A handler, unlike an ignored signal, is not inherited. For the main thread.
+    A script's background job ignores SIGINT, nohup ignores SIGHUP, and all descendants inherit
+    that, so an agent's test that interrupts its own child would hang. Unlike SIG_IGN, a handler is
+    not inherited.
     """
-    for number in _signals("SIGINT", "SIGHUP", "SIGQUIT", "SIGTERM"):
-        if signal.getsignal(number) is signal.SIG_IGN:
-            signal.signal(number, _unheard)
+    for signum in _get_supported_signals("SIGINT", "SIGHUP", "SIGQUIT", "SIGTERM"):
+        if signal.getsignal(signum) is signal.SIG_IGN:
+            signal.signal(signum, _ignore_signal)
 
 
 @contextmanager
-def handled(
-    numbers: Iterable[signal.Signals], handler: Callable[[int, FrameType | None], object]
+def use_signal_handler(
+    signums: Iterable[signal.Signals], handler: Callable[[int, FrameType | None], object]
 ) -> Iterator[None]:
-    """Let a handler have these signals, and give them back; for the main thread."""
-    before = {number: signal.signal(number, handler) for number in numbers}
+    """Install `handler` for `signums` and restore the old handlers on exit (main thread only)."""
+    previous_handlers = {signum: signal.signal(signum, handler) for signum in signums}
     try:
         yield
     finally:
-        for number, old in before.items():
-            signal.signal(number, old)
+        for signum, previous in previous_handlers.items():
+            signal.signal(signum, previous)
 
 
 @contextmanager
-def undisturbed() -> Iterator[None]:
-    """Let Ctrl-C wait until this is through: only a program that is known can be ended with us."""
+def defer_interrupts() -> Iterator[None]:
+    """Delay Ctrl-C until the block ends, so that a new child is recorded and can be terminated."""
     import threading
 
     if threading.current_thread() is not threading.main_thread():
-        yield  # signals do not come here
+        yield  # only the main thread receives signals
         return
-    came: list[int] = []
-    known = _signals("SIGINT", "SIGTERM", "SIGHUP")
-    stops = [one for one in known if signal.getsignal(one) is signal.default_int_handler]
-    with handled(stops, lambda number, _frame: came.append(number)):
+    received: list[int] = []
+    supported = _get_supported_signals("SIGINT", "SIGTERM", "SIGHUP")
+    interrupting = [
+        signum for signum in supported if signal.getsignal(signum) is signal.default_int_handler
+    ]
+    with use_signal_handler(interrupting, lambda signum, _frame: received.append(signum)):
         yield
-    if came:
+    if received:
         raise KeyboardInterrupt
 
 
 @contextmanager
-def heeded(numbers: Iterable[signal.Signals], then: Callable[[], object]) -> Iterator[None]:
-    """Let the running loop call `then` when one of these signals comes.
+def schedule_on_signal(
+    signums: Iterable[signal.Signals], callback: Callable[[], object]
+) -> Iterator[None]:
+    """Schedule `callback` on the running event loop when one of `signums` arrives.
 
-    Not by the loop's own handlers, which some systems' loops do not have. Signals reach the main
-    thread alone: in any other nothing is heeded, and whoever started it can stop it.
+    This avoids `loop.add_signal_handler`, which some platforms lack. Only the main thread receives
+    signals. In any other thread this does nothing, and stopping is up to the thread's owner.
     """
-    import asyncio  # here, since every command heeds signals
+    import asyncio  # imported lazily: every command imports this module
     import threading
 
     if threading.current_thread() is not threading.main_thread():
@@ -353,8 +368,8 @@ def heeded(numbers: Iterable[signal.Signals], then: Callable[[], object]) -> Ite
         return
     loop = asyncio.get_running_loop()
 
-    def call(_number: int, _frame: object) -> None:
-        loop.call_soon_threadsafe(then)
+    def schedule_callback(_signum: int, _frame: object) -> None:
+        loop.call_soon_threadsafe(callback)
 
-    with handled(numbers, call):
+    with use_signal_handler(signums, schedule_callback):
         yield

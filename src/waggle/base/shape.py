@@ -1,4 +1,4 @@
-"""What every value that programs are given has in common."""
+"""The base class of the result types that commands return."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ import msgspec
 from msgspec import Struct
 
 
-class Shape(Struct, frozen=True):
-    """A value with typed fields, and a way out of them for whoever needs plain ones."""
+class Model(Struct, frozen=True):
+    """An immutable value with typed fields that can be converted to a plain dictionary."""
 
     def to_dict(self) -> dict[str, Any]:
-        """Its fields as `--json` prints them: whatever writes JSON takes them."""
+        """Return the fields as JSON-serializable values, as `--json` prints them."""
         fields: dict[str, Any] = msgspec.to_builtins(self, str_keys=True)
         return fields

@@ -1,4 +1,4 @@
-"""Where two sequences differ, found by comparing large parts of them at once."""
+"""Find the range in which two sequences differ by comparing large slices."""
 
 from __future__ import annotations
 
@@ -11,24 +11,26 @@ if TYPE_CHECKING:
     S = TypeVar("S", bytes, list[bytes])
 
 
-def edit(old: S, new: S) -> tuple[int, int, S]:
-    """One edit that makes `new` of `old`: where it starts and ends there, and by what."""
-    most, size, other = min(len(old), len(new)), len(old), len(new)
-    start = _most(most, lambda low, high: old[low:high] == new[low:high])
-    end = _most(
-        most - start,
-        lambda low, high: old[size - high : size - low] == new[other - high : other - low],
+def find_single_edit(old: S, new: S) -> tuple[int, int, S]:
+    """Return `(start, end, replacement)`: the one edit of `old` that turns it into `new`."""
+    max_common, old_size, new_size = min(len(old), len(new)), len(old), len(new)
+    start = _find_common_length(max_common, lambda low, high: old[low:high] == new[low:high])
+    end = _find_common_length(
+        max_common - start,
+        lambda low, high: (
+            old[old_size - high : old_size - low] == new[new_size - high : new_size - low]
+        ),
     )
-    return start, size - end, new[start : other - end]
+    return start, old_size - end, new[start : new_size - end]
 
 
-def _most(most: int, is_same: Callable[[int, int], bool]) -> int:
-    """How many are the same from the first on, at most so many."""
+def _find_common_length(limit: int, is_same: Callable[[int, int], bool]) -> int:
+    """Return the length of the longest matching run, up to `limit`, by binary search."""
     low = 0
-    while low < most:
-        middle = (low + most + 1) // 2
+    while low < limit:
+        middle = (low + limit + 1) // 2
         if is_same(low, middle):
             low = middle
         else:
-            most = middle - 1
+            limit = middle - 1
     return low

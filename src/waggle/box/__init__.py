@@ -1,10 +1,15 @@
-"""Programs in a box: a run's folder stands where the repository stands, and of the rest only tools.
+"""Sandboxes: a run's worktree replaces the repository, and only tools are visible beyond it.
 
-starting     what every way of running a program can do; ways: which of them there is here
-bubblewrap   the box, made of mounts and tools; landlock and ports run within it
-copies       where there is none
-running      agents and tests at work, and ended with all that they started
-output       the file with what they print, which has a bound
-ignored      what they made of what git ignores
-links        links out of the user's folder, to what a run needs
+base           the interface that every backend implements
+backend        selects the best backend that works on this machine
+bubblewrap     the sandbox, built from `mounts` and `host_tools`
+mounts         the mount table, and the untracked files provided to a run
+host_tools     the tools, settings and variables that a sandbox exposes
+landlock       a launcher that applies Landlock restrictions
+ports          forwards selected ports into a sandbox without network access
+fallback       runs programs in copies if no sandbox is available
+process        starts agents and tests, and stops them with all their descendants
+capped_log     a size-limited file for their output
+ignored_files  the git-ignored files that they create
+symlinks       symlinks that lead from the user's working tree to something a run needs
 """

@@ -1,8 +1,9 @@
-"""The box: a run's folder stands where the repository stands, and of the rest only tools are there.
+"""The Linux sandbox, built with Bubblewrap.
 
-So whatever has absolute paths (virtual environments, editable installs, node_modules, caches of
-builds) works unchanged and means the candidate. The user's files, waggle's store and keys and other
-runs are out of reach, and all that was started ends with the box. Bubblewrap makes it, on Linux.
+A run's worktree is mounted at the repository's path, and only tools are visible beyond it. Anything
+that contains absolute paths (virtual environments, editable installs, node_modules, build caches)
+therefore works unchanged and refers to the candidate. The user's files, waggle's store and keys,
+and other runs are inaccessible, and every process ends with the sandbox.
 """
 
 from __future__ import annotations
@@ -22,349 +23,420 @@ from msgspec import structs
 
 from waggle.box import landlock, links, mounts, tools
 from waggle.box import ports as carrier
-from waggle.box.mounts import CLOSED, MOUNTING, Loan, Mount, MountTable, Overlay
-from waggle.box.starting import DOOR_VARIABLE, Kind, Openings, ProgramStart, must_exist, no_keys
+from waggle.box.mounts import (
+    EMPTY_FILE,
+    MOUNT_OVERLAYS_SCRIPT,
+    Mount,
+    MountTable,
+    Overlay,
+    Provisions,
+)
+from waggle.box.starting import (
+    BROKER_VARIABLE,
+    ProgramStart,
+    SandboxAccess,
+    SandboxKind,
+    deny_all_keys,
+    require_on_path,
+)
 from waggle.git.locate import Repository
 from waggle.worktree import folders
 from waggle.worktree.folders import Worktree
 
-INSIDE = "/run/waggle"
-"""What waggle itself puts into a box."""
-_PROCESSES = (
+SANDBOX_RUNTIME_DIR = "/run/waggle"
+"""The directory in a sandbox that holds waggle's own files."""
+_BWRAP_BASE_ARGS = (
     "bwrap", "--die-with-parent", "--new-session", "--unshare-pid", "--unshare-ipc",
     "--unshare-uts", "--unshare-cgroup-try", "--cap-drop", "ALL",
 )  # fmt: skip
-"""Without a session of its own a box could type into the user's terminal; without dropping
-capabilities one of root's could open the disk again."""
+"""The isolation options.
+
+Without its own session, a sandbox could inject input into the user's terminal. Without dropping
+capabilities, a sandbox started by root could regain access to the disk.
+"""
 _PYTHON = (os.path.realpath(sys.executable), "-I", "-S")
-"""Runs programs of ours that stand alone: not in an environment, which an agent may remove."""
-_OF_SYSTEM = (
+"""Runs waggle's standalone scripts outside any virtual environment, which an agent may remove."""
+_SYSTEM_RUNTIME_PATHS = (
     "/run/systemd/resolve", "/run/resolvconf", "/run/NetworkManager/resolv.conf",
     "/run/current-system", "/run/opengl-driver",
 )  # fmt: skip
-_WRITTEN_BY_ROOT = ("sys", "sysrq-trigger", "irq", "bus", "acpi", "fs")
-"""Parts of /proc that root may write to, without any capability and in any namespace."""
-_CLOSED = ("/etc/shadow", "/etc/gshadow", "/etc/profile")
-"""Passwords; and what makes a login shell, as clients start them, forget the user's PATH."""
+_ROOT_WRITABLE_PROC = ("sys", "sysrq-trigger", "irq", "bus", "acpi", "fs")
+"""The parts of /proc that root can write to in any namespace, even without capabilities."""
+_HIDDEN_SYSTEM_FILES = ("/etc/shadow", "/etc/gshadow", "/etc/profile")
+"""Password hashes, and the profile that resets PATH in the login shells that clients start."""
 
 
-class Bubblewrap:
-    """Boxes for one race."""
+class BubblewrapSandbox:
+    """Creates the sandboxes of one race."""
 
-    kind: Kind = "box"
-    fenced = True
-    why = ""
+    kind: SandboxKind = "box"
+    is_confined = True
+    fallback_reason = ""
     next_step = ""
 
     def __init__(
         self,
         repository: Repository,
-        runs: str,
-        openings: Openings,
+        runs_dir: str,
+        access: SandboxAccess,
         environ: Mapping[str, str],
         *,
-        overlays: bool = True,
-        users: bool = True,
+        supports_overlays: bool = True,
+        use_user_namespace: bool = True,
     ) -> None:
         self.repository = repository
-        self.runs = runs
-        self.openings = openings
+        self.runs_dir = runs_dir
+        self.access = access
         self.environ = environ
-        self.overlays = overlays
-        """Whether a run may change what is lent without changing the user's."""
-        self.users = users
-        """Whether a box has users of its own, as all but root's must."""
+        self.supports_overlays = supports_overlays
+        """Whether a run can modify mounted files without affecting the user's."""
+        self.use_user_namespace = use_user_namespace
+        """Whether to create a user namespace, which every user except root needs."""
         name = os.path.basename(repository.common_dir).removesuffix(".git") or "repository"
-        self.top = os.path.realpath(repository.work_tree or f"{INSIDE}/{name}")
-        """Where the repository stands: a bare one has no such place, so it gets one."""
-        self.named_home = environ.get("HOME") or os.path.expanduser("~")
-        """The home folder as the user calls it, perhaps by a link."""
-        self.home = os.path.realpath(self.named_home)
-        if f"{self.home}/".startswith(f"{self.top}/") or self.home == "/":
-            # The repository holds the home folder, or there is none: it gets a place of its own.
-            self.home = self.named_home = f"{INSIDE}/home"
+        self.repo_root = os.path.realpath(repository.work_tree or f"{SANDBOX_RUNTIME_DIR}/{name}")
+        """The repository's path in the sandbox. A bare repository has none, so it is given one."""
+        self.logical_home = environ.get("HOME") or os.path.expanduser("~")
+        """The home directory as $HOME names it, possibly through a symlink."""
+        self.home = os.path.realpath(self.logical_home)
+        if f"{self.home}/".startswith(f"{self.repo_root}/") or self.home == "/":
+            # The home directory is inside the repository or does not exist, so give it its own
+            # path.
+            self.home = self.logical_home = f"{SANDBOX_RUNTIME_DIR}/home"
 
     @functools.cached_property
-    def _lendable(self) -> list[str]:
-        return mounts.lendable(self.repository)
+    def _provisionable_paths(self) -> list[str]:
+        return mounts.list_provisionable_paths(self.repository)
 
     @functools.cached_property
-    def _tools(self) -> list[str]:
-        environments = [os.path.join(self.top, path) for path in self._lendable]
-        found = tools.tools(self.home, self.environ, environments)
-        return [path for path in found if not f"{path}/".startswith(f"{self.top}/")]
+    def _tool_paths(self) -> list[str]:
+        environments = [os.path.join(self.repo_root, path) for path in self._provisionable_paths]
+        paths = tools.find_tool_paths(self.home, self.environ, environments)
+        return [path for path in paths if not f"{path}/".startswith(f"{self.repo_root}/")]
 
-    def lend(
+    def provision_worktree(
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
-        """Lend a run what git does not have: environments, submodules, what set-up made."""
-        if not mounts.is_lent(tree, boxed=True):
-            self._borrow(tree)
-            by: Literal["mounts", "copies"] = "mounts" if self.overlays else "copies"
-            loan, _ = mounts.lend(
-                self.repository, tree, self._lendable, prepared, by=by, withheld=withheld
+        """Provide a run with what git does not track: environments, submodules and setup output."""
+        if not mounts.is_provisioned(tree, sandboxed=True):
+            self._set_object_alternates(tree)
+            method: Literal["mounts", "copies"] = "mounts" if self.supports_overlays else "copies"
+            provisions, _ = mounts.provision_files(
+                self.repository,
+                tree,
+                self._provisionable_paths,
+                prepared,
+                method=method,
+                withheld=withheld,
             )
-            if prepared is not None and not self.overlays:
+            if prepared is not None and not self.supports_overlays:
                 mounts.copy_caches(prepared, tree)
-            mounts.note(tree, loan)
+            mounts.write_provisions(tree, provisions)
 
-    def lend_over(self, tree: Worktree, beneath: Worktree) -> None:
-        """Lend a run that was laid out over another layout what that one has."""
-        self._borrow(tree)
-        loan = mounts.loan_of(beneath) or Loan()
-        free = tuple(path for path in loan.mounts if folders.is_free(tree.tree, path))
-        links = {path: to for path, to in loan.links.items() if folders.is_free(tree.tree, path)}
-        mounts.note(tree, structs.replace(loan, mounts=free, links=links, beneath=beneath))
+    def provision_layered(self, tree: Worktree, beneath: Worktree) -> None:
+        """Provide a run that is layered over the checkout `beneath` with the same mounts."""
+        self._set_object_alternates(tree)
+        provisions = mounts.read_provisions(beneath) or Provisions()
+        free_paths = tuple(
+            path for path in provisions.mounts if folders.is_path_free(tree.tree, path)
+        )
+        links = {
+            path: target
+            for path, target in provisions.links.items()
+            if folders.is_path_free(tree.tree, path)
+        }
+        mounts.write_provisions(
+            tree, structs.replace(provisions, mounts=free_paths, links=links, beneath=beneath)
+        )
 
-    def _borrow(self, tree: Worktree) -> None:
-        objects = folders.object_folders(self.repository)
-        folders.borrow(tree, [f"{INSIDE}/objects/{n}" for n, _ in enumerate(objects)])
+    def _set_object_alternates(self, tree: Worktree) -> None:
+        objects = folders.list_object_dirs(self.repository)
+        folders.write_alternates(
+            tree, [f"{SANDBOX_RUNTIME_DIR}/objects/{n}" for n, _ in enumerate(objects)]
+        )
 
-    def home_of(self, tree: Worktree) -> str:  # noqa: ARG002  # the same for all runs
+    def get_home_dir(self, tree: Worktree) -> str:  # noqa: ARG002  # the same for all runs
         return self.home
 
-    def seen(self, tree: Worktree, path: str) -> str:
-        for outside, inside in ((tree.tree, self.top), (tree.tmp, "/tmp")):  # noqa: S108
-            if f"{path}/".startswith(f"{outside}/"):
-                return os.path.normpath(os.path.join(inside, os.path.relpath(path, outside)))
+    def to_sandbox_path(self, tree: Worktree, path: str) -> str:
+        for host_dir, sandbox_dir in ((tree.tree, self.repo_root), (tree.tmp, "/tmp")):  # noqa: S108
+            if f"{path}/".startswith(f"{host_dir}/"):
+                return os.path.normpath(os.path.join(sandbox_dir, os.path.relpath(path, host_dir)))
         raise ValueError(path)
 
-    def enter(
+    def wrap_command(
         self,
         tree: Worktree,
         argv: Sequence[str],
         environ: Mapping[str, str],
         *,
         network: bool,
-        door: str | None = None,
-        shown: Sequence[str] = (),
-        keys: Callable[[str], bool] = no_keys,
-        folder: str = "",
+        broker_socket: str | None = None,
+        exposed_paths: Sequence[str] = (),
+        is_key_allowed: Callable[[str], bool] = deny_all_keys,
+        directory: str = "",
     ) -> ProgramStart:
         table = MountTable()
-        _system(table)
-        self._at_home(table, tree)
-        here = os.path.join(self.top, folder) if folder else self.top
-        self._opened(table, [*shown, *self._tools, *tools.named(argv, here, self.home)])
-        self._repository(table, tree)
-        self._objects(table, tree, all_of_them=not network)
-        self._elsewhere(table, tree)
-        if door is not None:
-            table.put(f"{INSIDE}/door", Mount(option="--bind", source=door, folder=False))
-        hidden = (self.repository.common_dir, self.repository.git_dir, self.runs)
-        for path in (*hidden, *self.openings.hidden):
-            table.hide(path)
-        for path in shown:
-            self._copy_into(tree, path)
-        env = {**tools.variables(environ, keys), **_places(here, self.named_home, environ)}
-        if door is not None:
-            env[DOOR_VARIABLE] = f"{INSIDE}/door"
-        must_exist(argv[0], env)
-        who = ("--unshare-user", "--uid", str(os.getuid()), "--gid", str(os.getgid()))
-        box = [
-            *(() if network else self._carried("outside")),
-            *self._beneath(table.overlays()),
-            *_PROCESSES,
+        _mount_system_dirs(table)
+        self._mount_home(table, tree)
+        cwd = os.path.join(self.repo_root, directory) if directory else self.repo_root
+        self._mount_exposed_paths(
+            table,
+            [
+                *exposed_paths,
+                *self._tool_paths,
+                *tools.find_command_installations(argv, cwd, self.home),
+            ],
+        )
+        self._mount_repository(table, tree)
+        self._mount_git_objects(table, tree, include_new=not network)
+        self._mount_symlink_targets(table, tree)
+        if broker_socket is not None:
+            table.add_mount(
+                f"{SANDBOX_RUNTIME_DIR}/door",
+                Mount(option="--bind", source=broker_socket, is_dir=False),
+            )
+        hidden = (self.repository.common_dir, self.repository.git_dir, self.runs_dir)
+        for path in (*hidden, *self.access.hidden):
+            table.hide_path(path)
+        for path in exposed_paths:
+            self._copy_untracked_file(tree, path)
+        env = {
+            **tools.filter_environment(environ, is_key_allowed),
+            **_build_path_env(cwd, self.logical_home, environ),
+        }
+        if broker_socket is not None:
+            env[BROKER_VARIABLE] = f"{SANDBOX_RUNTIME_DIR}/door"
+        require_on_path(argv[0], env)
+        user_args = ("--unshare-user", "--uid", str(os.getuid()), "--gid", str(os.getgid()))
+        sandbox_argv = [
+            *(() if network else self._build_port_forwarder_argv("outside")),
+            *self._build_overlay_argv(table.prepare_overlay_args()),
+            *_BWRAP_BASE_ARGS,
             *(() if network else ("--unshare-net",)),
-            *table.words(),
-            *(who if self.users else ()),
-            *("--remount-ro", "/", "--chdir", here, "--"),
-            *(_scoped() if network else self._carried("inside")),
+            *table.build_bwrap_args(),
+            *(user_args if self.use_user_namespace else ()),
+            *("--remount-ro", "/", "--chdir", cwd, "--"),
+            *(_build_socket_scope_argv() if network else self._build_port_forwarder_argv("inside")),
         ]
-        return ProgramStart(argv=(*box, *argv), cwd=tree.folder, env=env)
+        return ProgramStart(argv=(*sandbox_argv, *argv), cwd=tree.folder, env=env)
 
-    def _carried(self, part: Literal["outside", "inside"]) -> tuple[str, ...]:
-        """Program that carries calls to the ports which exams may reach, if any."""
-        program = carrier.__file__ if part == "outside" else f"{INSIDE}/ports.py"
-        ports = ",".join(str(port) for port in self.openings.ports)
-        return (*_PYTHON, program, ports, part) if ports else ()
+    def _build_port_forwarder_argv(self, side: Literal["outside", "inside"]) -> tuple[str, ...]:
+        """Return the command that forwards the ports that tests may reach, if there are any."""
+        program = carrier.__file__ if side == "outside" else f"{SANDBOX_RUNTIME_DIR}/ports.py"
+        ports = ",".join(str(port) for port in self.access.ports)
+        return (*_PYTHON, program, ports, side) if ports else ()
 
-    def _at_home(self, table: MountTable, tree: Worktree) -> None:
-        """Put the run's home folder in place, with the caches and settings of the user's tools."""
-        prepared = _prepared(tree)
-        table.lead(self.named_home)
-        table.put("/tmp", _own(tree.tmp))  # noqa: S108
-        table.put("/var/tmp", _own(tree.tmp))  # noqa: S108
-        table.put(self.home, _own(tree.home))
-        if prepared is not None and self.overlays:
-            home = Overlay(os.path.join(tree.over, "home"), [prepared.home], tree.home)
-            table.lay(home, {self.home: "."}, spare=True)
-        for path in tools.settings(self.home):
-            table.show(path)
-        for name in tools.CACHES:
+    def _mount_home(self, table: MountTable, tree: Worktree) -> None:
+        """Mount the run's home directory, with the caches and settings of the user's tools."""
+        prepared = _get_prepared_tree(tree)
+        table.add_symlink_chain(self.logical_home)
+        table.add_mount("/tmp", _build_private_mount(tree.tmp))  # noqa: S108
+        table.add_mount("/var/tmp", _build_private_mount(tree.tmp))  # noqa: S108
+        table.add_mount(self.home, _build_private_mount(tree.home))
+        if prepared is not None and self.supports_overlays:
+            home = Overlay(os.path.join(tree.overlay_dir, "home"), [prepared.home], tree.home)
+            table.add_overlay(home, {self.home: "."}, remove_conflicts=True)
+        for path in tools.find_safe_settings_files(self.home):
+            table.expose_path(path)
+        for name in tools.CACHE_DIRS:
             path = os.path.join(self.home, name)
-            if self.overlays:
-                self._lay(table, tree, name.replace("/", "-"), path, {path: "."})
+            if self.supports_overlays:
+                self._mount_overlay(table, tree, name.replace("/", "-"), path, {path: "."})
             elif os.path.isdir(path):
-                table.show(path)
+                table.expose_path(path)
 
-    def _opened(self, table: MountTable, shown: Sequence[str]) -> None:
-        for path in shown:
+    def _mount_exposed_paths(self, table: MountTable, exposed_paths: Sequence[str]) -> None:
+        for path in exposed_paths:
             real = os.path.realpath(path)
-            inside = f"{real}/".startswith(f"{self.top}/")
-            has = path.startswith(("/dev/", "/proc/"))  # a box has its own
-            if inside or has or tools.is_too_much(real, self.home):
+            is_in_repo = f"{real}/".startswith(f"{self.repo_root}/")
+            is_virtual = path.startswith(("/dev/", "/proc/"))  # the sandbox has its own
+            if is_in_repo or is_virtual or tools.is_too_broad_to_expose(real, self.home):
                 continue
-            table.lead(path)
-            if not table.is_taken(real):
-                table.show(path)
-        for path in self.openings.readable:
-            table.show(path)
-        for path in self.openings.writable:
-            table.show(path, writable=True)
+            table.add_symlink_chain(path)
+            if not table.has_mount(real):
+                table.expose_path(path)
+        for path in self.access.readable:
+            table.expose_path(path)
+        for path in self.access.writable:
+            table.expose_path(path, writable=True)
 
-    def _repository(self, table: MountTable, tree: Worktree) -> None:
-        """Put the run's tree in place, with what is lent to it."""
-        table.lead(self.repository.work_tree or self.top)
-        loan = mounts.loan_of(tree) or Loan()
-        if loan.beneath:
-            over = Overlay(os.path.join(tree.over, "beneath"), [loan.beneath.tree], tree.tree)
-            table.lay(over, {self.top: "."})
+    def _mount_repository(self, table: MountTable, tree: Worktree) -> None:
+        """Mount the run's worktree at the repository's path, with its provisioned files."""
+        table.add_symlink_chain(self.repository.work_tree or self.repo_root)
+        provisions = mounts.read_provisions(tree) or Provisions()
+        if provisions.beneath:
+            overlay = Overlay(
+                os.path.join(tree.overlay_dir, "beneath"), [provisions.beneath.tree], tree.tree
+            )
+            table.add_overlay(overlay, {self.repo_root: "."})
         else:
-            table.put(self.top, Mount(option="--bind", source=tree.tree, layers=(tree.tree,)))
-        places = {os.path.join(self.top, path): path for path in loan.mounts}
-        if places:
-            self._lay(table, tree, "tree", self.top, places)
-        for path, real in loan.links.items():
+            table.add_mount(
+                self.repo_root, Mount(option="--bind", source=tree.tree, layers=(tree.tree,))
+            )
+        mount_points = {os.path.join(self.repo_root, path): path for path in provisions.mounts}
+        if mount_points:
+            self._mount_overlay(table, tree, "tree", self.repo_root, mount_points)
+        for path, real in provisions.links.items():
             name = f"link-{path.replace('/', '-')}"
-            self._lay(table, tree, name, real, {os.path.join(self.top, path): "."})
+            self._mount_overlay(table, tree, name, real, {os.path.join(self.repo_root, path): "."})
         git_dir, common_dir = self.repository.git_dir, self.repository.common_dir
-        for name, path, place in (
+        for name, path, mount_point in (
             ("modules", f"{git_dir}/modules", os.path.realpath(f"{git_dir}/modules")),
-            ("lfs", f"{common_dir}/lfs", f"{self.top}/.git/lfs"),
+            ("lfs", f"{common_dir}/lfs", f"{self.repo_root}/.git/lfs"),
         ):
-            if self.overlays:
-                self._lay(table, tree, name, path, {place: "."})
+            if self.supports_overlays:
+                self._mount_overlay(table, tree, name, path, {mount_point: "."})
         command = os.path.join(sysconfig.get_path("scripts"), "waggle")
-        table.put(f"{INSIDE}/bin/waggle", Mount(option="--symlink", source=command))
+        table.add_mount(
+            f"{SANDBOX_RUNTIME_DIR}/bin/waggle", Mount(option="--symlink", source=command)
+        )
         for program in (landlock.__file__, carrier.__file__):
-            place = f"{INSIDE}/{os.path.basename(program)}"
-            table.put(place, Mount(option="--ro-bind", source=program, folder=False))
+            mount_point = f"{SANDBOX_RUNTIME_DIR}/{os.path.basename(program)}"
+            table.add_mount(mount_point, Mount(option="--ro-bind", source=program, is_dir=False))
 
-    def _elsewhere(self, table: MountTable, tree: Worktree) -> None:
-        """Let what links lead to be found at its own place, too: programs there name themselves.
+    def _mount_symlink_targets(self, table: MountTable, tree: Worktree) -> None:
+        """Also mount symlink targets at their real paths, which the programs in them refer to.
 
-        Another work tree is the run's own by that name: what is installed from it is the candidate.
+        The path of another worktree is redirected to the run's own, so that a package installed
+        from there resolves to the candidate.
         """
-        for real in (mounts.loan_of(tree) or Loan()).links.values():
-            other = links.other_tree(self.repository, real)
-            if other and not f"{self.top}/".startswith(f"{other}/") and table.is_empty(other):
-                table.put(other, Mount(option="--symlink", source=self.top))
-            elif not (other and table.is_taken(other)) and not tools.is_too_much(real, self.home):
-                table.show(real)
+        for real in (mounts.read_provisions(tree) or Provisions()).links.values():
+            other_worktree = links.find_containing_worktree(self.repository, real)
+            if (
+                other_worktree
+                and not f"{self.repo_root}/".startswith(f"{other_worktree}/")
+                and table.is_subtree_empty(other_worktree)
+            ):
+                table.add_mount(other_worktree, Mount(option="--symlink", source=self.repo_root))
+            elif not (
+                other_worktree and table.has_mount(other_worktree)
+            ) and not tools.is_too_broad_to_expose(real, self.home):
+                table.expose_path(real)
 
-    def _objects(self, table: MountTable, tree: Worktree, *, all_of_them: bool) -> None:
-        """Put the user's objects in place; without those of rivals for who could tell others.
+    def _mount_git_objects(self, table: MountTable, tree: Worktree, *, include_new: bool) -> None:
+        """Mount the user's git objects, without newer loose objects unless `include_new` is set.
 
-        Packs are no such risk: while a race runs, waggle packs nothing.
+        This hides other candidates from a process that has network access. Packs are safe to expose
+        because waggle packs nothing during a race.
         """
-        for n, path in enumerate(folders.object_folders(self.repository)):
-            place = f"{INSIDE}/objects/{n}"
-            if n or all_of_them:
-                table.put(place, Mount(option="--ro-bind", source=path))
+        for n, path in enumerate(folders.list_object_dirs(self.repository)):
+            mount_point = f"{SANDBOX_RUNTIME_DIR}/objects/{n}"
+            if n or include_new:
+                table.add_mount(mount_point, Mount(option="--ro-bind", source=path))
             else:
-                loose = _first_objects(path, os.path.dirname(tree.folder))
-                table.put(place, Mount(option="--ro-bind", source=loose))
-                table.put(f"{place}/pack", Mount(option="--ro-bind", source=f"{path}/pack"))
+                loose = _snapshot_loose_objects(path, os.path.dirname(tree.folder))
+                table.add_mount(mount_point, Mount(option="--ro-bind", source=loose))
+                table.add_mount(
+                    f"{mount_point}/pack", Mount(option="--ro-bind", source=f"{path}/pack")
+                )
             if os.path.exists(f"{path}/info/alternates"):
-                table.put(f"{place}/info/alternates", CLOSED)  # they are listed already
+                table.add_mount(
+                    f"{mount_point}/info/alternates", EMPTY_FILE
+                )  # they are already listed
 
-    def _lay(
-        self, table: MountTable, tree: Worktree, name: str, path: str, places: dict[str, str]
+    def _mount_overlay(
+        self, table: MountTable, tree: Worktree, name: str, path: str, mount_points: dict[str, str]
     ) -> None:
-        """Lend parts of the user's folder `path`, beneath them what set-up changed of it."""
-        prepared = _prepared(tree)
-        beneath = [path]
+        """Mount parts of the user's directory `path` as an overlay, with setup's changes on top."""
+        prepared = _get_prepared_tree(tree)
+        lower_dirs = [path]
         if prepared is not None:
-            beneath = [mounts.changes(prepared, name), path]
+            lower_dirs = [mounts.get_overlay_upper_dir(prepared, name), path]
             if name == "tree":
-                beneath = [prepared.tree, beneath[0], mounts.make_mask(tree), path]
-        table.lay(Overlay(os.path.join(tree.over, name), beneath), places)
+                lower_dirs = [prepared.tree, lower_dirs[0], mounts.create_mask_layer(tree), path]
+        table.add_overlay(Overlay(os.path.join(tree.overlay_dir, name), lower_dirs), mount_points)
 
-    def _copy_into(self, tree: Worktree, path: str) -> None:
-        """Give the run a file of the user's folder that is named and not in git."""
-        inside = os.path.relpath(os.path.realpath(path), self.top)
-        if not inside.startswith("../") and all(
-            folders.is_free(top, inside) for top in mounts.layers(tree)
+    def _copy_untracked_file(self, tree: Worktree, path: str) -> None:
+        """Copy a named file that git does not track from the user's working tree into the run."""
+        relative_path = os.path.relpath(os.path.realpath(path), self.repo_root)
+        if not relative_path.startswith("../") and all(
+            folders.is_path_free(layer, relative_path) for layer in mounts.list_tree_layers(tree)
         ):
-            mounts.copy(path, os.path.join(tree.tree, inside))
-            folders.exclude(tree, [inside], fresh=False)
+            mounts.copy_path(path, os.path.join(tree.tree, relative_path))
+            folders.exclude_paths(tree, [relative_path], fresh=False)
 
-    def _beneath(self, overlays: Sequence[str]) -> tuple[str, ...]:
-        """The command that mounts overlays for the box alone, where there are any."""
+    def _build_overlay_argv(self, overlays: Sequence[str]) -> tuple[str, ...]:
+        """Return the command that mounts `overlays` in a private namespace, if there are any."""
         if not overlays:
             return ()
-        as_root = ("--user", "--map-root-user") if self.users else ()
-        space = ("unshare", "--mount", "--propagation", "slave", *as_root)
-        return (*space, "sh", "-c", MOUNTING, "sh", *overlays, "--")
+        as_root = ("--user", "--map-root-user") if self.use_user_namespace else ()
+        unshare_argv = ("unshare", "--mount", "--propagation", "slave", *as_root)
+        return (*unshare_argv, "sh", "-c", MOUNT_OVERLAYS_SCRIPT, "sh", *overlays, "--")
 
 
-def _system(table: MountTable) -> None:
-    """Show the system read-only, and nothing else of the disk."""
-    for name in sorted(tools.SYSTEM):
+def _mount_system_dirs(table: MountTable) -> None:
+    """Mount the system directories read-only, and nothing else from the disk."""
+    for name in sorted(tools.SYSTEM_DIRS):
         path = f"/{name}"
         if os.path.islink(path):
-            table.put(path, Mount(option="--symlink", source=os.readlink(path)))
+            table.add_mount(path, Mount(option="--symlink", source=os.readlink(path)))
         elif os.path.isdir(path):
-            table.put(path, Mount(option="--ro-bind", source=path))
-    table.put("/dev", Mount(option="--dev"))
-    table.put("/proc", Mount(option="--proc"))
-    for path in _OF_SYSTEM:
+            table.add_mount(path, Mount(option="--ro-bind", source=path))
+    table.add_mount("/dev", Mount(option="--dev"))
+    table.add_mount("/proc", Mount(option="--proc"))
+    for path in _SYSTEM_RUNTIME_PATHS:
         if os.path.exists(path):
-            table.show(path)
-    for name in _WRITTEN_BY_ROOT:
+            table.expose_path(path)
+    for name in _ROOT_WRITABLE_PROC:
         if os.path.exists(f"/proc/{name}"):
-            table.put(f"/proc/{name}", Mount(option="--ro-bind", source=f"/proc/{name}"))
-    for path in (*_CLOSED, *glob.glob("/etc/ssh/ssh_host_*_key")):
-        table.hide(path)
+            table.add_mount(f"/proc/{name}", Mount(option="--ro-bind", source=f"/proc/{name}"))
+    for path in (*_HIDDEN_SYSTEM_FILES, *glob.glob("/etc/ssh/ssh_host_*_key")):
+        table.hide_path(path)
 
 
-def _scoped() -> tuple[str, ...]:
-    """Program that closes other programs' abstract sockets, which a network opens."""
-    if landlock.version() < landlock.SCOPED:
+def _build_socket_scope_argv() -> tuple[str, ...]:
+    """Return the command that blocks other processes' abstract sockets on a shared network."""
+    if landlock.get_abi_version() < landlock.SCOPING_MIN_ABI:
         return ()
-    return (*_PYTHON, f"{INSIDE}/landlock.py", "--")
+    return (*_PYTHON, f"{SANDBOX_RUNTIME_DIR}/landlock.py", "--")
 
 
-def _first_objects(path: str, race: str) -> str:
-    """Folder with the loose objects that there were when the first agent of a race began."""
-    first = os.path.join(race, "objects")
-    if not os.path.exists(first):
-        new = tempfile.mkdtemp(prefix="objects-", dir=race)
-        os.mkdir(os.path.join(new, "pack"))
+def _snapshot_loose_objects(path: str, race_dir: str) -> str:
+    """Return a directory with the loose objects that existed when the race's first agent started."""
+    snapshot_dir = os.path.join(race_dir, "objects")
+    if not os.path.exists(snapshot_dir):
+        temp_dir = tempfile.mkdtemp(prefix="objects-", dir=race_dir)
+        os.mkdir(os.path.join(temp_dir, "pack"))
         for name in os.listdir(path):
             if len(name) == len("ff"):
-                # The user's git has just packed some of them, or all.
+                # The user's git may have just packed some or all of them.
                 with contextlib.suppress(shutil.Error, FileNotFoundError):
-                    target = os.path.join(new, name)
-                    shutil.copytree(os.path.join(path, name), target, copy_function=_link)
+                    target = os.path.join(temp_dir, name)
+                    shutil.copytree(
+                        os.path.join(path, name), target, copy_function=_hardlink_or_copy
+                    )
         try:
-            os.rename(new, first)
-        except OSError:  # another run was faster
-            folders.remove(new)
-    return first
+            os.rename(temp_dir, snapshot_dir)
+        except OSError:  # another run created it first
+            folders.remove_run_dir(temp_dir)
+    return snapshot_dir
 
 
-def _link(source: str, target: str) -> None:
-    """Give a file that never changes a second name, or a copy where that is on another disk."""
+def _hardlink_or_copy(source: str, target: str) -> None:
+    """Hard-link an immutable file, or copy it if `target` is on another file system."""
     try:
         os.link(source, target)
     except OSError:
         shutil.copyfile(source, target)
 
 
-def _own(folder: str) -> Mount:
-    """Mount of a folder of the run's whose links are of no worth."""
-    return Mount(option="--bind", source=folder, layers=(folder,), spare=True)
+def _build_private_mount(directory: str) -> Mount:
+    """Return a mount of one of the run's own directories, whose symlinks are disposable."""
+    return Mount(option="--bind", source=directory, layers=(directory,), remove_conflicts=True)
 
 
-def _prepared(tree: Worktree) -> Worktree | None:
-    loan = mounts.loan_of(tree)
-    return loan.prepared if loan else None
+def _get_prepared_tree(tree: Worktree) -> Worktree | None:
+    provisions = mounts.read_provisions(tree)
+    return provisions.prepared if provisions else None
 
 
-def _places(here: str, home: str, environ: Mapping[str, str]) -> dict[str, str]:
-    """Variables that tell a program where things are in a box."""
+def _build_path_env(cwd: str, home: str, environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the environment variables that point to locations in the sandbox."""
     path = environ.get("PATH") or os.defpath
-    folders = {name: "/tmp" for name in ("TMPDIR", "TMP", "TEMP") if name in environ}  # noqa: S108
-    return {**folders, "PWD": here, "HOME": home, "PATH": f"{INSIDE}/bin{os.pathsep}{path}"}
+    temp_variables = {name: "/tmp" for name in ("TMPDIR", "TMP", "TEMP") if name in environ}  # noqa: S108
+    return {
+        **temp_variables,
+        "PWD": cwd,
+        "HOME": home,
+        "PATH": f"{SANDBOX_RUNTIME_DIR}/bin{os.pathsep}{path}",
+    }

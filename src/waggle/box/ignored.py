@@ -1,8 +1,9 @@
-"""What a run made or changed of what git ignores: no result has that.
+"""Git-ignored files that a run created or changed, which no candidate includes.
 
-Tools fill folders that git ignores: with dependencies, caches and builds. Those that say so
-themselves, or are known by their name, are nobody's work. Neither is what the project's tests make
-on the base, where no agent was: `note` keeps that, and `work` leaves such files out.
+Tools fill ignored directories with dependencies, caches and build output. Directories that are
+marked as such or have a well-known name are not an agent's work. Neither are the files that the
+project's tests generate on the base: `record_test_artifacts` records those, and `list_ignored_work`
+leaves them out.
 """
 
 from __future__ import annotations
@@ -15,97 +16,133 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from waggle.base.files import read_note, write_private
+from waggle.base.files import read_cache_file, write_private_file
 from waggle.box import mounts
-from waggle.box.links import is_environment
+from waggle.box.links import is_package_environment
 from waggle.git.locate import Repository
 from waggle.worktree import reading
 from waggle.worktree.folders import TreeGit, Worktree
 
-FILLED = mounts.NEVER | {
+GENERATED_DIRS = mounts.EXCLUDED_CACHES | {
     ".git", ".cache", ".eggs", ".gradle", ".hypothesis", ".next", ".nox", ".nyc_output", ".tox",
     ".turbo", "htmlcov",
 }  # fmt: skip
-"""Folders that tools fill, besides environments and those with a CACHEDIR.TAG (bford.info)."""
-BUILT = (*mounts.BUILT, ".pyc", ".pyo", ".swp", ".tsbuildinfo", ".DS_Store", ".coverage")
-_Kind = tuple[str, str]
-"""A folder, and how names in it end."""
+"""Directories that tools generate, besides environments and those with a CACHEDIR.TAG.
+
+See https://bford.info/cachedir/.
+"""
+ARTIFACT_SUFFIXES = (
+    *mounts.OBJECT_FILE_SUFFIXES,
+    ".pyc",
+    ".pyo",
+    ".swp",
+    ".tsbuildinfo",
+    ".DS_Store",
+    ".coverage",
+)
+_FilePattern = tuple[str, str]
+"""A directory and a file name suffix."""
 
 
-def work(repository: Repository, tree: Worktree, noted: Sequence[str] = ()) -> list[str]:
-    """Paths of what a run made or changed and git ignores, without what tools make.
+def list_ignored_work(
+    repository: Repository, tree: Worktree, artifact_lists: Sequence[str] = ()
+) -> list[str]:
+    """Return the ignored paths that a run created or changed, except those that tools generate.
 
-    `noted` are the files of `note` about what tests make on the base.
+    `artifact_lists` are files written by `record_test_artifacts`.
     """
-    kinds = {tuple(kind) for path in noted for kind in read_note(path, list[_Kind]) or ()}
-    changed = set(_changed(repository, tree))  # git may list a folder and what is in it
-    return sorted(path for path in changed if not kinds & set(_kinds(path)))
+    patterns = {
+        tuple(pattern)
+        for path in artifact_lists
+        for pattern in read_cache_file(path, list[_FilePattern]) or ()
+    }
+    changed = set(
+        _iter_changed_ignored_files(repository, tree)
+    )  # git may list a directory and its files
+    return sorted(path for path in changed if not patterns & set(_iter_file_patterns(path)))
 
 
-def note(repository: Repository, tree: Worktree, path: str) -> None:
-    """Note what kinds of files tests have made of what git ignores, and where."""
-    kinds = {next(_kinds(one)) for one in _changed(repository, tree)}
-    write_private(path, msgspec.json.encode(sorted(kinds)).decode())
+def record_test_artifacts(repository: Repository, tree: Worktree, path: str) -> None:
+    """Write to `path` the patterns of the ignored files that tests generated in `tree`."""
+    patterns = {
+        next(_iter_file_patterns(changed_path))
+        for changed_path in _iter_changed_ignored_files(repository, tree)
+    }
+    write_private_file(path, msgspec.json.encode(sorted(patterns)).decode())
 
 
-def _kinds(path: str) -> Iterator[_Kind]:
-    """A file's kind, and where else in the folders around it one like it may have been made.
+def _iter_file_patterns(path: str) -> Iterator[_FilePattern]:
+    """Yield the pattern of `path`, then the same suffix in each parent directory.
 
-    At the top, where anything lies, it is the whole name that counts. Numbers differ each time.
+    In the repository root, which holds all kinds of files, the whole name must match. Digits are
+    normalized because they differ between runs.
     """
-    folder, name = os.path.split(path)
-    end = re.sub(r"\d+", "0", (os.path.splitext(name)[1] if folder else "") or name)
-    yield folder, end
-    for above in _above(folder):
-        yield above, end
+    directory, name = os.path.split(path)
+    suffix = re.sub(r"\d+", "0", (os.path.splitext(name)[1] if directory else "") or name)
+    yield directory, suffix
+    for parent in _iter_parent_dirs(directory):
+        yield parent, suffix
 
 
-def _above(path: str) -> Iterator[str]:
-    """Folders around a path, but for the top."""
+def _iter_parent_dirs(path: str) -> Iterator[str]:
+    """Yield the parent directories of `path`, except the root."""
     while path := os.path.dirname(path):
         yield path
 
 
-def _changed(repository: Repository, tree: Worktree) -> Iterator[str]:
-    """Files that git ignores and that are not as they were lent to the run."""
-    asked = ("ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
+def _iter_changed_ignored_files(repository: Repository, tree: Worktree) -> Iterator[str]:
+    """Yield the ignored files that have changed since the run was provisioned."""
+    args = ("ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
     git = TreeGit(repository, tree)
-    filled = functools.cache(lambda folder: is_filled(os.path.join(tree.tree, folder)))
-    rows = {os.fsdecode(row).rstrip("/") for row in git.run(*asked).split(b"\0") if row}
-    listed = [row for row in rows if not any(map(filled, _above(row)))]
-    lent = set((mounts.loan_of(tree) or mounts.Loan()).mounts) - set(reading.submodules(git))
-    theirs = repository.work_tree or os.devnull
-    for top, paths in ((tree.tree, listed), (mounts.changes(tree, "tree"), sorted(lent))):
+    is_generated = functools.cache(
+        lambda directory: is_generated_dir(os.path.join(tree.tree, directory))
+    )
+    rows = {os.fsdecode(row).rstrip("/") for row in git.run(*args).split(b"\0") if row}
+    ignored_paths = [row for row in rows if not any(map(is_generated, _iter_parent_dirs(row)))]
+    mounted = set((mounts.read_provisions(tree) or mounts.Provisions()).mounts) - set(
+        reading.list_submodules(git)
+    )
+    user_root = repository.work_tree or os.devnull
+    for root, paths in (
+        (tree.tree, ignored_paths),
+        (mounts.get_overlay_upper_dir(tree, "tree"), sorted(mounted)),
+    ):
         for path in paths:
-            yield from _files(top, path, theirs, mounts.lent_at(tree))
+            yield from _walk_changed_files(
+                root, path, user_root, mounts.get_provisioned_time_ns(tree)
+            )
 
 
-def _files(top: str, path: str, theirs: str, since_ns: int) -> Iterator[str]:
-    """Changed files at a path and below it."""
-    here, before = os.path.join(top, path), os.path.join(theirs, path)
-    if os.path.isdir(here) and not os.path.islink(here):
-        if not (is_filled(here) or is_filled(before)):
-            for name in _names(here):
-                yield from _files(top, os.path.join(path, name), theirs, since_ns)
-    elif _is_work(here, since_ns) and not reading.same(here, before):
+def _walk_changed_files(root: str, path: str, user_root: str, since_ns: int) -> Iterator[str]:
+    """Yield the changed files at or below `path`."""
+    run_path, user_path = os.path.join(root, path), os.path.join(user_root, path)
+    if os.path.isdir(run_path) and not os.path.islink(run_path):
+        if not (is_generated_dir(run_path) or is_generated_dir(user_path)):
+            for name in _list_readable_dir(run_path):
+                yield from _walk_changed_files(root, os.path.join(path, name), user_root, since_ns)
+    elif _was_written_since(run_path, since_ns) and not reading.are_files_equal(
+        run_path, user_path
+    ):
         yield path
 
 
-def _is_work(path: str, since_ns: int) -> bool:
-    """Tell whether somebody may have written a file since then: no mark of an overlay is one."""
+def _was_written_since(path: str, since_ns: int) -> bool:
+    """Return whether `path` was written after `since_ns` and is not a build artifact or whiteout."""
     is_file = os.path.isfile(path) or os.path.islink(path)
-    return is_file and not path.endswith(BUILT) and os.lstat(path).st_ctime_ns > since_ns
+    return (
+        is_file and not path.endswith(ARTIFACT_SUFFIXES) and os.lstat(path).st_ctime_ns > since_ns
+    )
 
 
-def _names(folder: str) -> list[str]:
-    with contextlib.suppress(PermissionError):  # closed, or gone: what cannot be read is no work
-        return os.listdir(folder)
+def _list_readable_dir(directory: str) -> list[str]:
+    with contextlib.suppress(PermissionError):  # what cannot be read does not count as work
+        return os.listdir(directory)
     return []
 
 
-def is_filled(folder: str) -> bool:
-    """Tell whether a folder is a tool's: dependencies, a cache, a build that says so."""
-    name = os.path.basename(folder)
-    is_cache = os.path.exists(os.path.join(folder, "CACHEDIR.TAG"))
-    is_known = name in FILLED or name.endswith(".egg-info") or name.startswith(".aider")
-    return is_known or is_cache or is_environment(folder)
+def is_generated_dir(directory: str) -> bool:
+    """Return whether `directory` holds dependencies, a cache or marked build output."""
+    name = os.path.basename(directory)
+    is_cache = os.path.exists(os.path.join(directory, "CACHEDIR.TAG"))
+    is_known = name in GENERATED_DIRS or name.endswith(".egg-info") or name.startswith(".aider")
+    return is_known or is_cache or is_package_environment(directory)

@@ -1,10 +1,11 @@
-"""A program, run as such: holds a command to what is its own, by Linux's Landlock.
+"""A script that runs a command under Linux Landlock restrictions.
 
-    python landlock.py [FOLDER ...] -- COMMAND ...
+    python landlock.py [DIRECTORY ...] -- COMMAND ...
 
-It can write only below the folders, if any are named, and reaches no process outside by a signal or
-an abstract socket (as X11 and D-Bus have). Reading stays free. It needs no namespace and no rights,
-and holds for all that the command starts. See landlock(7). It stands alone, since it runs in boxes.
+If any directories are given, the command can write only below them. It cannot reach outside
+processes through signals or abstract sockets (which X11 and D-Bus use). Reading is not restricted.
+This needs neither namespaces nor privileges, and applies to every descendant. See landlock(7). The
+script does not import waggle, because it runs in sandboxes.
 """
 
 from __future__ import annotations
@@ -15,63 +16,63 @@ import struct
 import sys
 
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
-_VERSION = 1
+_CREATE_RULESET_VERSION = 1
 _PATH_BENEATH = 1
 _NO_NEW_PRIVILEGES = 38
-_FILE = 1 << 1 | 1 << 14
-"""To write and to truncate: rights that a single file can have."""
-_FOLDER = _FILE | sum(1 << n for n in range(4, 14))
-"""These, and to make, rename and remove what is in a folder."""
-_KNOWN = {1: (1 << 13) - 1, 2: (1 << 14) - 1}
-"""The rights that the first versions know; since the third they know all of the above."""
+_FILE_RIGHTS = 1 << 1 | 1 << 14
+"""Write and truncate: the rights that apply to a single file."""
+_DIR_RIGHTS = _FILE_RIGHTS | sum(1 << n for n in range(4, 14))
+"""The file rights, plus creating, renaming and removing directory entries."""
+_RIGHTS_BY_ABI = {1: (1 << 13) - 1, 2: (1 << 14) - 1}
+"""The rights that ABI versions 1 and 2 support. Later versions support all of the above."""
 _SCOPE = 1 << 0 | 1 << 1
-"""No abstract sockets of, and no signals to, processes outside."""
-SCOPED = 6
-"""The first version that knows these."""
+"""Blocks signals to outside processes and connections to their abstract sockets."""
+SCOPING_MIN_ABI = 6
+"""The first ABI version that supports scoping."""
 DEVICES = ("/dev/null", "/dev/zero", "/dev/full", "/dev/tty", "/dev/ptmx", "/dev/pts", "/dev/shm")  # noqa: S108
 
 
-def _call(number: int, *args: object) -> int:
-    done: int = ctypes.CDLL(None, use_errno=True).syscall(number, *args)
-    if done < 0:
+def _syscall(number: int, *args: object) -> int:
+    return_value: int = ctypes.CDLL(None, use_errno=True).syscall(number, *args)
+    if return_value < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return done
+    return return_value
 
 
-def version() -> int:
-    """Version of Landlock that the kernel has, 0 where it has none."""
+def get_abi_version() -> int:
+    """Return the kernel's Landlock ABI version, or 0 if Landlock is unavailable."""
     if sys.platform != "linux":
         return 0
     try:
-        return _call(_CREATE_RULESET, None, ctypes.c_size_t(0), _VERSION)
-    except OSError:  # built without it, switched off, or forbidden by a container
+        return _syscall(_CREATE_RULESET, None, ctypes.c_size_t(0), _CREATE_RULESET_VERSION)
+    except OSError:  # not compiled in, disabled, or blocked by a container
         return 0
 
 
-def restrict(folders: list[str]) -> None:
-    """Restrict this process and all that it starts, for good; raise OSError."""
-    known = version()
-    handled = _FOLDER & _KNOWN.get(known, _FOLDER) if folders else 0
-    scoped = (0, _SCOPE) if known >= SCOPED else ()
+def restrict_process(writable_dirs: list[str]) -> None:
+    """Permanently restrict this process and its descendants. Raise OSError on failure."""
+    abi_version = get_abi_version()
+    handled = _DIR_RIGHTS & _RIGHTS_BY_ABI.get(abi_version, _DIR_RIGHTS) if writable_dirs else 0
+    scoped = (0, _SCOPE) if abi_version >= SCOPING_MIN_ABI else ()
     fields = struct.pack(f"{1 + len(scoped)}Q", handled, *scoped)
-    rules = _call(_CREATE_RULESET, fields, ctypes.c_size_t(len(fields)), 0)
-    for path in (*folders, *DEVICES) if folders else ():
+    ruleset_fd = _syscall(_CREATE_RULESET, fields, ctypes.c_size_t(len(fields)), 0)
+    for path in (*writable_dirs, *DEVICES) if writable_dirs else ():
         if os.path.exists(path):
-            place = os.open(path, os.O_PATH | os.O_CLOEXEC)
-            rights = handled if os.path.isdir(path) else handled & _FILE
-            rule = struct.pack("=Qi", rights, place)
-            _call(_ADD_RULE, rules, _PATH_BENEATH, rule, 0)
-            os.close(place)
+            path_fd = os.open(path, os.O_PATH | os.O_CLOEXEC)
+            rights = handled if os.path.isdir(path) else handled & _FILE_RIGHTS
+            rule = struct.pack("=Qi", rights, path_fd)
+            _syscall(_ADD_RULE, ruleset_fd, _PATH_BENEATH, rule, 0)
+            os.close(path_fd)
     ctypes.CDLL(None).prctl(_NO_NEW_PRIVILEGES, 1, 0, 0, 0)
-    _call(_RESTRICT_SELF, rules, 0)
-    os.close(rules)
+    _syscall(_RESTRICT_SELF, ruleset_fd, 0)
+    os.close(ruleset_fd)
 
 
-def main(words: list[str]) -> None:
-    """Restrict this process and become the command."""
-    end = words.index("--")
-    restrict(words[:end])
-    command = words[end + 1 :]
+def main(args: list[str]) -> None:
+    """Restrict this process and exec the command."""
+    separator = args.index("--")
+    restrict_process(args[:separator])
+    command = args[separator + 1 :]
     try:
         os.execvp(command[0], command)  # noqa: S606
     except OSError as error:

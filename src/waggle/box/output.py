@@ -1,7 +1,7 @@
-"""What a program prints, in a file: however much it is, the disk keeps its beginning and its end.
+"""A log file for a program's output that keeps only the start and the end if it grows too large.
 
-The program writes into the file itself, so it never waits for a reader. While it runs, the middle's
-room is given back to the disk, and no byte moves; `shorten` then writes what is left anew.
+The program writes directly to the file, so it never waits for a reader. While it runs, the middle
+is deallocated without changing any offsets. Afterwards `truncate_middle` rewrites the file.
 """
 
 from __future__ import annotations
@@ -15,69 +15,75 @@ from typing import IO
 
 from waggle.base.clock import OUTPUT_BYTES_MAX
 
-LINE = 64
-"""Room for the line between both, which says how much was left out."""
-HALF = OUTPUT_BYTES_MAX // 2 - LINE
-"""So much of the beginning and of the end is kept."""
-_CUT = re.compile(rb"\n\[waggle left out (\d+) bytes here\]\n")
+MARKER_BYTES = 64
+"""The space for the marker line that states how much was omitted."""
+KEPT_END_BYTES = OUTPUT_BYTES_MAX // 2 - MARKER_BYTES
+"""The number of bytes that are kept at each end."""
+_TRUNCATION_MARKER = re.compile(rb"\n\[waggle left out (\d+) bytes here\]\n")
 _KEEP_SIZE, _PUNCH_HOLE = 1, 2
 
 
-def free_middle(log: str) -> None:
-    """Give the middle's room back to the disk while a program still prints; see fallocate(2).
+def deallocate_middle(log_path: str) -> None:
+    """Free the disk space of the middle of a log that is still being written; see fallocate(2).
 
-    Where the system or the disk cannot do that, only `shorten` does.
+    If the system or file system cannot do that, the space is freed only by `truncate_middle`.
     """
-    system = ctypes.CDLL(None)
-    punch = getattr(system, "fallocate64", None) or getattr(system, "fallocate", None)
-    with open(log, "r+b") as file:
+    libc = ctypes.CDLL(None)
+    fallocate = getattr(libc, "fallocate64", None) or getattr(libc, "fallocate", None)
+    with open(log_path, "r+b") as file:
         size = os.fstat(file.fileno()).st_size
-        if size > OUTPUT_BYTES_MAX and punch is not None:
-            place, length = ctypes.c_int64(HALF + LINE), ctypes.c_int64(size - 2 * HALF - LINE)
-            punch(file.fileno(), _KEEP_SIZE | _PUNCH_HOLE, place, length)
+        if size > OUTPUT_BYTES_MAX and fallocate is not None:
+            offset, length = (
+                ctypes.c_int64(KEPT_END_BYTES + MARKER_BYTES),
+                ctypes.c_int64(size - 2 * KEPT_END_BYTES - MARKER_BYTES),
+            )
+            fallocate(file.fileno(), _KEEP_SIZE | _PUNCH_HOLE, offset, length)
 
 
-def shorten(log: str) -> None:
-    """Leave out the middle of an output that is too long, and say so there.
+def truncate_middle(log_path: str) -> None:
+    """Replace the middle of an oversized log with a marker.
 
-    For when nobody writes there: whoever has the file open goes on reading the whole.
+    Call this only when nothing writes to the log. Open readers continue to see the old file.
     """
-    # Where nothing was printed yet, there is no file.
-    with contextlib.suppress(FileNotFoundError), open(log, "rb") as whole:
-        size = os.fstat(whole.fileno()).st_size
+    # The file does not exist if nothing was printed yet.
+    with contextlib.suppress(FileNotFoundError), open(log_path, "rb") as source:
+        size = os.fstat(source.fileno()).st_size
         if size <= OUTPUT_BYTES_MAX:
             return
-        with open(f"{log}.new", "wb", opener=_privately) as kept:
-            _copy(whole, kept, HALF)
-            before, left_out = _CUT.match(whole.read(LINE)), size - 2 * HALF
-            if before:  # an agent that went on: its output had been shortened already
-                left_out += int(before[1]) - len(before[0])
-            kept.write(b"\n[waggle left out %d bytes here]\n" % left_out)
-            whole.seek(size - HALF)
-            shutil.copyfileobj(whole, kept)
-        os.replace(f"{log}.new", log)
+        with open(f"{log_path}.new", "wb", opener=_open_private) as target:
+            _copy_bytes(source, target, KEPT_END_BYTES)
+            old_marker, omitted = (
+                _TRUNCATION_MARKER.match(source.read(MARKER_BYTES)),
+                size - 2 * KEPT_END_BYTES,
+            )
+            if old_marker:  # a resumed agent's log was already truncated once
+                omitted += int(old_marker[1]) - len(old_marker[0])
+            target.write(b"\n[waggle left out %d bytes here]\n" % omitted)
+            source.seek(size - KEPT_END_BYTES)
+            shutil.copyfileobj(source, target)
+        os.replace(f"{log_path}.new", log_path)
 
 
-def _copy(source: IO[bytes], sink: IO[bytes], size: int) -> None:
-    while size and (piece := source.read(min(size, 1 << 20))):
-        sink.write(piece)
-        size -= len(piece)
+def _copy_bytes(source: IO[bytes], sink: IO[bytes], size: int) -> None:
+    while size and (chunk := source.read(min(size, 1 << 20))):
+        sink.write(chunk)
+        size -= len(chunk)
 
 
-def _privately(path: str, flags: int) -> int:
+def _open_private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
-def kept(log: str) -> bytes:
-    """What is kept of an output, also while a program prints there; nothing where no file is."""
+def read_capped_log(log_path: str) -> bytes:
+    """Return the retained parts of a log, even while it is written. Return b"" if it is missing."""
     try:
-        with open(log, "rb") as file:
+        with open(log_path, "rb") as file:
             size = os.fstat(file.fileno()).st_size
             if size <= OUTPUT_BYTES_MAX:
                 return file.read()
-            beginning = file.read(HALF)
-            file.seek(size - HALF)
-            left_out = b"\n[waggle left out %d bytes here]\n" % (size - 2 * HALF)
-            return beginning + left_out + file.read(HALF)
+            head = file.read(KEPT_END_BYTES)
+            file.seek(size - KEPT_END_BYTES)
+            marker = b"\n[waggle left out %d bytes here]\n" % (size - 2 * KEPT_END_BYTES)
+            return head + marker + file.read(KEPT_END_BYTES)
     except FileNotFoundError:
         return b""

@@ -1,10 +1,10 @@
-"""A program, run as such: opens local ports of this machine to a box that has no network.
+"""A script that forwards this machine's local ports into a sandbox without network access.
 
-    python ports.py 5432,6379 outside BOX ... python ports.py 5432,6379 inside COMMAND ...
+    python ports.py 5432,6379 outside SANDBOX ... python ports.py 5432,6379 inside COMMAND ...
 
-A socket belongs to the network where it was made. So the part inside listens there and hands its
-sockets out to the part outside, which takes the calls and carries them to this machine's own port.
-It stands alone, since it runs in boxes.
+A socket belongs to the network namespace in which it was created. The inner process therefore
+creates the listening sockets and passes them to the outer one, which accepts connections and relays
+them to the same port on the host. The script does not import waggle, because it runs in sandboxes.
 """
 
 from __future__ import annotations
@@ -16,62 +16,62 @@ import subprocess
 import sys
 import threading
 
-HANDED = "WAGGLE_PORTS"
-"""Names, to the part inside, the open file by which it hands out its sockets."""
+CHANNEL_FD_VARIABLE = "WAGGLE_PORTS"
+"""Tells the inner process the file descriptor over which to pass its sockets."""
 HOST = "127.0.0.1"
-_PIECE = 64 * 1024
+_CHUNK_BYTES = 64 * 1024
 
 
-def outside(ports: list[int], command: list[str]) -> int:
-    """Start a box and carry what comes to its ports until it ends; give its exit status."""
-    ours, theirs = socket.socketpair()
-    with ours:
-        with theirs:
-            env = {**os.environ, HANDED: str(theirs.fileno())}
-            box = subprocess.Popen(command, env=env, pass_fds=[theirs.fileno()])
-        _, doors, _, _ = socket.recv_fds(ours, 1, len(ports))
-    for port, door in zip(ports, doors, strict=False):  # none came where the box did not start
-        listener = socket.socket(fileno=door)
-        threading.Thread(target=_serve, args=(listener, port), daemon=True).start()
-    return box.wait()
+def run_host_side(ports: list[int], command: list[str]) -> int:
+    """Start a sandbox, forward its ports until it exits, and return its exit status."""
+    host_end, sandbox_end = socket.socketpair()
+    with host_end:
+        with sandbox_end:
+            env = {**os.environ, CHANNEL_FD_VARIABLE: str(sandbox_end.fileno())}
+            sandbox = subprocess.Popen(command, env=env, pass_fds=[sandbox_end.fileno()])
+        _, listener_fds, _, _ = socket.recv_fds(host_end, 1, len(ports))
+    for port, fd in zip(ports, listener_fds, strict=False):  # empty if the sandbox did not start
+        listener = socket.socket(fileno=fd)
+        threading.Thread(target=_forward_connections, args=(listener, port), daemon=True).start()
+    return sandbox.wait()
 
 
-def inside(ports: list[int], command: list[str]) -> None:
-    """Listen at the ports, hand the sockets out, and become the command."""
-    doors = [socket.create_server((HOST, port)) for port in ports]
-    with socket.socket(fileno=int(os.environ.pop(HANDED))) as way:
-        socket.send_fds(way, [b"."], [door.fileno() for door in doors])
-    for door in doors:
-        door.close()
+def run_sandbox_side(ports: list[int], command: list[str]) -> None:
+    """Listen on `ports`, pass the sockets to the host side, and exec `command`."""
+    listeners = [socket.create_server((HOST, port)) for port in ports]
+    with socket.socket(fileno=int(os.environ.pop(CHANNEL_FD_VARIABLE))) as channel:
+        socket.send_fds(channel, [b"."], [listener.fileno() for listener in listeners])
+    for listener in listeners:
+        listener.close()
     try:
         os.execvp(command[0], command)  # noqa: S606
     except OSError as error:
         sys.exit(f"cannot start {command[0]}: {error.strerror}")
 
 
-def _serve(listener: socket.socket, port: int) -> None:
+def _forward_connections(listener: socket.socket, port: int) -> None:
     while True:
-        caller, _ = listener.accept()
+        client, _ = listener.accept()
         try:
             service = socket.create_connection((HOST, port))
-        except OSError:  # nobody serves there: the caller sees the same
-            caller.close()
+        except OSError:  # nothing listens on the host port, so close the connection
+            client.close()
             continue
-        for source, sink in ((caller, service), (service, caller)):
-            threading.Thread(target=_carry, args=(source, sink), daemon=True).start()
+        for source, sink in ((client, service), (service, client)):
+            threading.Thread(target=_relay_stream, args=(source, sink), daemon=True).start()
 
 
-def _carry(source: socket.socket, sink: socket.socket) -> None:
-    with contextlib.suppress(OSError):  # one of the two has hung up
-        while piece := source.recv(_PIECE):
-            sink.sendall(piece)
+def _relay_stream(source: socket.socket, sink: socket.socket) -> None:
+    with contextlib.suppress(OSError):  # one side closed the connection
+        while chunk := source.recv(_CHUNK_BYTES):
+            sink.sendall(chunk)
         sink.shutdown(socket.SHUT_WR)
 
 
 if __name__ == "__main__":
-    _, numbers, part, *words = sys.argv
-    asked = [int(number) for number in numbers.split(",")]
-    if part == "inside":
-        inside(asked, words)
-    status = outside(asked, words)
+    _, port_list, side, *command_argv = sys.argv
+    requested_ports = [int(number) for number in port_list.split(",")]
+    if side == "inside":
+        run_sandbox_side(requested_ports, command_argv)
+    status = run_host_side(requested_ports, command_argv)
     sys.exit(status if status >= 0 else 128 - status)

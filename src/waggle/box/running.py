@@ -1,7 +1,7 @@
-"""Running agents and tests: for hours, each in a process group of its own, with a time limit.
+"""Running agents and tests, which can take hours, each in its own process group with a time limit.
 
-Unlike what is only asked something (base/process.py), they are waited for by a loop, print into a
-file, and are noted on disk: whoever comes after a crash finds them and ends them.
+Unlike the short commands of utils/process.py, these are awaited in an event loop, write their
+output to a file, and have a PID file, so that they can be found and killed after a crash.
 """
 
 from __future__ import annotations
@@ -19,48 +19,55 @@ import psutil
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.process import ENDS_OTHERS, given, signal_group
+from waggle.base.process import STOPS_CHILDREN_ENV, open_stdin_file, signal_process_group
 from waggle.box import output
 
-NOTE_VARIABLE = "WAGGLE_PROCESS"
-"""Carries the path of the note that tells of a program, to the program and all that it starts."""
+PID_FILE_VARIABLE = "WAGGLE_PROCESS"
+"""Passes the path of a program's PID file to it and to all its descendants."""
 GRACE_S = 3.0
-"""Between asking a program to end and ending it."""
-TRIM_S = 0.25
-"""How often an output is looked at that may have become too long."""
-_BOXES = frozenset({"bwrap", "unshare"})
+"""The time between SIGTERM and SIGKILL."""
+TRIM_INTERVAL_S = 0.25
+"""How often a log is checked for exceeding its size limit."""
+_SANDBOX_PROGRAMS = frozenset({"bwrap", "unshare"})
 
 
 class ProcessEnd(Struct, frozen=True, kw_only=True):
-    """How a program ended: its exit status (negative: by that signal), and whether time ran out."""
+    """How a program ended: its exit status (negative for a signal), and whether it timed out."""
 
     exit: int
     timed_out: bool
     duration_ms: int
 
 
-def shell(command: str) -> tuple[str, ...]:
-    """Argument list that hands a user's own command line, as it is, to their shell."""
+def build_shell_argv(command: str) -> tuple[str, ...]:
+    """Return the argument list that runs `command` unchanged in the system shell."""
     if sys.platform == "win32":
         return ("cmd", "/d", "/c", command)
     return ("sh", "-c", command)
 
 
-async def start(
-    argv: Sequence[str], *, cwd: str, env: Mapping[str, str], stdin: bytes, log: str, note: str
+async def start_process(
+    argv: Sequence[str],
+    *,
+    cwd: str,
+    env: Mapping[str, str],
+    stdin: bytes,
+    log_path: str,
+    pid_file: str,
 ) -> asyncio.subprocess.Process:
-    """Start a program as the leader of its own process group, its output going to a file's end.
+    """Start a program as the leader of a new process group, appending its output to `log_path`.
 
-    Raises `environment` when it cannot be started. Standard input comes from a file, so a program
-    that never reads it blocks nobody. What is started is noted at `note`, for `end_orphans`.
+    Standard input comes from a file, so a program that never reads it cannot block the caller. The
+    process is recorded in `pid_file` for `kill_orphans`. Raises `environment` if it cannot be
+    started.
     """
-    _note(note, None)
+    _write_pid_file(pid_file, None)
     try:
-        with _streams(stdin, log) as (source, sink):
-            started = await asyncio.create_subprocess_exec(
+        with _open_streams(stdin, log_path) as (source, sink):
+            process = await asyncio.create_subprocess_exec(
                 *argv,
                 cwd=cwd,
-                env={**env, NOTE_VARIABLE: note},
+                env={**env, PID_FILE_VARIABLE: pid_file},
                 stdin=source,
                 stdout=sink,
                 stderr=asyncio.subprocess.STDOUT,
@@ -70,162 +77,169 @@ async def start(
         raise WaggleError(
             "environment",
             f"cannot start {argv[0]!r}: {error}",
-            "Check that the program is installed and on PATH, or give its whole path.",
+            "Check that the program is installed and on PATH, or give its full path.",
         ) from error
-    _note(note, started.pid)
-    return started
+    _write_pid_file(pid_file, process.pid)
+    return process
 
 
 @contextlib.contextmanager
-def _streams(stdin: bytes, log: str) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
-    """Files to read `stdin` from and to append output to."""
-    os.makedirs(os.path.dirname(log), exist_ok=True)
-    handle = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-    with open(handle, "ab") as sink, given(stdin) as source:
+def _open_streams(stdin: bytes, log_path: str) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+    """Yield a file that contains `stdin`, and the log file opened for appending."""
+    os.makedirs(os.path.dirname(log_path), exist_ok=True)
+    fd = os.open(log_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+    with open(fd, "ab") as sink, open_stdin_file(stdin) as source:
         yield source, sink
 
 
-async def stop(process: asyncio.subprocess.Process) -> None:
-    """End a program and all that it started: first asked, then made to."""
-    await asyncio.to_thread(_ask_to_end, process.pid)
+async def stop_process(process: asyncio.subprocess.Process) -> None:
+    """Terminate a program and its descendants, and kill them if they do not exit in time."""
+    await asyncio.to_thread(_terminate_process_tree, process.pid)
     try:
         await asyncio.wait_for(process.wait(), GRACE_S)
     except TimeoutError:
-        signal_group(process.pid, at_once=True)
+        signal_process_group(process.pid, force=True)
         await process.wait()
 
 
-def _ask_to_end(pid: int) -> None:
-    """Ask a program and all below it to end: not the box itself, with which all ends at once.
+def _terminate_process_tree(pid: int) -> None:
+    """Send SIGTERM to a program and its descendants, but not to the sandbox process.
 
-    Those that end others by themselves are asked alone.
+    Terminating the sandbox would kill everything immediately. If some processes shut down their own
+    children, only those are signaled.
     """
     try:
         leader = psutil.Process(pid)
-        family = [leader, *leader.children(recursive=True)]
-        for one in list(filter(_ends_others, family)) or family:
-            with contextlib.suppress(psutil.Error):  # it has ended meanwhile
-                if one.name() not in _BOXES:
-                    one.terminate()
-    except psutil.Error:  # all have ended
+        processes = [leader, *leader.children(recursive=True)]
+        for process in list(filter(_manages_own_children, processes)) or processes:
+            with contextlib.suppress(psutil.Error):  # it has already exited
+                if process.name() not in _SANDBOX_PROGRAMS:
+                    process.terminate()
+    except psutil.Error:  # all have exited
         return
 
 
-def _ends_others(one: psutil.Process) -> bool:
+def _manages_own_children(process: psutil.Process) -> bool:
     try:
-        return ENDS_OTHERS in one.environ()
+        return STOPS_CHILDREN_ENV in process.environ()
     except (psutil.Error, OSError):
-        return False  # it has ended
+        return False  # it has exited
 
 
-def end_strays(note: str) -> None:
-    """End what a program left behind in sessions of its own, found by the variable it inherited."""
-    for one in psutil.process_iter():
+def kill_detached_descendants(pid_file: str) -> None:
+    """Kill the descendants that started their own sessions, found by an inherited variable."""
+    for process in psutil.process_iter():
         try:
-            if one.environ().get(NOTE_VARIABLE) == note:
-                one.kill()
+            if process.environ().get(PID_FILE_VARIABLE) == pid_file:
+                process.kill()
         except (psutil.Error, OSError):
-            continue  # it has ended, or is another user's
+            continue  # it has exited, or belongs to another user
 
 
-async def wait(
-    process: asyncio.subprocess.Process, limit_s: float | None, note: str, log: str
+async def wait_for_process(
+    process: asyncio.subprocess.Process, timeout_s: float | None, pid_file: str, log_path: str
 ) -> ProcessEnd:
-    """Wait for a program, at most `limit_s` seconds; end all that it started in any case.
+    """Wait up to `timeout_s` for a program, then kill all its remaining descendants.
 
-    Of its output at `log`, no more than OUTPUT_BYTES_MAX is kept.
+    At most OUTPUT_BYTES_MAX of its output is kept in `log_path`.
     """
     loop = asyncio.get_running_loop()
-    began = loop.time()
+    start_time = loop.time()
     timed_out = False
-    trimming = asyncio.create_task(_trim(log))
+    trim_task = asyncio.create_task(_trim_log_periodically(log_path))
     try:
-        await asyncio.wait_for(process.wait(), limit_s)
+        await asyncio.wait_for(process.wait(), timeout_s)
     except TimeoutError:
         timed_out = True
     finally:
         if process.returncode is None:
-            await asyncio.shield(stop(process))
-        signal_group(process.pid, at_once=True)  # children that outlived their leader
-        await asyncio.shield(asyncio.to_thread(end_strays, note))
-        trimming.cancel()
-        await asyncio.shield(asyncio.to_thread(output.shorten, log))
-    took = int((loop.time() - began) * 1000)
+            await asyncio.shield(stop_process(process))
+        signal_process_group(process.pid, force=True)  # children that outlived their leader
+        await asyncio.shield(asyncio.to_thread(kill_detached_descendants, pid_file))
+        trim_task.cancel()
+        await asyncio.shield(asyncio.to_thread(output.truncate_middle, log_path))
+    duration_ms = int((loop.time() - start_time) * 1000)
     code = process.returncode if process.returncode is not None else -signal.SIGKILL
-    return ProcessEnd(exit=code, timed_out=timed_out, duration_ms=took)
+    return ProcessEnd(exit=code, timed_out=timed_out, duration_ms=duration_ms)
 
 
-async def _trim(log: str) -> None:
+async def _trim_log_periodically(log_path: str) -> None:
     while True:
-        await asyncio.sleep(TRIM_S)
-        await asyncio.to_thread(output.free_middle, log)
+        await asyncio.sleep(TRIM_INTERVAL_S)
+        await asyncio.to_thread(output.deallocate_middle, log_path)
 
 
-def birth(pid: int) -> float | None:
-    """When a process was started, or None where there is none: with the pid it names one."""
+def get_start_time(pid: int) -> float | None:
+    """Return when process `pid` started, or None. The PID and this time identify a process."""
     try:
         return psutil.Process(pid).create_time()
-    except psutil.Error:  # it is gone, or is nobody that we may look at
+    except psutil.Error:  # it has exited, or access is denied
         return None
 
 
-def _note(path: str, pid: int | None) -> None:
-    """Write down which process is ours, so that whoever comes after a crash can end it.
+def _write_pid_file(pid_file: str, pid: int | None) -> None:
+    """Record the process, so that it can be killed after a crash.
 
-    A first note says that one is about to be: a crash may come before its number is known.
+    The file is first written with `pid` None, because a crash may come before the PID is known.
     """
-    born = None if pid is None else birth(pid)
-    with open(f"{path}.new", "w", encoding="utf-8") as file:
-        json.dump({"pid": pid, "born": born}, file)
-    os.replace(f"{path}.new", path)
+    start_time = None if pid is None else get_start_time(pid)
+    with open(f"{pid_file}.new", "w", encoding="utf-8") as file:
+        json.dump({"pid": pid, "born": start_time}, file)
+    os.replace(f"{pid_file}.new", pid_file)
 
 
-def forget(path: str) -> None:
-    """Take the note of a program away that has ended with all that it started."""
-    with contextlib.suppress(FileNotFoundError):  # gone is what is wanted
-        os.remove(path)
+def remove_pid_file(pid_file: str) -> None:
+    """Remove the PID file of a program that has exited along with all its descendants."""
+    with contextlib.suppress(FileNotFoundError):  # already removed
+        os.remove(pid_file)
 
 
-def end_orphans(path: str) -> bool:
-    """End what is left of the process group noted at `path`; tell whether anything was.
+def kill_orphans(pid_file: str) -> bool:
+    """Kill what remains of the process group in `pid_file`, and return whether anything did.
 
-    Invariant: only processes are ended that are, or descend from, the one that was noted. A number
-    is not given anew while its group lives, so a group without its leader is judged by its ages;
-    where the crash came before the number was known, by a variable that only ours were given.
+    Only the recorded process and its descendants are ever killed. A PID is not reused while its
+    group exists, so a group without a leader is identified by its members' start times. If the
+    crash came before the PID was known, the processes are identified by their inherited variable.
     """
     try:
-        with open(path, encoding="utf-8") as file:
-            known = json.load(file)
+        with open(pid_file, encoding="utf-8") as file:
+            record = json.load(file)
     except FileNotFoundError:
         return False
-    forget(path)
-    pid, born = known["pid"], known["born"]
+    remove_pid_file(pid_file)
+    pid, start_time = record["pid"], record["born"]
     if pid is None:
-        found = [one.pid for one in psutil.process_iter() if _is_marked(one, path)]
-    elif birth(pid) in {None, born} and any(
-        _belongs(one, pid, born) for one in psutil.process_iter()
+        groups = [
+            process.pid
+            for process in psutil.process_iter()
+            if _is_marked_group_leader(process, pid_file)
+        ]
+    elif get_start_time(pid) in {None, start_time} and any(
+        _is_live_group_member(process, pid, start_time) for process in psutil.process_iter()
     ):
-        found = [pid]
+        groups = [pid]
     else:
-        found = []  # all ended, or that number is someone else's now
-    for group in found:
-        signal_group(group, at_once=True)
-    return bool(found)
+        groups = []  # all have exited, or the PID was reused
+    for group in groups:
+        signal_process_group(group, force=True)
+    return bool(groups)
 
 
-def _is_marked(one: psutil.Process, path: str) -> bool:
-    """Tell whether a process leads a group and was started with this very note."""
+def _is_marked_group_leader(process: psutil.Process, pid_file: str) -> bool:
+    """Return whether `process` leads a group and was started with this `pid_file`."""
     try:
-        leads = sys.platform == "win32" or os.getpgid(one.pid) == one.pid
-        return leads and one.environ().get(NOTE_VARIABLE) == path
+        is_leader = sys.platform == "win32" or os.getpgid(process.pid) == process.pid
+        return is_leader and process.environ().get(PID_FILE_VARIABLE) == pid_file
     except (psutil.Error, OSError):
-        return False  # it ended while we looked, or is another user's
+        return False  # it has just exited, or belongs to another user
 
 
-def _belongs(one: psutil.Process, group: int, born: float | None) -> bool:
+def _is_live_group_member(process: psutil.Process, group: int, start_time: float | None) -> bool:
     try:
-        inside = one.pid == group if sys.platform == "win32" else os.getpgid(one.pid) == group
-        alive = inside and one.status() != psutil.STATUS_ZOMBIE
-        return alive and (born is None or one.create_time() >= born)
+        is_member = (
+            process.pid == group if sys.platform == "win32" else os.getpgid(process.pid) == group
+        )
+        alive = is_member and process.status() != psutil.STATUS_ZOMBIE
+        return alive and (start_time is None or process.create_time() >= start_time)
     except (psutil.Error, OSError):
-        return False  # it ended while we looked
+        return False  # it has just exited

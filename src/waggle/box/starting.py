@@ -1,4 +1,4 @@
-"""How a race starts programs: what it opens to them, and what every way of running them can do."""
+"""The interface of sandbox backends, and the host resources that a race can grant access to."""
 
 from __future__ import annotations
 
@@ -12,87 +12,88 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.worktree.folders import Worktree
 
-Kind = Literal["box", "copies", "open"]
-"""In a box; in copies, since there is none; in copies with nothing held back, as the user asked."""
-DOOR_VARIABLE = "WAGGLE_DOOR"
-"""Names the socket by which agents reach waggle."""
+SandboxKind = Literal["box", "copies", "open"]
+"""A real sandbox; copies because none is available; or unrestricted copies at the user's request.
+"""
+BROKER_VARIABLE = "WAGGLE_DOOR"
+"""The variable with the path of the socket through which agents reach waggle."""
 
 
-class Openings(Struct, frozen=True, kw_only=True):
-    """What a race opens of the user's machine, beside the run's own folder."""
+class SandboxAccess(Struct, frozen=True, kw_only=True):
+    """What a race's programs can access on the host, besides their own run directory."""
 
     writable: tuple[str, ...] = ()
     readable: tuple[str, ...] = ()
     ports: tuple[int, ...] = ()
-    """Local ports that exams reach, too."""
+    """Local ports that test runs can also reach."""
     hidden: tuple[str, ...] = ()
-    """What stays covered though a folder around it is open: keys, the folder of all runs."""
+    """Paths that stay hidden even if a parent is exposed, such as keys and other runs."""
 
 
 class ProgramStart(Struct, frozen=True, kw_only=True):
-    """What a program is started with."""
+    """The arguments, working directory and environment with which to start a program."""
 
     argv: tuple[str, ...]
     cwd: str
     env: dict[str, str]
 
 
-def no_keys(_name: str) -> bool:
-    """Let no variable that looks like a key into a box."""
+def deny_all_keys(_name: str) -> bool:
+    """Return False, so that no variable that looks like a secret enters a sandbox."""
     return False
 
 
-class Box(Protocol):
-    """A way to run agents and exams: in a box, or in copies where there is none."""
+class Sandbox(Protocol):
+    """A way to run agents and tests: in a real sandbox, or in copies if none is available."""
 
-    kind: Kind
-    fenced: bool
-    """Whether agents can write to nothing but their own folders."""
-    overlays: bool
-    """Whether one layout can show through another."""
-    why: str
-    """Why it is no box, for the screen and for every result; empty in a box."""
+    kind: SandboxKind
+    is_confined: bool
+    """Whether agents can write only to their own directories."""
+    supports_overlays: bool
+    """Whether one checkout can be layered over another."""
+    fallback_reason: str
+    """Why there is no real sandbox, for display and for every candidate. Empty if there is one."""
     next_step: str
-    """What would make it one."""
+    """What the user can do to get a real sandbox."""
 
-    def lend(
+    def provision_worktree(
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
-        """Lend a run what git does not have: environments, submodules, what set-up made.
+        """Provide a run with what git does not track: environments, submodules and setup output.
 
         The user's `withheld` paths reach neither this run nor the runs that it prepares.
         """
 
     @property
-    def lend_over(self) -> Callable[[Worktree, Worktree], None] | None:
-        """Lends a run that was laid out over another layout what that one has, where it can be."""
+    def provision_layered(self) -> Callable[[Worktree, Worktree], None] | None:
+        """A function that provisions a checkout layered over another, or None if unsupported."""
 
-    def home_of(self, tree: Worktree) -> str:
-        """Where programs of a run see its home folder."""
+    def get_home_dir(self, tree: Worktree) -> str:
+        """Return the path of a run's home directory as its programs see it."""
 
-    def seen(self, tree: Worktree, path: str) -> str:
-        """Where programs of a run see a path in its tree or among its temporary files."""
+    def to_sandbox_path(self, tree: Worktree, path: str) -> str:
+        """Return how a run's programs see `path`, which is in its tree or temporary directory."""
 
-    def enter(
+    def wrap_command(
         self,
         tree: Worktree,
         argv: Sequence[str],
         environ: Mapping[str, str],
         *,
         network: bool,
-        door: str | None = None,
-        shown: Sequence[str] = (),
-        keys: Callable[[str], bool] = no_keys,
-        folder: str = "",
+        broker_socket: str | None = None,
+        exposed_paths: Sequence[str] = (),
+        is_key_allowed: Callable[[str], bool] = deny_all_keys,
+        directory: str = "",
     ) -> ProgramStart:
-        """How to start a program for a run, in a folder of its tree."""
+        """Return how to start `argv` in a run's sandbox, in the subdirectory `directory`."""
 
 
-def must_exist(program: str, env: Mapping[str, str]) -> None:
-    """Raise `environment` where a program is not on PATH: a box would say it in its own words."""
+def require_on_path(program: str, env: Mapping[str, str]) -> None:
+    """Raise `environment` if `program` is not on PATH. The sandbox's own error is less clear."""
     if os.sep not in program and shutil.which(program, path=env["PATH"]) is None:
         raise WaggleError(
             "environment",
             f"cannot start {program!r}: it is not on PATH",
-            "Check that the program is installed and on PATH, or give its whole path.",
+            "Check that the program is installed and on PATH, or give its full path.",
         )

@@ -1,7 +1,7 @@
-"""What a box shows of the user's machine: tools, found and not listed, and no variable with a key.
+"""What a sandbox exposes of the host: automatically detected tools, and variables without secrets.
 
-A home folder holds tools and secrets side by side. So only what programs on PATH and well-known
-variables lead to is shown, read-only; never all of ~/.local, ~/.cargo or ~/.config.
+A home directory holds tools and secrets side by side. Only what programs on PATH and well-known
+variables lead to is exposed, read-only, and never all of ~/.local, ~/.cargo or ~/.config.
 """
 
 from __future__ import annotations
@@ -13,187 +13,209 @@ import shlex
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-SYSTEM = frozenset(
+SYSTEM_DIRS = frozenset(
     {"usr", "etc", "opt", "var", "sys", "bin", "sbin", "lib", "lib32", "lib64", "libx32", "nix",
      "gnu", "snap"}
 )  # fmt: skip
-"""Folders at the root of the disk that a box shows whole."""
-_AT_HOME = (
+"""The top-level directories that a sandbox exposes entirely."""
+_HOME_TOOL_PATHS = (
     ".cargo/bin", ".cargo/env", ".rustup", ".pyenv", ".nvm", ".volta", ".asdf", ".sdkman",
     ".rbenv", ".bun/bin", ".deno/bin", "go/bin", "sdk", ".local/bin", ".local/lib",
     ".local/share/uv", ".local/share/pipx", ".local/share/pnpm", ".local/share/mise",
     ".local/share/fnm", "miniconda3", "anaconda3", ".opam", ".ghcup", ".juliaup",
 )  # fmt: skip
-"""Tools that are found by their place in the home folder."""
-SETTINGS = (
+"""Well-known locations of tools in the home directory."""
+SETTINGS_FILES = (
     ".cargo/config.toml", ".npmrc", ".yarnrc.yml", ".config/pip/pip.conf", ".pip/pip.conf",
     ".config/uv/uv.toml", ".config/go/env", ".m2/settings.xml", ".gradle/gradle.properties",
     ".profile", ".bash_profile", ".bashrc",
 )  # fmt: skip
-"""Settings of package managers and shells: shown unless they hold a secret."""
-CACHES = (
+"""Settings files of package managers and shells. They are exposed unless they contain a secret."""
+CACHE_DIRS = (
     ".cargo/registry", ".cargo/git", "go/pkg", ".cache/go-build", ".cache/pip", ".cache/uv",
     ".npm", ".m2/repository", ".gradle/caches", ".cache/pypoetry", ".local/share/virtualenvs",
     ".local/share/hatch",
 )  # fmt: skip
-"""What package managers keep at home: lent, so it is used, and stays as it is."""
-_FOLDERS = (
+"""Package manager caches in the home directory. A run can use them without modifying them."""
+_TOOL_PATH_VARIABLES = (
     "VIRTUAL_ENV", "CONDA_PREFIX", "PYENV_ROOT", "RUSTUP_HOME", "NVM_DIR", "VOLTA_HOME",
     "SDKMAN_DIR", "JAVA_HOME", "GOROOT", "BUN_INSTALL", "PNPM_HOME", "PYTHONPATH", "NODE_PATH",
     "SSL_CERT_DIR", "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE",
     "NODE_EXTRA_CA_CERTS", "PIP_CERT",
 )  # fmt: skip
-"""Variables that name folders and files of tools."""
+"""Variables that point to directories and files of tools."""
 LINKS_MAX = 40
-"""How many links are followed in a row, as by Linux."""
-_KEY = re.compile(
+"""The maximum length of a symlink chain, as in Linux."""
+_SECRET_VARIABLE = re.compile(
     r"TOKEN|SECRET|PASSW|_KEY|CREDENTIAL|COOKIE|SSH_AUTH_SOCK|DBUS_|XAUTHORITY|WAYLAND"
     r"|^DISPLAY$|^DOCKER_|^XDG_RUNTIME_DIR$",
     re.IGNORECASE,
 )
-_PASSWORD = re.compile(r"://[^/@\s]*:[^/@\s]+@")
-"""A password in an address."""
-_LOCAL = re.compile(r"@(localhost|127\.0\.0\.1|\[::1\])[:/]")
-"""An address on this machine: what a test's database is called by is no secret."""
-_SECRET = re.compile(r"token|passw|secret|_auth|_key|credential|://[^/@\s]+@", re.IGNORECASE)
-"""What a file of settings says where it holds a secret."""
+_URL_PASSWORD = re.compile(r"://[^/@\s]*:[^/@\s]+@")
+"""Matches a password in a URL."""
+_LOCAL_URL = re.compile(r"@(localhost|127\.0\.0\.1|\[::1\])[:/]")
+"""Matches a URL on this machine. The URL of a local test database is not a secret."""
+_SECRET_SETTING = re.compile(
+    r"token|passw|secret|_auth|_key|credential|://[^/@\s]+@", re.IGNORECASE
+)
+"""Matches text that suggests a secret in a settings file."""
 
 
-def variables(environ: Mapping[str, str], keys: Callable[[str], bool]) -> dict[str, str]:
-    """Variables that may enter a box: none that looks like a key, but what `keys` allows.
+def filter_environment(
+    environ: Mapping[str, str], is_key_allowed: Callable[[str], bool]
+) -> dict[str, str]:
+    """Return `environ` without the variables that look like secrets, unless they are allowed.
 
-    Git's stay outside: they would lead the run's own repository elsewhere.
+    Git's variables are dropped too, because they would point the run at another repository.
     """
     return {
         name: value
         for name, value in environ.items()
-        if not name.startswith("GIT_") and (keys(name) or not _is_key(name, value))
+        if not name.startswith("GIT_")
+        and (is_key_allowed(name) or not _looks_like_secret(name, value))
     }
 
 
-def _is_key(name: str, value: str) -> bool:
-    if _KEY.search(name):
+def _looks_like_secret(name: str, value: str) -> bool:
+    if _SECRET_VARIABLE.search(name):
         return True
-    return bool(_PASSWORD.search(value)) and not _LOCAL.search(value)
+    return bool(_URL_PASSWORD.search(value)) and not _LOCAL_URL.search(value)
 
 
-def settings(home: str) -> list[str]:
-    """Files of settings in a home folder that hold no secret."""
-    found = []
-    for name in SETTINGS:
+def find_safe_settings_files(home: str) -> list[str]:
+    """Return the settings files in `home` that contain no secret."""
+    paths = []
+    for name in SETTINGS_FILES:
         path = os.path.join(home, name)
         try:
             with open(path, encoding="utf-8", errors="replace") as file:
-                if not _SECRET.search(file.read()):
-                    found.append(path)
-        except OSError:  # the user has none, or keeps it from themselves
+                if not _SECRET_SETTING.search(file.read()):
+                    paths.append(path)
+        except OSError:  # missing or unreadable
             continue
-    return found
+    return paths
 
 
-def own() -> list[str]:
-    """Where the running waggle lies, so that agents can call it."""
+def get_waggle_install_paths() -> list[str]:
+    """Return the paths of the running waggle installation, so that agents can call it."""
     package = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
     return [sys.prefix, sys.base_prefix, package]
 
 
-def tools(home: str, environ: Mapping[str, str], environments: Iterable[str]) -> list[str]:
-    """What the user's tools need outside the folders of the system.
+def find_tool_paths(
+    home: str, environ: Mapping[str, str], environments: Iterable[str]
+) -> list[str]:
+    """Return the paths outside the system directories that the user's tools need.
 
-    `environments` are folders that may be virtual environments: each has its Python elsewhere.
+    `environments` are directories that may be virtual environments, whose Python is elsewhere.
     """
-    found = {os.path.join(home, name) for name in _AT_HOME}
-    found.update(part for name in _FOLDERS for part in environ.get(name, "").split(os.pathsep))
-    found.update(own())
+    paths = {os.path.join(home, name) for name in _HOME_TOOL_PATHS}
+    paths.update(
+        part for name in _TOOL_PATH_VARIABLES for part in environ.get(name, "").split(os.pathsep)
+    )
+    paths.update(get_waggle_install_paths())
     for entry in environ.get("PATH", "").split(os.pathsep):
-        if os.path.isabs(entry) and os.path.isdir(entry) and _is_away(entry):
-            found.update(_on_path(os.path.normpath(entry), home))
-    for folder in (*environments, *found):
-        if os.path.exists(os.path.join(folder, "pyvenv.cfg")):
-            python = os.path.realpath(os.path.join(folder, "bin", "python"))
-            found = found | {_installation(python)}
-    there = (path for path in found if os.path.isabs(path) and os.path.exists(path))
-    return sorted(path for path in there if _is_away(path) and not is_too_much(path, home))
+        if os.path.isabs(entry) and os.path.isdir(entry) and _is_outside_system_dirs(entry):
+            paths.update(_iter_path_entry_installations(os.path.normpath(entry), home))
+    for directory in (*environments, *paths):
+        if os.path.exists(os.path.join(directory, "pyvenv.cfg")):
+            python = os.path.realpath(os.path.join(directory, "bin", "python"))
+            paths = paths | {_find_installation_root(python)}
+    existing = (path for path in paths if os.path.isabs(path) and os.path.exists(path))
+    return sorted(
+        path
+        for path in existing
+        if _is_outside_system_dirs(path) and not is_too_broad_to_expose(path, home)
+    )
 
 
-def named(argv: Sequence[str], folder: str, home: str) -> list[str]:
-    """What the programs need that a command line names by paths, as one in an environment.
+def find_command_installations(argv: Sequence[str], directory: str, home: str) -> list[str]:
+    """Return the installations of the programs that `argv` names by path.
 
-    Relative paths start at `folder`. Of a shell (`sh -c`) it is the programs of its own line.
+    Relative paths are resolved from `directory`. The command line of `sh -c` is searched too.
     """
     lines = [line for option, line in itertools.pairwise(argv) if option == "-c"]
-    words = [*argv, *(word for line in lines for word in _words(line))]
-    values = [word.partition("=")[2] for word in words]  # PYTHON=/venv/bin/python make test
-    paths = [os.path.join(folder, word) for word in (*words, *values) if os.sep in word]
-    places = [place for path in filter(_is_program, paths) for place in (path, *_steps(path))]
-    return [_needed(place, place, home) for place in places]
+    tokens = [*argv, *(token for line in lines for token in _tokenize_shell_line(line))]
+    values = [token.partition("=")[2] for token in tokens]  # PYTHON=/venv/bin/python make test
+    paths = [os.path.join(directory, token) for token in (*tokens, *values) if os.sep in token]
+    programs = [
+        program
+        for path in filter(_is_program, paths)
+        for program in (path, *_follow_symlink_chain(path))
+    ]
+    return [_find_exposable_installation(program, program, home) for program in programs]
 
 
-def _words(line: str) -> list[str]:
-    found = shlex.shlex(line, posix=True, punctuation_chars=True)
-    found.whitespace_split, found.commenters = True, ""
+def _tokenize_shell_line(line: str) -> list[str]:
+    lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+    lexer.whitespace_split, lexer.commenters = True, ""
     try:
-        return list(found)
-    except ValueError:  # a quote is open: the shell will say so
+        return list(lexer)
+    except ValueError:  # an unclosed quote, which the shell will report
         return []
 
 
 def _is_program(path: str) -> bool:
-    """Tell whether a file can be run, or is read by a shell: bin/activate."""
-    of_bin = os.path.basename(os.path.dirname(path)) == "bin"
-    return os.path.isfile(path) and (of_bin or os.access(path, os.X_OK))
+    """Return whether `path` is executable or, like bin/activate, is in a bin directory."""
+    is_in_bin = os.path.basename(os.path.dirname(path)) == "bin"
+    return os.path.isfile(path) and (is_in_bin or os.access(path, os.X_OK))
 
 
-def _is_away(path: str) -> bool:
-    """Tell whether a path is not there unless it is shown by itself."""
-    return path.split(os.sep)[1] not in SYSTEM
+def _is_outside_system_dirs(path: str) -> bool:
+    """Return whether `path` is missing from a sandbox unless it is exposed explicitly."""
+    return path.split(os.sep)[1] not in SYSTEM_DIRS
 
 
-def is_too_much(path: str, home: str) -> bool:
-    """Tell whether a folder holds much that is no tool: the home folder and what is around it."""
-    mixed = {os.path.join(home, name) for name in (".cargo", ".local", "go", ".config")}
+def is_too_broad_to_expose(path: str, home: str) -> bool:
+    """Return whether `path` holds much besides tools, like the home directory and its parents."""
+    mixed_dirs = {os.path.join(home, name) for name in (".cargo", ".local", "go", ".config")}
     real = os.path.realpath(path)
-    return real in mixed or f"{home}{os.sep}".startswith(f"{real.rstrip(os.sep)}{os.sep}")
+    return real in mixed_dirs or f"{home}{os.sep}".startswith(f"{real.rstrip(os.sep)}{os.sep}")
 
 
-def _on_path(entry: str, home: str) -> Iterator[str]:
-    """What the programs in a folder of PATH need."""
-    links = [one for link in os.scandir(entry) if link.is_symlink() for one in _steps(link.path)]
-    for program, least in (
+def _iter_path_entry_installations(entry: str, home: str) -> Iterator[str]:
+    """Yield the installations that the programs in the PATH directory `entry` need."""
+    links = [
+        target
+        for link in os.scandir(entry)
+        if link.is_symlink()
+        for target in _follow_symlink_chain(link.path)
+    ]
+    for program, fallback in (
         (os.path.join(entry, "program"), entry),
         *zip(links, links, strict=True),
     ):
-        yield _needed(program, least, home)
+        yield _find_exposable_installation(program, fallback, home)
 
 
-def _needed(program: str, least: str, home: str) -> str:
-    """The installation that a program belongs to; `least` where that holds much else."""
-    whole = _installation(program)
-    return least if is_too_much(whole, home) else whole
+def _find_exposable_installation(program: str, fallback: str, home: str) -> str:
+    """Return the installation of `program`, or `fallback` if that is too broad to expose."""
+    installation = _find_installation_root(program)
+    return fallback if is_too_broad_to_expose(installation, home) else installation
 
 
-def _steps(link: str) -> Iterator[str]:
-    """Each place that a link leads to, over other links: they have to be there, too."""
-    path, end = link, os.path.realpath(link)
+def _follow_symlink_chain(link: str) -> Iterator[str]:
+    """Yield each path in the symlink chain that starts at `link`. All of them must be exposed."""
+    path, final_target = link, os.path.realpath(link)
     for _ in range(LINKS_MAX):
         if not os.path.islink(path):
             break
         path = os.path.normpath(os.path.join(os.path.dirname(path), os.readlink(path)))
         yield path
-    yield end
+    yield final_target
 
 
-def _installation(program: str) -> str:
-    """Folder that a program needs to run: all of an installation, or its own folder."""
-    top, modules, _ = program.partition("/node_modules/")
+def _find_installation_root(program: str) -> str:
+    """Return the directory that `program` needs: its whole installation, or its own directory."""
+    project_dir, modules, _ = program.partition("/node_modules/")
     if modules:
-        return f"{top}/node_modules"
-    folder = os.path.dirname(program)
-    above, last = os.path.split(folder)
-    if last == "shims":
-        return above
+        return f"{project_dir}/node_modules"
+    directory = os.path.dirname(program)
+    parent, name = os.path.split(directory)
+    if name == "shims":
+        return parent
     parts = ("lib", "lib64", "libexec", "pyvenv.cfg")
-    whole = last in {"bin", "libexec"} and any(
-        os.path.exists(os.path.join(above, part)) for part in parts
+    is_installation = name in {"bin", "libexec"} and any(
+        os.path.exists(os.path.join(parent, part)) for part in parts
     )
-    return above if whole else folder
+    return parent if is_installation else directory

@@ -1,4 +1,4 @@
-"""Which way a race runs its programs: in a box, or, where there can be none, in copies, and why."""
+"""Selecting a sandbox backend: Bubblewrap if it works here, otherwise copies, with the reason."""
 
 from __future__ import annotations
 
@@ -10,134 +10,170 @@ import tempfile
 from collections.abc import Mapping
 
 from waggle.base.errors import WaggleError
-from waggle.base.process import ask
+from waggle.base.process import run_process
 from waggle.box import mounts
-from waggle.box.bubblewrap import Bubblewrap
-from waggle.box.copies import Copies
-from waggle.box.mounts import Loan
-from waggle.box.starting import Box, Openings
+from waggle.box.bubblewrap import BubblewrapSandbox
+from waggle.box.copies import CopyingSandbox
+from waggle.box.mounts import Provisions
+from waggle.box.starting import Sandbox, SandboxAccess
 from waggle.git.locate import Repository
 from waggle.worktree import folders
 from waggle.worktree.folders import Worktree
 
-PROBE_S = 20.0
-"""How long a box may take to start on a busy machine."""
-_INSTALL = "Install it (Debian, Ubuntu: apt install bubblewrap; Fedora: dnf install bubblewrap)."
-_CONTAINER = (
-    "In a container, start that with --privileged, or with --security-opt seccomp=unconfined"
-    " --security-opt systempaths=unconfined."
+PROBE_TIMEOUT_S = 20.0
+"""How long a sandbox may take to start on a busy machine."""
+_INSTALL_HINT = (
+    "Install it (Debian, Ubuntu: apt install bubblewrap; Fedora: dnf install bubblewrap)."
 )
-_APPARMOR = (
-    "Allow it: apt install apparmor-profiles, copy bwrap-userns-restrict from"
-    " /usr/share/apparmor/extra-profiles to /etc/apparmor.d, and reload apparmor."
+_CONTAINER_HINT = (
+    "In a container, start the container with --privileged, or with --security-opt "
+    "seccomp=unconfined --security-opt systempaths=unconfined."
 )
-_TROUBLES = (
+_APPARMOR_HINT = (
+    "To allow it, run `apt install apparmor-profiles`, copy bwrap-userns-restrict from "
+    "/usr/share/apparmor/extra-profiles to /etc/apparmor.d, and reload AppArmor."
+)
+_KNOWN_FAILURES = (
     (
         r"uid map: Permission denied|RTM_NEWADDR",
-        "AppArmor keeps bubblewrap from making one, as Ubuntu does since 24.04",
-        _APPARMOR,
+        "AppArmor blocks bubblewrap, which is the default since Ubuntu 24.04",
+        _APPARMOR_HINT,
     ),
     (
         r"ENOSPC|No space left",
-        "this system allows no namespaces: user.max_user_namespaces is 0 or used up",
-        "Raise it with sysctl.",
+        "this system allows no new namespaces: user.max_user_namespaces is 0 or exhausted",
+        "Raise that limit with sysctl.",
     ),
     (
         r"mount proc",
-        "this container hides parts of /proc, so no box gets one of its own",
-        _CONTAINER,
+        "this container masks parts of /proc, so a sandbox cannot mount its own",
+        _CONTAINER_HINT,
     ),
     (
         r"[Nn]amespace|unshare failed|Unexpected capabilities",
-        "this system or container allows no namespaces to this user",
-        f"Elsewhere sysctl kernel.unprivileged_userns_clone=1 allows them. {_CONTAINER}",
+        "this system or container does not let this user create namespaces",
+        "On a host, allow them with `sysctl kernel.unprivileged_userns_clone=1`. "
+        f"{_CONTAINER_HINT}",
     ),
 )
-"""What bubblewrap says, what is behind it, and the way out."""
+"""For each known failure: a pattern for bubblewrap's error, the cause, and the fix."""
 
 
-def choose(
+def select_sandbox(
     repository: Repository,
-    runs: str,
-    openings: Openings,
+    runs_dir: str,
+    access: SandboxAccess,
     environ: Mapping[str, str],
     *,
-    wanted: bool = True,
-) -> Box:
-    """Box where one starts here, else copies; `runs` is where the folders of all runs lie.
+    enabled: bool = True,
+) -> Sandbox:
+    """Return a Bubblewrap sandbox if one starts here, otherwise the fallback that uses copies.
 
-    Raises `not_found` where a path that is to be opened is not there.
+    `runs_dir` is the parent of all run directories. Raises `not_found` if a path in `access` does
+    not exist.
     """
-    for path in (*openings.writable, *openings.readable):
+    for path in (*access.writable, *access.readable):
         if not os.path.exists(path):
             raise WaggleError(
                 "not_found",
-                f"there is no {path} to open for agents",
-                "Correct --writable, --readable, WAGGLE_WRITABLE or WAGGLE_READABLE.",
+                f"cannot give agents access to {path}: it does not exist",
+                "Correct the path in --writable, --readable, WAGGLE_WRITABLE or WAGGLE_READABLE.",
             )
-    if not wanted:
-        return Copies(repository, openings, environ, kind="open", why="you asked for none")
-    why, next_step = "boxes are made by bubblewrap, which needs Linux", ""
+    if not enabled:
+        return CopyingSandbox(
+            repository, access, environ, kind="open", fallback_reason="you disabled it"
+        )
+    reason, next_step = "the sandbox uses bubblewrap, which requires Linux", ""
     if sys.platform == "linux":
-        why, next_step = "bubblewrap is not installed", _INSTALL
+        reason, next_step = "bubblewrap is not installed", _INSTALL_HINT
         if shutil.which("bwrap", path=environ.get("PATH")):
-            box, words = _try(repository, runs, openings, environ)
-            if box is not None:
-                return box
-            why, next_step = _explained(words)
-    return Copies(repository, openings, environ, kind="copies", why=why, next_step=next_step)
+            sandbox, error_output = _find_working_sandbox(repository, runs_dir, access, environ)
+            if sandbox is not None:
+                return sandbox
+            reason, next_step = _explain_failure(error_output)
+    return CopyingSandbox(
+        repository, access, environ, kind="copies", fallback_reason=reason, next_step=next_step
+    )
 
 
-def announce(box: Box) -> str:
-    """Say how agents run, in the words for a person before a race."""
-    if box.kind == "box":
-        return "Agents run in a box: they see this repository and your tools, not your other files."
-    can = "agents can do whatever you can"
-    if box.fenced:
-        can = "agents can read what you can, and write to their own folders only"
-    return f"No box here, because {box.why}: {can}. {box.next_step}".rstrip()
+def describe_isolation(sandbox: Sandbox) -> str:
+    """Return the message that tells the user before a race how agents are isolated."""
+    if sandbox.kind == "box":
+        return (
+            "Agents run in a sandbox: they see this repository and your tools, but not your "
+            "other files."
+        )
+    consequence = "agents have your full permissions"
+    if sandbox.is_confined:
+        consequence = (
+            "agents can read everything you can, but can write only to their own directories"
+        )
+    return (
+        f"Running without a sandbox because {sandbox.fallback_reason}: {consequence}. "
+        f"{sandbox.next_step}"
+    ).rstrip()
 
 
-def _try(
-    repository: Repository, runs: str, openings: Openings, environ: Mapping[str, str]
-) -> tuple[Bubblewrap | None, str]:
-    """The best kind of box that starts here, or None and what the first one said."""
-    words = ""
+def _find_working_sandbox(
+    repository: Repository, runs_dir: str, access: SandboxAccess, environ: Mapping[str, str]
+) -> tuple[BubblewrapSandbox | None, str]:
+    """Return the most capable sandbox that starts here, or None and the most relevant error."""
+    error_output = ""
     for overlays in (True, False):
-        for users in (False, True) if os.getuid() == 0 else (True,):
-            box = Bubblewrap(repository, runs, openings, environ, overlays=overlays, users=users)
-            said = _trouble(box, runs, environ)
-            if said is None:
-                return box, ""
-            words = said if "bwrap:" in said or not words else words
-    return None, words
+        for use_user_namespace in (False, True) if os.getuid() == 0 else (True,):
+            sandbox = BubblewrapSandbox(
+                repository,
+                runs_dir,
+                access,
+                environ,
+                supports_overlays=overlays,
+                use_user_namespace=use_user_namespace,
+            )
+            probe_error = _probe_sandbox(sandbox, runs_dir, environ)
+            if probe_error is None:
+                return sandbox, ""
+            error_output = (
+                probe_error if "bwrap:" in probe_error or not error_output else error_output
+            )
+    return None, error_output
 
 
-def _trouble(box: Bubblewrap, runs: str, environ: Mapping[str, str]) -> str | None:
-    """Start a box with all that a real one has; give what was said where it fails."""
-    os.makedirs(runs, exist_ok=True)
-    folder = tempfile.mkdtemp(prefix="probe-", dir=runs)
+def _probe_sandbox(
+    sandbox: BubblewrapSandbox, runs_dir: str, environ: Mapping[str, str]
+) -> str | None:
+    """Start a sandbox with all the features of a real one. Return its error, or None if it works."""
+    os.makedirs(runs_dir, exist_ok=True)
+    directory = tempfile.mkdtemp(prefix="probe-", dir=runs_dir)
     try:
         tree, prepared = (
-            Worktree(folder=os.path.join(folder, name), base="") for name in ("run", "set-up")
+            Worktree(folder=os.path.join(directory, name), base="") for name in ("run", "set-up")
         )
-        for place in (tree.tree, tree.home, tree.tmp, f"{prepared.tree}/lent", prepared.home):
-            os.makedirs(place)
-        loan = Loan(mounts=("lent",), prepared=prepared) if box.overlays else Loan()
-        mounts.note(tree, loan)
-        start = box.enter(tree, ["true"], environ, network=False)
-        answer = ask(start.argv, cwd=start.cwd, environ=start.env, timeout_s=PROBE_S)
-        if answer.status is None:
-            return f"it did not start within {PROBE_S:g} s"
-        return answer.said.strip() if answer.status else None
+        for path in (tree.tree, tree.home, tree.tmp, f"{prepared.tree}/lent", prepared.home):
+            os.makedirs(path)
+        provisions = (
+            Provisions(mounts=("lent",), prepared=prepared)
+            if sandbox.supports_overlays
+            else Provisions()
+        )
+        mounts.write_provisions(tree, provisions)
+        start = sandbox.wrap_command(tree, ["true"], environ, network=False)
+        completed = run_process(
+            start.argv, cwd=start.cwd, environ=start.env, timeout_s=PROBE_TIMEOUT_S
+        )
+        if completed.status is None:
+            return f"it did not start within {PROBE_TIMEOUT_S:g} s"
+        return completed.stderr.strip() if completed.status else None
     finally:
-        folders.remove(folder)
+        folders.remove_run_dir(directory)
 
 
-def _explained(words: str) -> tuple[str, str]:
-    """Why there is no box, in plain words with bubblewrap's own, and the way out."""
-    last = words.splitlines()[-1] if words else "nothing"
-    for pattern, because, next_step in _TROUBLES:
-        if re.search(pattern, words):
-            return f"{because} ({last})", next_step
-    return f"bubblewrap does not start ({last})", "Try it by itself: bwrap --ro-bind / / true"
+def _explain_failure(error_output: str) -> tuple[str, str]:
+    """Return the cause of a failure, including bubblewrap's own message, and how to fix it."""
+    last_line = error_output.splitlines()[-1] if error_output else "nothing"
+    for pattern, cause, next_step in _KNOWN_FAILURES:
+        if re.search(pattern, error_output):
+            return f"{cause} ({last_line})", next_step
+    return (
+        f"bubblewrap failed to start ({last_line})",
+        "To test it directly, run: bwrap --ro-bind / / true",
+    )

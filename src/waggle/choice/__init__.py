@@ -1,10 +1,15 @@
-"""The choice: all candidates are kept, a vote is a write, the winner is a cheap local read.
+"""Candidate ranking: every candidate is kept, a vote is a write, and the winner is a local read.
 
-candidates   what is proposed, and by whom; votes on it, checks of it, the operator's rulings
-verdicts     whether a candidate does its task, with the evidence
-question     the input on which equal results differ most, and what is right for it
-fold         what each of these entries means for the others
-ballot       what a read needs of one task
-records      who speaks in a space, and how often rightly; voices: what that is worth
-rules        pure rules from a ballot to an order; outcome composes them and explains
+candidates     proposed changes and their authors
+votes          votes on candidates
+checks         results of commands that were run on candidates
+rulings        the operator's rulings and rejections
+verdicts       whether a candidate completes its task, with the evidence
+tiebreak       the input on which tied candidates differ most, and its expected value
+projection     the fold that applies all of these entries to the view
+ballot         the data needed to rank one task's candidates
+track_records  the voter groups of a space, and how often each was right
+voter_weights  the weight that a track record earns
+rules          pure ranking rules over a ballot
+outcome        composes the rules and explains the ranking
 """

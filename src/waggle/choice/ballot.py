@@ -1,4 +1,4 @@
-"""The ballot: what a read needs of one task, in a few queries, none of which scans votes."""
+"""Load the data needed to rank one task's candidates, without scanning individual votes."""
 
 from __future__ import annotations
 
@@ -12,376 +12,452 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.words import told_apart
+from waggle.base.words import escape_confusables
 from waggle.choice import candidates, checks, fold, question, rulings, votes
-from waggle.choice.candidates import ProposedCandidate, said_family
-from waggle.choice.checks import CHANGED, NEVER, RIVALS, CheckResult
-from waggle.choice.records import NOBODY, Voice, VoterRecords, register
+from waggle.choice.candidates import ProposedCandidate, get_unverified_family
+from waggle.choice.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
+from waggle.choice.records import (
+    EMPTY_TRACK_RECORDS,
+    TrackRecords,
+    VoterGroup,
+    compute_track_records,
+)
 from waggle.choice.rulings import RulingInForce
 from waggle.choice.verdicts import Verdict, read_verdicts
-from waggle.log.entry import called
-from waggle.view.view import names
+from waggle.log.entry import format_writer
+from waggle.view.view import lookup_interned_names
 
 
-class Votes(Struct, frozen=True, gc=False):
-    """What the voters of one voice said of a candidate."""
+class VoteTally(Struct, frozen=True, gc=False):
+    """The aggregated votes of one voter group on a candidate."""
 
-    voice: Voice
+    group: VoterGroup
     n: int
     ups: int
     downs: int
     pro: int
-    """How far the scores above 50 lie above it, summed."""
+    """The sum of `score - 50` over all scores above 50."""
     con: int
-    """How far the scores below 50 lie below it, summed."""
+    """The sum of `50 - score` over all scores below 50."""
 
 
-class Exams(Struct, frozen=True):
-    """How a candidate did in the task's own tests, run by devices that the reader believes."""
+class CheckSummary(Struct, frozen=True):
+    """A candidate's results in the task's own tests, as run by trusted devices."""
 
     passed: int = 0
     failed: int = 0
     flaky: int = 0
     passed_at: int = 0
-    """When the last one first passed; 0 while one fails or none ran."""
+    """When the last command first passed, or 0 if a command fails or none ran."""
     tests: int = 0
-    """How many single tests ran; 0 where the runner does not tell."""
+    """The number of test cases that ran, or 0 if the runner does not report it."""
     fails: int = 0
-    mends: int = 0
+    fixes: int = 0
     breaks: int = 0
     breaks_edited: int = 0
-    """How many of these are in tests that the candidate edits itself."""
-    taken_back: tuple[str, ...] = ()
-    """What it changed and its exams had as in the base, tests excepted."""
+    """How many of the broken tests the candidate itself edits."""
+    restored_paths: tuple[str, ...] = ()
+    """Non-test files that the candidate changed and that were restored to the base for testing."""
     edited_tests: tuple[str, ...] = ()
-    right: int = 0
-    """How many answers to questions it agrees with; they are among `passed`."""
-    wrong: int = 0
-    void: str = ""
-    """A test that it passes though nothing honest can."""
-    behind: str = ""
-    """A test by rivals that most others pass, and it fails."""
-    left_out: int = 0
-    """How many commands were not run on it, and were on others."""
-    doubted: bool = False
-    """Whether it passes, and others were checked for memorised answers and it was not."""
+    right_answers: int = 0
+    """The number of tie-break answers that it matches. They are included in `passed`."""
+    wrong_answers: int = 0
+    cheated_test: str = ""
+    """A mutated test that it passes although no honest change can."""
+    failed_peer_test: str = ""
+    """A test from another candidate that it fails and most candidates pass."""
+    skipped_commands: int = 0
+    """The number of commands that ran on other candidates but not on this one."""
+    lacks_cheat_check: bool = False
+    """Whether it passes but, unlike other candidates, was not checked for hard-coded answers."""
 
 
-UNTESTED = Exams()
-_UNVOTED = Votes(Voice(""), 0, 0, 0, 0, 0)
+UNTESTED = CheckSummary()
+_NO_VOTES = VoteTally(VoterGroup(""), 0, 0, 0, 0, 0)
 
 
-class Standing(ProposedCandidate, frozen=True):
-    """A candidate with all that rules look at."""
+class BallotCandidate(ProposedCandidate, frozen=True):
+    """A candidate with all the data that the ranking rules use."""
 
-    voice: Voice
-    """Its author's."""
-    votes: tuple[Votes, ...] = ()
-    opinions: tuple[Votes, ...] = ()
-    """What others made of it by commands of their own, where they cast no vote."""
-    exams: Exams = UNTESTED
+    group: VoterGroup
+    """The author's voter group."""
+    votes: tuple[VoteTally, ...] = ()
+    opinions: tuple[VoteTally, ...] = ()
+    """Implicit votes of groups that ran their own commands on the candidate but cast no vote."""
+    checks: CheckSummary = UNTESTED
     rejected: str | None = None
-    """The operator's reason, where it is rejected."""
-    here: str | None = None
-    """The reader's own device; None where all are one."""
+    """The operator's reason for rejecting it, or None if it is not rejected."""
+    local_replica: str | None = None
+    """The reader's replica, or None to treat every author as local."""
     verdict: Verdict | None = None
     """The latest verdict of a trusted device; None if there is none."""
 
     @property
     def name(self) -> str:
-        """What its author is called here."""
-        own = self.author.partition("/")[0] if self.here is None else self.here
-        return called(self.author, own)
+        """The author's display name on this device."""
+        local_replica = (
+            self.author.partition("/")[0] if self.local_replica is None else self.local_replica
+        )
+        return format_writer(self.author, local_replica)
 
     @property
-    def n_votes(self) -> int:
-        return sum(votes.n for votes in self.votes)
+    def vote_count(self) -> int:
+        return sum(tally.n for tally in self.votes)
 
 
 class Ballot(Struct, frozen=True):
-    """All candidates of a task and its rulings, the latest first."""
+    """All candidates of a task, and its rulings with the newest first."""
 
     task: str
-    standings: tuple[Standing, ...]
+    candidates: tuple[BallotCandidate, ...]
     rulings: tuple[RulingInForce, ...] = ()
-    register: VoterRecords = NOBODY
+    track_records: TrackRecords = EMPTY_TRACK_RECORDS
 
-    def of(self, candidate: str) -> Standing:
-        return next(one for one in self.standings if one.id == candidate)
+    def get_candidate(self, candidate_id: str) -> BallotCandidate:
+        return next(entry for entry in self.candidates if entry.id == candidate_id)
 
     @property
-    def current(self) -> tuple[Standing, ...]:
-        """The candidates that their own authors have not superseded, or that a ruling is for."""
-        known = {standing.id: standing for standing in self.standings}
+    def current(self) -> tuple[BallotCandidate, ...]:
+        """The candidates that their authors have not superseded, plus the one a ruling selects."""
+        by_id = {candidate.id: candidate for candidate in self.candidates}
         ruled_for = {ruling.candidate for ruling in self.rulings[:1]}
-        gone = {
+        superseded = {
             older.id
-            for standing in self.standings
-            if standing.supersedes
-            and (older := known.get(standing.supersedes))
-            and older.author == standing.author
-            # Anybody may publish under an agent's name outside of its race.
-            and older.raced <= standing.raced
+            for candidate in self.candidates
+            if candidate.supersedes
+            and (older := by_id.get(candidate.supersedes))
+            and older.author == candidate.author
+            # Outside a race, anyone can publish under an agent's name.
+            and older.raced <= candidate.raced
         }
-        gone -= ruled_for
-        return tuple(standing for standing in self.standings if standing.id not in gone)
+        superseded -= ruled_for
+        return tuple(candidate for candidate in self.candidates if candidate.id not in superseded)
 
 
-_ANSWER = "answer"
-"""The environment of what is held against answers, in earlier versions' logs too."""
-_names = msgspec.json.Decoder(list[str]).decode
+_ANSWER_ENVIRONMENT = "answer"
+"""The environment name for checks against tie-break answers. Older logs use it too."""
+_decode_names = msgspec.json.Decoder(list[str]).decode
 
 
-def read(
-    db: sqlite3.Connection, task: str, believed: Iterable[str] = (), here: str | None = None
+def read_ballot(
+    db: sqlite3.Connection,
+    task: str,
+    trusted_replicas: Iterable[str] = (),
+    local_replica: str | None = None,
 ) -> Ballot:
-    """Read a task's ballot from a view that is caught up; equal entries give equal ballots.
+    """Read a task's ballot from an up-to-date view. The same entries give the same ballot.
 
-    `believed` are the devices whose exams are evidence for the reader, `here` is its own.
+    Only test runs by `trusted_replicas` are used as evidence. `local_replica` is the reader's own.
     """
-    trusted = frozenset(believed)
+    trusted = frozenset(trusted_replicas)
     if db.in_transaction:
-        return _read(db, task, trusted, here)
-    # One snapshot: another process may fold, or fold anew, between two of our queries.
+        return _read_ballot_with_votes(db, task, trusted, local_replica)
+    # Use one transaction, since another process may update or rebuild the view between queries.
     db.execute("BEGIN")
     try:
-        return _read(db, task, trusted, here)
+        return _read_ballot_with_votes(db, task, trusted, local_replica)
     finally:
         db.execute("COMMIT")
 
 
-def _read(db: sqlite3.Connection, task: str, believed: frozenset[str], here: str | None) -> Ballot:
-    bare = _unvoted(db, task, believed)
-    said_of = _votes(db, bare.numbers, bare.ballot.register)
-    standings = []
-    for number, one in zip(bare.numbers, bare.ballot.standings, strict=True):
-        said, opinions = said_of.get(number, ()), one.opinions
-        if said and opinions:
-            voted = {votes.voice.key for votes in said}
-            opinions = tuple(opinion for opinion in opinions if opinion.voice.key not in voted)
-        standings.append(replace(one, votes=tuple(said), opinions=opinions, here=here))
-    return replace(bare.ballot, standings=tuple(standings))
+def _read_ballot_with_votes(
+    db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str], local_replica: str | None
+) -> Ballot:
+    cached = _get_cached_ballot(db, task, trusted_replicas)
+    tallies_by_number = _read_vote_tallies(db, cached.numbers, cached.ballot.track_records)
+    entries = []
+    for number, candidate in zip(cached.numbers, cached.ballot.candidates, strict=True):
+        tallies, opinions = tallies_by_number.get(number, ()), candidate.opinions
+        if tallies and opinions:
+            voted = {tally.group.key for tally in tallies}
+            opinions = tuple(opinion for opinion in opinions if opinion.group.key not in voted)
+        entries.append(
+            replace(candidate, votes=tuple(tallies), opinions=opinions, local_replica=local_replica)
+        )
+    return replace(cached.ballot, candidates=tuple(entries))
 
 
-class _Unvoted(Struct, frozen=True):
-    """A ballot without votes: most entries are votes, and move nothing else in it."""
+class _CachedBallot(Struct, frozen=True):
+    """A ballot without its votes. Most entries are votes, and they change nothing else in it."""
 
-    state: int | None
-    """That of the fold when it was read."""
+    version: int | None
+    """The fold's state version when the ballot was read."""
     ballot: Ballot
     numbers: Sequence[int]
-    """By which votes know its candidates, in their order."""
+    """The numbers that identify the candidates in the vote tables, in ballot order."""
 
 
-_KEPT_MAX = 16
-_kept: dict[tuple[str, frozenset[str]], _Unvoted] = {}
+_CACHE_ENTRIES_MAX = 16
+_ballot_cache: dict[tuple[str, frozenset[str]], _CachedBallot] = {}
 
 
-def _unvoted(db: sqlite3.Connection, task: str, believed: frozenset[str]) -> _Unvoted:
-    """Use what was read last time, or read it anew where something came that may move it."""
-    state, found = fold.state(db), _kept.get((task, believed))
-    if found is None or state is None or found.state != state:
-        if len(_kept) >= _KEPT_MAX:
-            _kept.clear()
-        found = _kept[task, believed] = _Unvoted(state, *_read_unvoted(db, task, believed))
-    return found
-
-
-def _read_unvoted(
-    db: sqlite3.Connection, task: str, believed: frozenset[str]
-) -> tuple[Ballot, list[int]]:
-    known = register(db, believed, task)
-    rows = candidates.of_task(db, task, believed)
-    runs = checks.of_others(db, {row.number: row.author for row in rows})
-    for number, answers in _answered(db, {row.number: task for row in rows}, believed).items():
-        runs.setdefault(number, []).extend(answers)
-    exams_of = {
-        number: [one for one in ran if one.exam and one.checker.partition("/")[0] in believed]
-        for number, ran in runs.items()
-    }
-    asked = frozenset([_exam_name(one) for exams in exams_of.values() for one in exams])
-    standings, refused = [], rulings.rejections(db, task)
-    verdicts = read_verdicts(db, [row.fields[0] for row in rows], believed)
-    for row in rows:
-        ran, exams = runs.get(row.number, ()), exams_of.get(row.number)
-        rest: tuple[Any, ...] = (
-            known.voice(row.family),
-            (),
-            _opinions([one for one in ran if not exams or one not in exams], known) if ran else (),
-            _exams_of(exams, asked) if exams else UNTESTED,
+def _get_cached_ballot(
+    db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str]
+) -> _CachedBallot:
+    """Return the cached ballot without votes, and reload it if the fold's state has changed."""
+    version, cached = fold.get_state_version(db), _ballot_cache.get((task, trusted_replicas))
+    if cached is None or version is None or cached.version != version:
+        if len(_ballot_cache) >= _CACHE_ENTRIES_MAX:
+            _ballot_cache.clear()
+        cached = _ballot_cache[task, trusted_replicas] = _CachedBallot(
+            version, *_read_ballot_without_votes(db, task, trusted_replicas)
         )
-        one = Standing(*row.fields, *rest)
-        if one.id in verdicts:
-            one = replace(one, verdict=verdicts[one.id])
-        said = refused.get(one.id)
-        standings.append(replace(one, rejected=said.reason) if said else one)
-    ballot = Ballot(task, tuple(standings), tuple(rulings.of_task(db, task)), known)
+    return cached
+
+
+def _read_ballot_without_votes(
+    db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str]
+) -> tuple[Ballot, list[int]]:
+    track_records = compute_track_records(db, trusted_replicas, task)
+    rows = candidates.list_for_task(db, task, trusted_replicas)
+    runs = checks.read_checks_by_others(db, {row.number: row.author for row in rows})
+    for number, answers in _read_answer_checks(
+        db, {row.number: task for row in rows}, trusted_replicas
+    ).items():
+        runs.setdefault(number, []).extend(answers)
+    test_runs_by_number = {
+        number: [
+            item
+            for item in results
+            if item.is_test_run and item.checker.partition("/")[0] in trusted_replicas
+        ]
+        for number, results in runs.items()
+    }
+    expected_checks = frozenset(
+        [
+            _get_comparable_check_name(item)
+            for test_runs in test_runs_by_number.values()
+            for item in test_runs
+        ]
+    )
+    entries, rejections = [], rulings.get_rejections(db, task)
+    verdicts = read_verdicts(db, [row.fields[0] for row in rows], trusted_replicas)
+    for row in rows:
+        results, test_runs = runs.get(row.number, ()), test_runs_by_number.get(row.number)
+        extra_fields: tuple[Any, ...] = (
+            track_records.get_group(row.family),
+            (),
+            _derive_implicit_votes(
+                [item for item in results if not test_runs or item not in test_runs], track_records
+            )
+            if results
+            else (),
+            _summarize_checks(test_runs, expected_checks) if test_runs else UNTESTED,
+        )
+        item = BallotCandidate(*row.fields, *extra_fields)
+        if item.id in verdicts:
+            item = replace(item, verdict=verdicts[item.id])
+        rejection = rejections.get(item.id)
+        entries.append(replace(item, rejected=rejection.reason) if rejection else item)
+    ballot = Ballot(task, tuple(entries), tuple(rulings.list_for_task(db, task)), track_records)
     return ballot, [row.number for row in rows]
 
 
-def _votes(
-    db: sqlite3.Connection, on: Sequence[int], known: VoterRecords
-) -> dict[int, list[Votes]]:
-    """What each voice said of each candidate, by its number."""
-    numbers, families, *sums = votes.tallies(db, on)
-    voices = {number: known.voice(text) for number, text in names(db, {*families}).items()}
-    found: dict[int, dict[str, Votes]] = defaultdict(dict)
+def _read_vote_tallies(
+    db: sqlite3.Connection, candidate_numbers: Sequence[int], track_records: TrackRecords
+) -> dict[int, list[VoteTally]]:
+    """Return one tally per voter group for each candidate, keyed by candidate number."""
+    numbers, families, *sums = votes.read_tallies(db, candidate_numbers)
+    groups = {
+        number: track_records.get_group(text)
+        for number, text in lookup_interned_names(db, {*families}).items()
+    }
+    tallies: dict[int, dict[str, VoteTally]] = defaultdict(dict)
     for number, family, n, ups, downs, pro, con in zip(numbers, families, *sums, strict=True):
-        voice, cells = voices[family], found[number]
-        had = cells.get(voice.key, _UNVOTED)  # families may share a voice
-        cells[voice.key] = Votes(
-            voice, had.n + n, had.ups + ups, had.downs + downs, had.pro + pro, had.con + con
+        group, cells = groups[family], tallies[number]
+        previous = cells.get(group.key, _NO_VOTES)  # several families can share a group
+        cells[group.key] = VoteTally(
+            group,
+            previous.n + n,
+            previous.ups + ups,
+            previous.downs + downs,
+            previous.pro + pro,
+            previous.con + con,
         )
-    return {number: [one for _, one in sorted(cells.items())] for number, cells in found.items()}
+    return {
+        number: [tally for _, tally in sorted(cells.items())] for number, cells in tallies.items()
+    }
 
 
-def _answered(
-    db: sqlite3.Connection, tasks: Mapping[int, str], believed: frozenset[str]
+def _read_answer_checks(
+    db: sqlite3.Connection, tasks: Mapping[int, str], trusted_replicas: frozenset[str]
 ) -> dict[int, list[CheckResult]]:
-    """How results did in answers: where an operator's speak of a result, no judge's do."""
-    found: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
-    for one in question.held(db, tasks):
-        if one.device in believed:
-            right = one.right
+    """Return the checks against tie-break answers. An operator's answers override a judge's."""
+    results: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
+    for graded in question.grade_values(db, tasks):
+        if graded.device in trusted_replicas:
+            right = graded.right
             run = CheckResult(
-                one.device, 1, one.call, _ANSWER, right, 0 if right else NEVER, one.at
+                graded.device,
+                1,
+                graded.call,
+                _ANSWER_ENVIRONMENT,
+                right,
+                0 if right else NEVER,
+                graded.at,
             )
-            found.setdefault(one.candidate, ([], []))[one.signed].append(run)
-    return {number: operators or judges for number, (judges, operators) in found.items()}
+            results.setdefault(graded.candidate, ([], []))[graded.signed].append(run)
+    return {
+        number: operator_results or judge_results
+        for number, (judge_results, operator_results) in results.items()
+    }
 
 
-def _opinions(runs: Iterable[CheckResult], known: VoterRecords) -> tuple[Votes, ...]:
-    failed: dict[str, tuple[Voice, bool]] = {}
+def _derive_implicit_votes(
+    runs: Iterable[CheckResult], track_records: TrackRecords
+) -> tuple[VoteTally, ...]:
+    failed: dict[str, tuple[VoterGroup, bool]] = {}
     for run in runs:
-        voice = known.voice(said_family(run.checker))
-        before = failed.get(voice.key, (voice, False))[1]
-        failed[voice.key] = voice, before or run.failed > run.passed * run.first_pass
+        group = track_records.get_group(get_unverified_family(run.checker))
+        failed_before = failed.get(group.key, (group, False))[1]
+        failed[group.key] = group, failed_before or run.failed > run.passed * run.first_pass
     return tuple(
-        Votes(voice, 1, int(not bad), int(bad), 50 * (not bad), 50 * bad)
-        for _, (voice, bad) in sorted(failed.items())
+        VoteTally(
+            group, 1, int(not has_failed), int(has_failed), 50 * (not has_failed), 50 * has_failed
+        )
+        for _, (group, has_failed) in sorted(failed.items())
     )
 
 
-def _exam_name(run: CheckResult) -> str:
-    """An exam by which candidates can be compared; empty for what only some are asked."""
-    if run.environment == CHANGED:
-        return CHANGED
-    return "" if run.environment in {_ANSWER, RIVALS} else run.command
+def _get_comparable_check_name(run: CheckResult) -> str:
+    """Return the name by which a run is compared across candidates, or "" if only some get it."""
+    if run.environment == MUTATED_TESTS:
+        return MUTATED_TESTS
+    return "" if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS} else run.command
 
 
-def _exams_of(runs: Sequence[CheckResult], asked: frozenset[str]) -> Exams:
-    """Sum a candidate's exams up, by commands; `asked` has those of all candidates.
+def _summarize_checks(runs: Sequence[CheckResult], expected_checks: frozenset[str]) -> CheckSummary:
+    """Summarize a candidate's test runs by command.
 
-    One that ran in several environments counts once, by the worst of them.
+    `expected_checks` names the checks of all candidates. A command that ran in several environments
+    is counted once, with its worst result.
     """
     commands: dict[str, dict[str, list[CheckResult]]] = {}
     for run in runs:
-        if run.environment not in {CHANGED, RIVALS}:
+        if run.environment not in {MUTATED_TESTS, PEER_TESTS}:
             commands.setdefault(run.command, {}).setdefault(run.environment, []).append(run)
-    void, behind = (_named(runs, environment) for environment in (CHANGED, RIVALS))
-    good = failed = flaky = last = 0
+    cheated_test, failed_peer_test = (
+        _find_failing_test_name(runs, environment) for environment in (MUTATED_TESTS, PEER_TESTS)
+    )
+    passed = failed = flaky = passed_at = 0
     answers = [0, 0]
     counted: list[CheckResult] = []
     worst: list[CheckResult] = []
     for environments in commands.values():
-        ends = [_ended(every) for every in environments.values()]
-        fails = any(end.fails for end in ends)
-        good += not fails
+        outcomes = [
+            _summarize_command_runs(environment_runs) for environment_runs in environments.values()
+        ]
+        fails = any(outcome.fails for outcome in outcomes)
+        passed += not fails
         failed += fails
-        flaky += any(end.flaky for end in ends)
-        last = max(last, *[end.since for end in ends])
-        answers[fails] += _ANSWER in environments
-        ran = [run for end in ends for run in end.runs]
-        counted += ran
-        worst.append(min(ran, key=_goodness))
-    failed += bool(void)
-    left = asked - {"", *map(_exam_name, runs)}
-    return Exams(
-        good,
+        flaky += any(outcome.flaky for outcome in outcomes)
+        passed_at = max(passed_at, *[outcome.since for outcome in outcomes])
+        answers[fails] += _ANSWER_ENVIRONMENT in environments
+        command_runs = [run for outcome in outcomes for run in outcome.runs]
+        counted += command_runs
+        worst.append(min(command_runs, key=_run_sort_key))
+    failed += bool(cheated_test)
+    skipped = expected_checks - {"", *map(_get_comparable_check_name, runs)}
+    return CheckSummary(
+        passed,
         failed,
         flaky,
-        0 if failed else last,
-        sum([one.tests or 0 for one in worst]),
-        sum([one.fails for one in worst]),
-        sum([one.mends for one in worst]),
-        sum([one.breaks for one in worst]),
-        sum([one.breaks_edited for one in worst]),
-        _paths([one.taken_back for one in counted]),
-        _paths([one.edited_tests for one in counted]),
-        right=answers[0],
-        wrong=answers[1],
-        void=void,
-        behind=behind,
-        left_out=len(left - {CHANGED}),
-        doubted=CHANGED in left and not failed,
+        0 if failed else passed_at,
+        sum([result.tests or 0 for result in worst]),
+        sum([result.fails for result in worst]),
+        sum([result.fixes for result in worst]),
+        sum([result.breaks for result in worst]),
+        sum([result.breaks_edited for result in worst]),
+        _merge_path_lists([result.restored_paths for result in counted]),
+        _merge_path_lists([result.edited_tests for result in counted]),
+        right_answers=answers[0],
+        wrong_answers=answers[1],
+        cheated_test=cheated_test,
+        failed_peer_test=failed_peer_test,
+        skipped_commands=len(skipped - {MUTATED_TESTS}),
+        lacks_cheat_check=MUTATED_TESTS in skipped and not failed,
     )
 
 
 class _CommandOutcome(Struct, frozen=True):
-    """How a command ended in one environment, by the runs that count."""
+    """The outcome of a command in one environment, with the runs that determine it."""
 
     fails: bool
     flaky: bool
     since: int
-    """When it first passed; 0 where it never did."""
+    """When it first passed, or 0 if it never did."""
     runs: Sequence[CheckResult]
 
 
-def _ended(runs: Sequence[CheckResult]) -> _CommandOutcome:
-    """Sum up the runs of one command in one environment.
+def _summarize_command_runs(runs: Sequence[CheckResult]) -> _CommandOutcome:
+    """Summarize the runs of one command in one environment.
 
-    What has passed ever since it failed was mended: a service was down, or the task's bounds were
-    too close. What fails after it passed is flaky, and counts as fail.
+    A command that failed and has passed ever since is treated as fixed: a service was down, or the
+    task's limits were too tight. A command that fails after passing is flaky and is treated as
+    failed.
     """
-    passing = [one for one in runs if one.passed]
-    since = min([one.first_pass for one in passing], default=0)
-    fails = max([one.failed for one in runs]) > since
+    passing = [run for run in runs if run.passed]
+    since = min([run.first_pass for run in passing], default=0)
+    fails = max([run.failed for run in runs]) > since
     return _CommandOutcome(fails, fails and bool(passing), since, runs if fails else passing)
 
 
-def _goodness(run: CheckResult) -> tuple[int, ...]:
-    """Order runs of one identity, the worst first; equal ones are equal in all that is summed."""
-    return -run.breaks, run.mends, run.breaks_edited, -run.fails, run.tests or 0
+def _run_sort_key(run: CheckResult) -> tuple[int, ...]:
+    """Return a key that sorts the worst run first. Equal keys imply equal summed fields."""
+    return -run.breaks, run.fixes, run.breaks_edited, -run.fails, run.tests or 0
 
 
-def _paths(lists: Iterable[str]) -> tuple[str, ...]:
-    """All paths of some lists, each once."""
-    told = sorted({*lists} - {"[]"})
-    return tuple(dict.fromkeys([path for text in told for path in _names(text)]))
+def _merge_path_lists(json_lists: Iterable[str]) -> tuple[str, ...]:
+    """Return the distinct paths in several JSON-encoded lists."""
+    distinct = sorted({*json_lists} - {"[]"})
+    return tuple(dict.fromkeys([path for text in distinct for path in _decode_names(text)]))
 
 
-def _named(runs: Iterable[CheckResult], environment: str) -> str:
-    """The test that speaks against a candidate in a special exam; empty where none does."""
-    names = [_names(one.failing) for one in runs if one.failed and one.environment == environment]
-    return min((name for some in names for name in some), default="a test") if names else ""
+def _find_failing_test_name(runs: Iterable[CheckResult], environment: str) -> str:
+    """Return a test that counts against the candidate in `environment`, or "" if there is none."""
+    names = [
+        _decode_names(run.failing) for run in runs if run.failed and run.environment == environment
+    ]
+    return (
+        min((name for run_names in names for name in run_names), default="a test") if names else ""
+    )
 
 
-def first_approvals(db: sqlite3.Connection, task: str, electorate: Sequence[str]) -> dict[str, int]:
-    """How many of the electorate approved each candidate in their first vote."""
-    ids = candidates.numbered(db, task)
-    found = votes.first_approvals(db, ids, electorate)
-    return {ids[number]: count for number, count in found.items()}
+def count_first_approvals(
+    db: sqlite3.Connection, task: str, electorate: Sequence[str]
+) -> dict[str, int]:
+    """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
+    ids = candidates.get_ids_by_number(db, task)
+    counts = votes.count_first_approvals(db, ids, electorate)
+    return {ids[number]: count for number, count in counts.items()}
 
 
-def named_candidate(db: sqlite3.Connection, task: str, name: str, here: str) -> str | None:
-    """Candidate that an agent of this name has for a task; None where there is none.
+def find_candidate_by_agent(
+    db: sqlite3.Connection, task: str, name: str, local_replica: str
+) -> str | None:
+    """Return the id of the named agent's candidate for a task, or None if it has none.
 
-    Another device's is named with its device: whoever may write there chooses the names. Raises
-    `ambiguous` where several have one: a race's agent, and somebody who calls itself the same.
+    An agent on another device must be named with its device, because anyone who can write there
+    chooses the names. Raise `ambiguous` if several candidates match, such as those of a race agent
+    and of someone who uses the same name.
     """
-    name, current = told_apart(name), read(db, task, here=here).current
-    found = [one.id for one in current if one.name == name]
-    elsewhere = [one.name for one in current if one.name.rpartition("@")[0] == name]
-    if elsewhere and not found:
+    name, current = (
+        escape_confusables(name),
+        read_ballot(db, task, local_replica=local_replica).current,
+    )
+    matches = [item.id for item in current if item.name == name]
+    remote_names = [item.name for item in current if item.name.rpartition("@")[0] == name]
+    if remote_names and not matches:
         raise WaggleError(
             "not_found",
-            f"no agent {name} of this device has a result for this task",
-            f"Another device's is named so: {', '.join(elsewhere[:5])}.",
+            f"agent {name} has no candidate for this task on this device",
+            f"For an agent on another device, use its full name: {', '.join(remote_names[:5])}.",
         )
-    if len(found) > 1:
+    if len(matches) > 1:
         raise WaggleError(
             "ambiguous",
-            f"there are {len(found)} candidates by {name}: {', '.join(one[:8] for one in found)}",
-            "Name one of them by its id.",
+            f"there are {len(matches)} candidates by {name}: "
+            f"{', '.join(item[:8] for item in matches)}",
+            "Specify one of them by its id.",
         )
-    return found[0] if found else None
+    return matches[0] if matches else None

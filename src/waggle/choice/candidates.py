@@ -1,4 +1,4 @@
-"""Candidates: results that are proposed for a task, and who proposes them."""
+"""Candidates: the changes that are proposed for a task, and their authors."""
 
 from __future__ import annotations
 
@@ -9,22 +9,22 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.ids import unique
+from waggle.base.ids import require_unique_match
 from waggle.choice.verdicts import Verdict, store_verdict
 from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent
 from waggle.view import glance
-from waggle.view.view import Tables, json_array, number_of, with_name
+from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
-BROUGHT_MAX = 500
+ATTACHED_COMMITS_MAX = 500
 HELD_FOR_MAX = 64
 MESSAGE_CHARS_MAX = 4096
 Text = Annotated[str, Meta(max_length=16 * 1024)]
-Short = Annotated[str, Meta(max_length=1024)]
+ShortText = Annotated[str, Meta(max_length=1024)]
 Digest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
 
 
 class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A result proposed for a task: a commit, files or a text, with what its author says of it."""
+    """A commit, files or a text proposed for a task, with its author's description."""
 
     KIND: ClassVar[str] = "candidate.publish"
     TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary", "message")
@@ -32,35 +32,35 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
     task: Id
     commit: Oid | None = None
     base: Oid | None = None
-    files: tuple[Short, ...] = ()
+    files: tuple[ShortText, ...] = ()
     text: Text | None = None
     result: Digest
-    """Equal results have equal digests: the tree of a commit, or a hash of files or text."""
+    """A digest of the content: the tree of a commit, or a hash of the files or text."""
     size: Count = 0
-    """How much is new, in bytes: the change's added lines, the files, or the text."""
+    """The size of the new content in bytes: the added lines, the files or the text."""
     tokens: Count | None = None
     confidence: Percent | None = None
-    """The author's own, in per cent."""
+    """The author's own confidence, in percent."""
     supersedes: Id | None = None
-    """An earlier candidate of the same author."""
-    flags: tuple[Short, ...] = ()
-    """What a reader should beware of: a budget overrun, edits to protected paths."""
-    summary: Short | None = None
+    """An earlier candidate by the same author that this one replaces."""
+    flags: tuple[ShortText, ...] = ()
+    """Warnings for the reviewer, such as a budget overrun or edits to protected paths."""
+    summary: ShortText | None = None
     raced: bool = False
-    """Whether a race started its author, so that the name is not made up."""
+    """Whether a race started the author, which authenticates the author's name."""
     blind: bool = False
-    """Whether its author was shown nothing of its rivals before."""
+    """Whether the author had seen none of the other candidates."""
     on: Annotated[tuple[Id, ...], Meta(max_length=64)] | None = None
-    """The results of the tasks that its task depends on, as it was built on them; None where no
-    worker made it."""
+    """The candidates of the task's dependencies that it is based on, or None if no worker made it.
+    """
     passed: bool = False
-    """Whether the worker that made it saw its tests pass."""
+    """Whether its tests passed on the worker that made it."""
     rivals: bool = False
-    """Whether it counts only once one of its race's results is chosen."""
-    person: Short | None = None
-    """Who answers for it in git, as `Name <address>`."""
-    review: Short | None = None
-    """Why a person has to approve it before it counts."""
+    """Whether it is accepted only after a winner of its race has been chosen."""
+    person: ShortText | None = None
+    """The person responsible for it in git, as `Name <address>`."""
+    review: ShortText | None = None
+    """Why a person must approve it before it is accepted."""
     verdict: Verdict | None = None
     """The verdict of the worker that made it."""
     held_for: Annotated[tuple[Id, ...], Meta(max_length=HELD_FOR_MAX)] = ()
@@ -72,35 +72,36 @@ class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Brought(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """Commits of earlier candidates, which this entry's frame brings along."""
+    """Commits of earlier candidates that are attached to this entry's log segment."""
 
     KIND: ClassVar[str] = "candidate.bring"
-    commits: Annotated[tuple[Oid, ...], Meta(min_length=1, max_length=BROUGHT_MAX)]
+    commits: Annotated[tuple[Oid, ...], Meta(min_length=1, max_length=ATTACHED_COMMITS_MAX)]
 
 
-def family_of(by: Agent, writer: str, *, raced: bool) -> str:
-    """Family whose errors an agent is likely to share: model, else vendor, else itself.
+def get_agent_family(agent: Agent, writer: str, *, raced: bool) -> str:
+    """Return the family whose errors an agent is likely to share: its model, vendor or own name.
 
-    It stands below the replica, since each answers for its own names. Who only says who it is, with
-    no race to vouch for it, is of another family: it has no share in the record of that model or
-    agent. The kind comes first, so that no name can pass for another kind.
+    Families are scoped to a replica, because each replica is responsible for its own names. An
+    agent whose identity no race vouches for gets a separate family, so that it does not share the
+    track record of the model or agent that it claims to be. The kind is a prefix, so that no name
+    can pose as another kind.
     """
     if not raced:
-        return said_family(writer, by.model or by.vendor)
+        return get_unverified_family(writer, agent.model or agent.vendor)
     replica, _, name = writer.partition("/")
-    kind = "model" if by.model else "vendor" if by.vendor else "run"
-    return f"{replica}/{kind}:{by.model or by.vendor or name}"
+    kind = "model" if agent.model else "vendor" if agent.vendor else "run"
+    return f"{replica}/{kind}:{agent.model or agent.vendor or name}"
 
 
-def said_family(writer: str, kin: str | None = None) -> str:
-    """Family of a name for which nobody vouches; `kin` is the model that it claims."""
+def get_unverified_family(writer: str, claimed_model: str | None = None) -> str:
+    """Return the family of a writer whose identity no race vouches for."""
     replica, _, name = writer.partition("/")
-    return f"{replica}/said-kin:{kin}" if kin else f"{replica}/said:{name}"
+    return f"{replica}/said-kin:{claimed_model}" if claimed_model else f"{replica}/said:{name}"
 
 
 # --- the table -----------------------------------------------------------------------------------
-# It grows; of a candidate only `ruled` moves. Its number is that of its id as a name, by which the
-# other tables of the choice know it.
+# Rows are only added, and only `ruled` is ever updated. `n` is the interned number of the
+# candidate's id, which the other ranking tables use as a foreign key.
 
 SCHEMA = f"""
 CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT NOT NULL,
@@ -113,47 +114,50 @@ CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT
 CREATE INDEX candidate_task ON candidate(task);
 CREATE INDEX candidate_latest ON candidate(replica, at);
 CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
-{glance.candidates("SELECT id FROM candidate")}"""
+{glance.build_candidate_view_sql("SELECT id FROM candidate")}"""
 DIGESTS: Mapping[str, str] = {
     "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
     " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"
     " review, held_for, repeats, message, ruled FROM candidate c"
-    f" {with_name('a', 'c.author')} {with_name('f', 'c.family')} ORDER BY c.id",
+    f" {build_name_join_sql('a', 'c.author')} {build_name_join_sql('f', 'c.family')} ORDER BY c.id",
 }
-VEIL = f"""
+SANDBOX_VIEWS_SQL = f"""
 CREATE TEMP VIEW candidate AS SELECT * FROM main.candidate
-  WHERE author = {number_of("viewer()")};
+  WHERE author = {build_name_id_sql("viewer()")};
 """
-"""Of results an agent in a race sees its own; see faces/guest.py."""
+"""An agent in a race sees only its own candidates; see broker/permissions.py."""
 
 
-def _worked(body: Candidate) -> int:
-    """What the worker that made a result says of it, as Laid has it."""
+def _encode_worker_status(body: Candidate) -> int:
+    """Return the value of the `worked` column; see `LandableCandidate.worked`."""
     if body.on is None:
         return 0
     return 1 if not body.passed else 3 if body.rivals else 2
 
 
-_STANDS = """NOT EXISTS (SELECT 1 FROM candidate s WHERE s.supersedes = c.id AND s.task = c.task
+_NOT_SUPERSEDED = """NOT EXISTS (SELECT 1 FROM candidate s WHERE s.supersedes = c.id AND s.task = c.task
   AND s.author = c.author AND s.raced >= c.raced)"""
-"""Whether its author has put nothing in the place of a candidate `c`. Anybody may publish under an
-agent's name outside of its race: that replaces nothing that the agent made."""
+"""SQL condition: the author of candidate `c` has not superseded it. Outside a race anyone can
+publish under an agent's name, so such a candidate never supersedes one from the race.
+"""
 
 
 class NewCandidate(Struct, frozen=True):
-    """A candidate that just came."""
+    """A candidate that was just added to the view."""
 
     number: int
     author: int
-    """The number of its author's name."""
+    """The interned number of the author's name."""
     task: str
 
 
-def fold(tables: Tables, entries: Iterable[tuple[Entry, Candidate]]) -> list[NewCandidate]:
-    """Fold candidates; give those that were not here yet."""
-    found = []
+def fold_candidates(
+    tables: Tables, entries: Iterable[tuple[Entry, Candidate]]
+) -> list[NewCandidate]:
+    """Insert candidates into the view and return those that are new."""
+    new_candidates = []
     for entry, body in entries:
-        number, author = tables.number(entry.id), tables.number(entry.writer)
+        number, author = tables.intern_name(entry.id), tables.intern_name(entry.writer)
         content = msgspec.json.encode([*body.files] if body.files else body.text).decode()
         added = tables.db.execute(
             f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 25}0)",
@@ -161,9 +165,9 @@ def fold(tables: Tables, entries: Iterable[tuple[Entry, Candidate]]) -> list[New
                 number,
                 entry.id,
                 body.task,
-                tables.number(entry.replica),
+                tables.intern_name(entry.replica),
                 author,
-                tables.number(family_of(entry.by, entry.writer, raced=body.raced)),
+                tables.intern_name(get_agent_family(entry.by, entry.writer, raced=body.raced)),
                 entry.at,
                 body.commit,
                 body.base,
@@ -177,10 +181,10 @@ def fold(tables: Tables, entries: Iterable[tuple[Entry, Candidate]]) -> list[New
                 content,
                 1 if body.raced else 0,
                 1 if body.blind else 0,
-                _worked(body),
+                _encode_worker_status(body),
                 body.person,
                 body.review,
-                json_array(body.held_for),
+                encode_json_array(body.held_for),
                 body.repeats,
                 body.message,
             ),
@@ -188,150 +192,154 @@ def fold(tables: Tables, entries: Iterable[tuple[Entry, Candidate]]) -> list[New
         if body.verdict is not None:
             store_verdict(tables, entry, entry.id, body.verdict)
         if added:
-            found.append(NewCandidate(number, author, body.task))
-    return found
+            new_candidates.append(NewCandidate(number, author, body.task))
+    return new_candidates
 
 
-def judge(
+def apply_ruling(
     db: sqlite3.Connection,
     task: str,
     ruling: tuple[str | None, int] | None,
     rejected: Iterable[str],
 ) -> None:
-    """Judge a task's candidates by the ruling that counts, on one of them or None, and its time.
+    """Mark a task's candidates as right or wrong according to the ruling in force.
 
-    A ruling judges what was published before it: the named result right, the others wrong, unless
-    exams speak for them (see records.py). Identical results are judged alike. What was rejected is
-    wrong.
+    `ruling` is the selected candidate (or None) and the time of the ruling. It applies to the
+    candidates published before it: the selected one is right and the others are wrong, unless test
+    results support them (see track_records.py). Identical candidates get the same mark. Rejected
+    candidates are wrong.
     """
-    named, made = ruling or (None, -1)
+    winner, ruled_at = ruling or (None, -1)
     db.execute(
         """UPDATE candidate SET ruled = CASE WHEN id = ?2 OR result =
           (SELECT w.result FROM candidate w WHERE w.id = ?2 AND w.task = ?1) THEN 1
           WHEN at >> 16 <= ?3 THEN -1 ELSE 0 END WHERE task = ?1""",
-        (task, named, made),
+        (task, winner, ruled_at),
     )
     query = "UPDATE candidate SET ruled = -1 WHERE task = ? AND id = ?"
-    db.executemany(query, [(task, entry) for entry in rejected])
+    db.executemany(query, [(task, candidate_id) for candidate_id in rejected])
 
 
-# --- finding them --------------------------------------------------------------------------------
+# --- lookup --------------------------------------------------------------------------------------
 
 
-def find(db: sqlite3.Connection, prefix: str) -> str:
-    """The whole id of a candidate; raise `not_found` or `ambiguous`."""
+def resolve_id(db: sqlite3.Connection, prefix: str) -> str:
+    """Expand an id prefix to a full candidate id. Raise `not_found` or `ambiguous`."""
     rows = db.execute(
         "SELECT id FROM candidate WHERE id >= ? AND id < ?", (prefix, prefix + "g")
     ).fetchall()
-    return unique(prefix, [row[0] for row in rows], "candidate")
+    return require_unique_match(prefix, [row[0] for row in rows], "candidate")
 
 
-def task_of(db: sqlite3.Connection, candidate: str) -> str:
+def get_task_id(db: sqlite3.Connection, candidate: str) -> str:
     return str(db.execute("SELECT task FROM candidate WHERE id=?", (candidate,)).fetchone()[0])
 
 
 class CandidateOrigin(Struct, frozen=True):
-    """Who proposes what: the commit as it is, on the commit that its author began from."""
+    """A candidate's author, its commit, and the base commit that the author started from."""
 
     author: str
     commit: str | None
     base: str | None
     worked: int
-    """As `LandableResult` has it."""
+    """See `LandableCandidate.worked`."""
 
 
-def origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
-    """What a candidate is; raise `not_found`."""
+def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
+    """Return a candidate's author, commit and base. Raise `not_found` if it is unknown."""
     rows = db.execute(
-        f"SELECT a.text, commit_id, base, worked FROM candidate c {with_name('a', 'c.author')}"
-        " WHERE c.id = ?",
-        (find(db, candidate),),
+        "SELECT a.text, commit_id, base, worked FROM candidate c "
+        f"{build_name_join_sql('a', 'c.author')} WHERE c.id = ?",
+        (resolve_id(db, candidate),),
     )
     return CandidateOrigin(*rows.fetchone())
 
 
-def count(db: sqlite3.Connection, task: str) -> int:
-    (found,) = db.execute("SELECT count(*) FROM candidate WHERE task=?", (task,)).fetchone()
-    return int(found)
+def count_for_task(db: sqlite3.Connection, task: str) -> int:
+    (total,) = db.execute("SELECT count(*) FROM candidate WHERE task=?", (task,)).fetchone()
+    return int(total)
 
 
-def has_any(db: sqlite3.Connection, task: str) -> bool:
+def exist_for_task(db: sqlite3.Connection, task: str) -> bool:
     return db.execute("SELECT 1 FROM candidate WHERE task=?", (task,)).fetchone() is not None
 
 
-def of_author(db: sqlite3.Connection, task: str, writer: str) -> list[tuple[str, str, bool]]:
-    """What a writer proposed for a task, the latest first: its id, its result, if it raced."""
+def list_by_author(db: sqlite3.Connection, task: str, writer: str) -> list[tuple[str, str, bool]]:
+    """Return (id, digest, raced) for a writer's candidates for a task, newest first."""
     rows = db.execute(
-        f"SELECT c.id, c.result, c.raced FROM candidate c {with_name('w', 'c.author')}"
+        f"SELECT c.id, c.result, c.raced FROM candidate c {build_name_join_sql('w', 'c.author')}"
         " WHERE c.task = ? AND w.text = ? ORDER BY c.at DESC",
         (task, writer),
     )
-    return [(entry, result, bool(raced)) for entry, result, raced in rows]
+    return [(candidate_id, digest, bool(raced)) for candidate_id, digest, raced in rows]
 
 
-def commits_of(db: sqlite3.Connection, task: str, writer: str) -> list[tuple[str, str]]:
-    """What a writer proposes for a task as commits: candidates by id, with these."""
+def list_author_commits(db: sqlite3.Connection, task: str, writer: str) -> list[tuple[str, str]]:
+    """Return (id, commit) for a writer's current candidates for a task."""
     return db.execute(
-        f"SELECT c.id, c.commit_id FROM candidate c {with_name('w', 'c.author')}"
-        f" WHERE c.task = ? AND w.text = ? AND c.commit_id IS NOT NULL AND {_STANDS} ORDER BY c.id",
+        f"SELECT c.id, c.commit_id FROM candidate c {build_name_join_sql('w', 'c.author')} WHERE "
+        f"c.task = ? AND w.text = ? AND c.commit_id IS NOT NULL AND {_NOT_SUPERSEDED} ORDER BY "
+        "c.id",
         (task, writer),
     ).fetchall()
 
 
-def published(db: sqlite3.Connection, replica: str, limit: int) -> list[tuple[str, str, str]]:
-    """Commits that a replica proposed last: the task of each, the commit, its base."""
+def list_recent_commits(
+    db: sqlite3.Connection, replica: str, limit: int
+) -> list[tuple[str, str, str]]:
+    """Return (task, commit, base) for the commits that a replica published most recently."""
     return db.execute(
-        f"""SELECT task, commit_id, base FROM candidate WHERE replica = {number_of("?")}
+        f"""SELECT task, commit_id, base FROM candidate WHERE replica = {build_name_id_sql("?")}
         AND commit_id IS NOT NULL AND base IS NOT NULL ORDER BY at DESC LIMIT ?""",
         (replica, limit),
     ).fetchall()
 
 
-def ids_of(db: sqlite3.Connection, writer: str) -> list[str]:
-    query = f"SELECT id FROM candidate WHERE author = {number_of('?')}"
-    return [entry for (entry,) in db.execute(query, (writer,))]
+def list_ids_by_author(db: sqlite3.Connection, writer: str) -> list[str]:
+    query = f"SELECT id FROM candidate WHERE author = {build_name_id_sql('?')}"
+    return [candidate_id for (candidate_id,) in db.execute(query, (writer,))]
 
 
-def proposed(db: sqlite3.Connection, commits: Iterable[str]) -> list[str]:
-    """Those of some commits that are candidates, sorted."""
+def filter_candidate_commits(db: sqlite3.Connection, commits: Iterable[str]) -> list[str]:
+    """Return those of `commits` that belong to a candidate, sorted."""
     query = "SELECT DISTINCT commit_id FROM candidate JOIN json_each(?) j ON j.value = commit_id"
-    return sorted(commit for (commit,) in db.execute(query, (json_array(commits),)))
+    return sorted(commit for (commit,) in db.execute(query, (encode_json_array(commits),)))
 
 
-def newest(db: sqlite3.Connection, limit: int) -> list[tuple[str, str]]:
-    """Candidates that came here last, with their tasks."""
+def list_newest(db: sqlite3.Connection, limit: int) -> list[tuple[str, str]]:
+    """Return (id, task) for the most recently received candidates."""
     return db.execute("SELECT id, task FROM candidate ORDER BY n DESC LIMIT ?", (limit,)).fetchall()
 
 
-def to_complete(db: sqlite3.Connection, prefix: str, limit: int) -> list[tuple[str, str]]:
-    """Candidates whose ids begin so, with their tasks; without a beginning, the newest."""
+def list_completions(db: sqlite3.Connection, prefix: str, limit: int) -> list[tuple[str, str]]:
+    """Return (id, task) for the candidates that match an id prefix, or the newest if it is empty."""
     if not prefix:
-        return newest(db, limit)
+        return list_newest(db, limit)
     return db.execute(
         "SELECT id, task FROM candidate WHERE id >= ? AND id < ? LIMIT ?",
         (prefix, prefix + "g", limit),
     ).fetchall()
 
 
-def to_judge(db: sqlite3.Connection, writer: str, window: int) -> list[tuple[int, str, str]]:
-    """What a writer could judge of the `window` candidates that came here last.
+def list_reviewable(db: sqlite3.Connection, writer: str, window: int) -> list[tuple[int, str, str]]:
+    """Return the candidates that `writer` can vote on, among the `window` most recently received.
 
-    Not its own, not ruled on, and not superseded by their authors: number, id and task of each, the
-    latest first.
+    This excludes its own candidates and those that were ruled on or superseded. Each row is
+    (number, id, task), newest first.
     """
     return db.execute(
         f"""SELECT c.n, c.id, c.task FROM (SELECT * FROM candidate ORDER BY n DESC LIMIT ?2) c
-        WHERE c.ruled = 0 AND c.author NOT IN {number_of("?1")}
-        AND {_STANDS} ORDER BY c.at DESC, c.id""",
+        WHERE c.ruled = 0 AND c.author NOT IN {build_name_id_sql("?1")}
+        AND {_NOT_SUPERSEDED} ORDER BY c.at DESC, c.id""",
         (writer, window),
     ).fetchall()
 
 
-# --- what the choice rests on --------------------------------------------------------------------
+# --- inputs to the ranking -----------------------------------------------------------------------
 
 
 class ProposedCandidate(Struct, frozen=True):
-    """A candidate as its author proposed it, and what a ruling says of it."""
+    """A candidate as its author proposed it, with the effect of any ruling on it."""
 
     id: str
     author: str
@@ -339,7 +347,7 @@ class ProposedCandidate(Struct, frozen=True):
     commit: str | None
     base: str | None
     result: str
-    """Equal for equal results."""
+    """A digest that is equal for identical candidates."""
     size: int
     tokens: int | None
     confidence: int | None
@@ -349,47 +357,49 @@ class ProposedCandidate(Struct, frozen=True):
     raced: int
     """Whether a race vouches for its author."""
     ruled: int
-    """1: right, -1: wrong, by the latest ruling on its task; 0: not ruled on."""
+    """The latest ruling's judgment: 1 for right, -1 for wrong, 0 if it was not ruled on."""
     flags: tuple[str, ...]
 
 
 class NumberedCandidate(Struct, frozen=True, gc=False):
-    """A candidate with the numbers by which votes and checks know it."""
+    """A candidate with the interned numbers that identify it in votes and checks."""
 
     number: int
     author: int
     family: str
     fields: tuple[Any, ...]
-    """Of `ProposedCandidate`, in its order."""
+    """The fields of `ProposedCandidate`, in order."""
 
 
-def of_task(
-    db: sqlite3.Connection, task: str, believed: Iterable[str] = ()
+def list_for_task(
+    db: sqlite3.Connection, task: str, trusted_replicas: Iterable[str] = ()
 ) -> list[NumberedCandidate]:
-    """A task's candidates, by their ids.
+    """Return a task's candidates, sorted by id.
 
-    What a device calls its result is its own word: one that is not believed may name a rival's, and
-    would have all voices for that. So its results are equal to nobody else's.
+    A candidate's digest is self-reported. An untrusted device could copy another candidate's digest
+    and share all its votes, so its candidates are never treated as identical to any other.
     """
     rows = db.execute(
         f"""SELECT c.n, c.author, f.text, c.flags, c.id, a.text, c.at, c.commit_id, c.base,
-        iif(c.replica IN {number_of("SELECT value FROM json_each(?2)")}, c.result, c.id),
+        iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
         c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced, c.ruled
-        FROM candidate c {with_name("a", "c.author")} {with_name("f", "c.family")}
+        FROM candidate c {build_name_join_sql("a", "c.author")} {build_name_join_sql("f", "c.family")}
         WHERE c.task = ?1 ORDER BY c.id""",
-        (task, json_array(believed)),
+        (task, encode_json_array(trusted_replicas)),
     )
     return [
-        NumberedCandidate(number, author, family, (*fields, () if flags == "[]" else _texts(flags)))
+        NumberedCandidate(
+            number, author, family, (*fields, () if flags == "[]" else _decode_strings(flags))
+        )
         for number, author, family, flags, *fields in rows
     ]
 
 
-_texts = msgspec.json.Decoder(tuple[str, ...]).decode
+_decode_strings = msgspec.json.Decoder(tuple[str, ...]).decode
 
 
-class LandableResult(Struct, frozen=True):
-    """A result that may stand on the branch (see work/branch.py)."""
+class LandableCandidate(Struct, frozen=True):
+    """A candidate that can be merged into the integration branch (see workqueue/branch.py)."""
 
     number: int
     author_number: int
@@ -400,8 +410,9 @@ class LandableResult(Struct, frozen=True):
     commit: str
     base: str
     worked: int
-    """0: no worker made it; 1: it fails its tests; 2: it passes; 3: it does, and its race has to
-    choose among such ones."""
+    """0: not made by a worker; 1: fails its tests; 2: passes; 3: passes, but its race still has to
+    choose a winner.
+    """
     person: str | None
     review: str | None
     repeats: str | None
@@ -409,46 +420,48 @@ class LandableResult(Struct, frozen=True):
     held_for: tuple[str, ...]
 
 
-def to_lay(db: sqlite3.Connection, believed: Iterable[str]) -> list[LandableResult]:
-    """Results of these devices that are changes of a commit."""
+def list_landable(
+    db: sqlite3.Connection, trusted_replicas: Iterable[str]
+) -> list[LandableCandidate]:
+    """Return the candidates of trusted replicas that have both a commit and a base."""
     rows = db.execute(
         f"""SELECT c.n, c.author, c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
         c.person, c.review, c.repeats, c.message, c.held_for
-        FROM candidate c {with_name("a", "c.author")}
+        FROM candidate c {build_name_join_sql("a", "c.author")}
         WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL
-        AND c.replica IN {number_of("SELECT value FROM json_each(?)")} ORDER BY c.at, c.id""",
-        (json_array(believed),),
+        AND c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")} ORDER BY c.at, c.id""",
+        (encode_json_array(trusted_replicas),),
     )
-    return [LandableResult(*row[:-1], _texts(row[-1])) for row in rows]  # type: ignore[call-arg]
+    return [LandableCandidate(*row[:-1], _decode_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
 
 
 class CandidateVerdict(Struct, frozen=True):
-    """What rulings and the worker that made a candidate say of it."""
+    """How rulings and the worker that made a candidate judge it."""
 
     number: int
     author: int
     id: str
     ruled: int
     worked: int
-    """As Laid has it."""
+    """See `LandableCandidate.worked`."""
 
 
-def verdicts(db: sqlite3.Connection, ids: Iterable[str]) -> list[CandidateVerdict]:
-    """What is said of those of some candidates that are here."""
+def list_verdicts(db: sqlite3.Connection, ids: Iterable[str]) -> list[CandidateVerdict]:
+    """Return the ruling and worker status of each of `ids` that is in the view."""
     query = (
         "SELECT n, author, c.id, ruled, worked FROM json_each(?) j"
         " CROSS JOIN candidate c ON c.id = j.value"
     )
-    return [CandidateVerdict(*row) for row in db.execute(query, (json_array(ids),))]
+    return [CandidateVerdict(*row) for row in db.execute(query, (encode_json_array(ids),))]
 
 
-def numbered(db: sqlite3.Connection, task: str) -> dict[int, str]:
-    """Ids of a task's candidates by their numbers."""
+def get_ids_by_number(db: sqlite3.Connection, task: str) -> dict[int, str]:
+    """Return the ids of a task's candidates, keyed by interned number."""
     return dict(db.execute("SELECT n, id FROM candidate WHERE task = ?", (task,)).fetchall())
 
 
-class AuthoredResult(Struct, frozen=True):
-    """A candidate as the records of its author see it."""
+class AuthoredCandidate(Struct, frozen=True):
+    """The fields of a candidate that its author's track record depends on."""
 
     number: int
     author: int
@@ -456,34 +469,37 @@ class AuthoredResult(Struct, frozen=True):
     task: str
     result: str
     family: int
-    """The number of its author's family's name."""
+    """The interned number of the author's family."""
     at: int
     ruled: int
     blind: int
     worked: int
 
 
-def latest_of(db: sqlite3.Connection, replica: str, limit: int) -> list[AuthoredResult]:
-    """The latest results of a device: of each author the last for a task.
+def list_latest_by_replica(
+    db: sqlite3.Connection, replica: str, limit: int
+) -> list[AuthoredCandidate]:
+    """Return a replica's newest candidates, leaving out superseded ones.
 
-    Else whoever publishes a right one in a hundred variants would be right a hundred times.
+    Otherwise an author who publishes a hundred variants of a correct change would be counted as
+    right a hundred times.
     """
     rows = db.execute(
         f"""SELECT n, author, id, task, result, family, at, ruled, blind, worked FROM candidate c
-        WHERE replica = {number_of("?")} AND {_STANDS} ORDER BY at DESC LIMIT ?""",
+        WHERE replica = {build_name_id_sql("?")} AND {_NOT_SUPERSEDED} ORDER BY at DESC LIMIT ?""",
         (replica, limit),
     )
-    return [AuthoredResult(*row) for row in rows]
+    return [AuthoredCandidate(*row) for row in rows]
 
 
-def claimed(db: sqlite3.Connection, candidates: Iterable[int]) -> dict[int, int]:
-    """How sure authors said they were of some candidates, in percent, where they did."""
+def get_confidences(db: sqlite3.Connection, candidates: Iterable[int]) -> dict[int, int]:
+    """Return the author's confidence in percent for each candidate that states one."""
     query = "SELECT n, confidence FROM json_each(?) JOIN candidate ON n = value"
-    rows = db.execute(query, (json_array(candidates),))
-    return {number: said for number, said in rows if said is not None}
+    rows = db.execute(query, (encode_json_array(candidates),))
+    return {number: confidence for number, confidence in rows if confidence is not None}
 
 
-def authors(db: sqlite3.Connection, candidates: Iterable[int]) -> dict[int, int]:
-    """Authors of those of some candidates that are here, all by number."""
+def get_author_numbers(db: sqlite3.Connection, candidates: Iterable[int]) -> dict[int, int]:
+    """Map the number of each known candidate to the number of its author."""
     query = "SELECT n, author FROM json_each(?) JOIN candidate ON n = value"
-    return dict(db.execute(query, (json_array(candidates),)).fetchall())
+    return dict(db.execute(query, (encode_json_array(candidates),)).fetchall())

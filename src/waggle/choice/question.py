@@ -1,8 +1,9 @@
-"""One question: the input on which results that pass the same tests differ most.
+"""The tie-break question: the input on which candidates that pass the same tests differ most.
 
-Whoever knows what is right for that one input decides among them all, and more cheaply than by
-reading changes: on recorded programs it took right choices from chance to three in four. What
-results give, and the answers, are entries: an answer is a test of its task from then on.
+Knowing the expected value for that one input decides among all the candidates, and takes less
+effort than reading their changes. On recorded programs it raised the rate of correct choices from
+chance to three in four. Both the candidates' values and the answers are log entries, and an answer
+acts as a test of its task from then on.
 """
 
 from __future__ import annotations
@@ -15,29 +16,36 @@ from typing import ClassVar
 import msgspec
 from msgspec import Struct
 
-from waggle.choice.candidates import Short
+from waggle.choice.candidates import ShortText
 from waggle.log.entry import Body, Entry, Id
 from waggle.log.statements import SignedStatement
-from waggle.view.view import Tables, number_of, pairs, upsert_sql, with_name
+from waggle.view.view import (
+    Tables,
+    build_name_id_sql,
+    build_name_join_sql,
+    build_upsert_sql,
+    encode_json_object,
+)
 
 
 class Value(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """What a result gives for a call, as measured in a box: a fact, which judges nothing."""
+    """The value that a candidate returned for a call in the sandbox. It implies no judgment."""
 
     KIND: ClassVar[str] = "question.value"
     TEXTS: ClassVar[tuple[str, ...]] = ("call", "value")
     REFS: ClassVar[tuple[str, ...]] = ("candidate",)
     candidate: Id
-    call: Short
-    """With its language and place: exam/ecosystems/calls.py."""
-    value: Short
+    call: ShortText
+    """The call, with its language and location; see testrunner/ecosystems/calls.py."""
+    value: ShortText
 
 
 class Answer(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
-    """What is right for a call: a test of the task, held against the values of all its results.
+    """The expected value of a call. It acts as a test for all candidates of the task.
 
-    An operator signs it, as a ruling. One without a signature is a judge's: it counts for whoever
-    believes its device, and only for results of which no operator's answer speaks.
+    An operator signs an answer like a ruling. An unsigned answer comes from a judge. It applies
+    only for readers who trust the judge's device, and only to candidates that no operator's answer
+    covers.
     """
 
     KIND: ClassVar[str] = "question.answer"
@@ -45,61 +53,61 @@ class Answer(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     TEXTS: ClassVar[tuple[str, ...]] = ("call", "value")
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
-    call: Short
-    value: Short
-    operator: Short = ""
-    signature: Short = ""
+    call: ShortText
+    value: ShortText
+    operator: ShortText = ""
+    signature: ShortText = ""
 
     def said(self, space: str) -> bytes:
-        """Bytes that the operator signs."""
+        """Return the bytes that the operator signs."""
         fields = (space, self.task, str(self.made), self.call, self.value)
-        return msgspec.json.encode(["waggle answer", *fields])  # a value may hold line breaks
+        return msgspec.json.encode(["waggle answer", *fields])  # a value may contain newlines
 
 
-# --- finding it ----------------------------------------------------------------------------------
+# --- choosing the question -----------------------------------------------------------------------
 
 
-class Side(Struct, frozen=True):
-    """A value that some of the results give."""
+class ValueGroup(Struct, frozen=True):
+    """A value and the candidates that return it."""
 
     value: str
     candidates: tuple[str, ...]
 
 
 class Question(Struct, frozen=True):
-    """A call, and what the results say that it gives, the most of them first."""
+    """A call and the values that the candidates return for it, most common first."""
 
     call: str
-    sides: tuple[Side, ...]
+    sides: tuple[ValueGroup, ...]
 
 
-FAILURES = ("raises ", "throws ", "panics", "no value")
-"""How a value begins that is none."""
+FAILURE_PREFIXES = ("raises ", "throws ", "panics", "no value")
+"""Prefixes of values that stand for a failed call."""
 
 
-def telling(outcomes: Iterable[tuple[str, Mapping[str, str]]]) -> Question | None:
-    """The call that splits candidates most; None where all agree on everything.
+def find_best_question(outcomes: Iterable[tuple[str, Mapping[str, str]]]) -> Question | None:
+    """Return the call that best separates the candidates, or None if they agree on every call.
 
-    `outcomes` are calls with the value that each candidate gives. Calls for which all give a value
-    go before those where some fail, since what is right for nonsense nobody knows. Of two that
-    split them equally the first one counts: what a test has comes before what was made from it.
+    `outcomes` pairs each call with every candidate's value. Calls that succeed on all candidates
+    are preferred, because nobody knows the expected value for invalid input. Ties go to the earlier
+    call, so that an input from a test is preferred to one derived from it.
     """
-    found: list[tuple[tuple[bool, int], Question]] = []
+    questions: list[tuple[tuple[bool, int], Question]] = []
     for call, values in outcomes:
         groups: dict[str, list[str]] = {}
         for candidate, value in sorted(values.items()):
             groups.setdefault(value, []).append(candidate)
-        # The chance that two of them agree: the smaller, the more is decided by one answer.
-        together = sum(len(who) ** 2 for who in groups.values())
-        rank = any(value.startswith(FAILURES) for value in groups), together
+        # Proportional to the chance that two agree. The lower it is, the more an answer decides.
+        agreement = sum(len(members) ** 2 for members in groups.values())
+        rank = any(value.startswith(FAILURE_PREFIXES) for value in groups), agreement
         if len(groups) > 1:
-            order = sorted(groups.items(), key=lambda one: (-len(one[1]), one[0]))
-            sides = tuple(Side(value, tuple(who)) for value, who in order)
-            found.append((rank, Question(call, sides)))
-    return min(found, key=itemgetter(0))[1] if found else None
+            order = sorted(groups.items(), key=lambda item: (-len(item[1]), item[0]))
+            sides = tuple(ValueGroup(value, tuple(members)) for value, members in order)
+            questions.append((rank, Question(call, sides)))
+    return min(questions, key=itemgetter(0))[1] if questions else None
 
 
-# --- what results give, and what is right --------------------------------------------------------
+# --- values and answers --------------------------------------------------------------------------
 
 SCHEMA = """
 CREATE TABLE given(candidate INTEGER, device INTEGER, call TEXT, value TEXT NOT NULL,
@@ -108,61 +116,67 @@ CREATE TABLE answer(task TEXT, call TEXT, who TEXT, value TEXT NOT NULL, made IN
   id TEXT NOT NULL, device INTEGER NOT NULL, signed INTEGER NOT NULL,
   PRIMARY KEY(task, call, who)) WITHOUT ROWID;
 """
-"""A candidate is told by number; see candidates.py."""
+"""Candidates are identified by number; see candidates.py."""
 DIGESTS: Mapping[str, str] = {
-    "given": f"SELECT c.text, d.text, call, value, at FROM given {with_name('c', 'candidate')}"
-    f" {with_name('d', 'device')} ORDER BY c.text, d.text, call",
+    "given": (
+        "SELECT c.text, d.text, call, value, at FROM given "
+        f"{build_name_join_sql('c', 'candidate')} {build_name_join_sql('d', 'device')} ORDER BY "
+        "c.text, d.text, call"
+    ),
     "answer": "SELECT task, call, who, value, made, id, d.text, signed FROM answer"
-    f" {with_name('d', 'device')} ORDER BY task, call, who",
+    f" {build_name_join_sql('d', 'device')} ORDER BY task, call, who",
 }
-_GIVE = upsert_sql("given", "candidate, device, call", "value, at")
-_ANSWER = upsert_sql(
-    "answer", "task, call, who", "value, made, id, device, signed", newer="made, id"
+_UPSERT_VALUE = build_upsert_sql("given", "candidate, device, call", "value, at")
+_UPSERT_ANSWER = build_upsert_sql(
+    "answer", "task, call, who", "value, made, id, device, signed", order_columns="made, id"
 )
 
 
-def fold(tables: Tables, entries: Iterable[tuple[Entry, Value | Answer]]) -> None:
-    """Fold what results give, and answers: a judge's, or one that an operator signed."""
+def fold_values_and_answers(
+    tables: Tables, entries: Iterable[tuple[Entry, Value | Answer]]
+) -> None:
+    """Store candidates' values, judges' answers and validly signed operator answers."""
     for entry, body in entries:
-        device = tables.number(entry.replica)
+        device = tables.intern_name(entry.replica)
         if isinstance(body, Value):
-            row = (tables.number(body.candidate), device, body.call, body.value, entry.at)
-            tables.db.execute(_GIVE, row)
-        elif not body.operator or tables.is_signed(body, body.said(tables.space)):
-            who, signed = body.operator or entry.writer, 1 if body.operator else 0
-            said = (body.value, body.made, entry.id, device, signed)
-            tables.db.execute(_ANSWER, (body.task, body.call, who, *said))
+            row = (tables.intern_name(body.candidate), device, body.call, body.value, entry.at)
+            tables.db.execute(_UPSERT_VALUE, row)
+        elif not body.operator or tables.is_signed_by_operator(body, body.said(tables.space)):
+            answerer, signed = body.operator or entry.writer, 1 if body.operator else 0
+            columns = (body.value, body.made, entry.id, device, signed)
+            tables.db.execute(_UPSERT_ANSWER, (body.task, body.call, answerer, *columns))
 
 
-def latest_on(db: sqlite3.Connection, task: str) -> int:
-    """When the last answer for a task was made, in milliseconds; 0 where there is none."""
+def get_latest_answer_time(db: sqlite3.Connection, task: str) -> int:
+    """Return the time of a task's latest answer in milliseconds, or 0 if there is none."""
     row = db.execute("SELECT max(made) FROM answer WHERE task = ?", (task,)).fetchone()
     return int(row[0] or 0)
 
 
 def is_answered(db: sqlite3.Connection, task: str, call: str, device: str) -> bool:
-    """Tell whether an operator, or a judge on a device, said what is right for a call."""
+    """Return whether an operator, or a judge on `device`, has answered a call."""
     query = f"""SELECT 1 FROM answer WHERE task = ? AND call = ?
-      AND (signed OR device = {number_of("?")})"""
+      AND (signed OR device = {build_name_id_sql("?")})"""
     return db.execute(query, (task, call, device)).fetchone() is not None
 
 
 class GradedValue(Struct, frozen=True, gc=False):
-    """What a result gave for a call on some device, held against what is right."""
+    """A candidate's value for a call on one device, compared with the expected value."""
 
     candidate: int
     device: str
     call: str
     right: int
     signed: int
-    """Whether an operator says what is right, and no judge."""
+    """Whether the answer comes from an operator rather than a judge."""
     at: int
 
 
-def held(db: sqlite3.Connection, tasks: Mapping[int, str]) -> list[GradedValue]:
-    """Hold what candidates (by number, with their tasks) give against what is right.
+def grade_values(db: sqlite3.Connection, tasks: Mapping[int, str]) -> list[GradedValue]:
+    """Compare candidates' values with the answers. `tasks` maps candidate numbers to task ids.
 
-    That is an operator's latest answer, else the latest one of a judge on the device that measured.
+    The latest operator answer applies, or else the latest answer of a judge on the device that
+    measured the value.
     """
     rows = db.execute(
         f"""SELECT g.candidate, d.text, g.call, g.value = a.value, a.signed, g.at
@@ -171,22 +185,24 @@ def held(db: sqlite3.Connection, tasks: Mapping[int, str]) -> list[GradedValue]:
           SELECT b.id FROM answer b WHERE b.task = j.value AND b.call = g.call
             AND (b.signed OR b.device = g.device)
           ORDER BY b.signed DESC, b.made DESC, b.id DESC LIMIT 1)
-        {with_name("d", "g.device")}""",
-        (pairs(tasks),),
+        {build_name_join_sql("d", "g.device")}""",
+        (encode_json_object(tasks),),
     )
     return [GradedValue(*row) for row in rows]
 
 
-def unasked(db: sqlite3.Connection, task: str, candidate: str, device: str) -> list[str]:
-    """Calls answered for a task that a device has not tried on a candidate yet.
+def list_unevaluated_calls(
+    db: sqlite3.Connection, task: str, candidate: str, device: str
+) -> list[str]:
+    """Return the task's answered calls that `device` has not yet evaluated on a candidate.
 
-    The answers are operators', and those of judges on that device.
+    Only answers from operators and from judges on that device are considered.
     """
     rows = db.execute(
         f"""SELECT DISTINCT a.call FROM answer a WHERE a.task = ?1
-        AND (a.signed OR a.device = {number_of("?3")}) AND NOT EXISTS (
-          SELECT 1 FROM given g WHERE g.candidate = {number_of("?2")}
-            AND g.device = {number_of("?3")} AND g.call = a.call)
+        AND (a.signed OR a.device = {build_name_id_sql("?3")}) AND NOT EXISTS (
+          SELECT 1 FROM given g WHERE g.candidate = {build_name_id_sql("?2")}
+            AND g.device = {build_name_id_sql("?3")} AND g.call = a.call)
         ORDER BY a.call""",
         (task, candidate, device),
     )

@@ -1,7 +1,7 @@
-"""Records: who speaks in a space, and what became of what they said.
+"""Track records: the voter groups of a space, and how often each has been right.
 
-Whose exams are believed is the reader's own affair, so none of this is folded. It is read from the
-last results of the devices that are believed, and kept with the ballot (ballot.py).
+Each reader decides whose test runs it trusts, so track records are not part of the fold. They are
+computed from the newest candidates of trusted devices and cached with the ballot (ballot.py).
 """
 
 from __future__ import annotations
@@ -12,213 +12,251 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 
 from waggle.choice import candidates, checks, question, rulings, votes
-from waggle.choice.candidates import AuthoredResult
-from waggle.choice.voices import KNOWN, Source, Totals, Weights, weigh
-from waggle.view.view import names
+from waggle.choice.candidates import AuthoredCandidate
+from waggle.choice.voices import (
+    ESTABLISHED_RECORD_MIN,
+    OutcomeTotals,
+    VoterHistory,
+    Weights,
+    compute_weights,
+)
+from waggle.view.view import lookup_interned_names
 
-RESULTS_MAX = 4096
-"""So many results are looked at, the latest ones, of each believed device as many."""
+CANDIDATES_MAX = 4096
+"""The number of recent candidates to consider, divided equally among trusted devices."""
 SHOWN_MAX = 1000
-"""Of so many results of each device it is shown what became of them."""
+"""The number of candidates per device whose outcomes are reported."""
 REVIEWED_MAX = 256
-"""Votes are held against so many judged results."""
-SOURCES_MAX = 32
-"""So many voices are compared, those with the longest records: each is held against each."""
-STRANGERS = "strangers"
-"""The one voice that all devices share which nobody trusts."""
+"""The number of judged candidates against which votes are scored."""
+GROUPS_MAX = 32
+"""The number of voter groups to compare pairwise. Those with the longest records are kept."""
+UNTRUSTED_GROUP = "strangers"
+"""The single voter group that all untrusted devices share."""
 
 
-class Voice(Struct, frozen=True):
-    """Who speaks: a family of agents, or everybody behind a device whose names nobody knows."""
+class VoterGroup(Struct, frozen=True):
+    """A family of agents, or all unverified names on one device."""
 
     key: str
     number: int = 0
-    """Its place in the weights."""
+    """Its index in the weights."""
     right: int = 0
     judged: int = 0
-    made_up: bool = False
-    """Whether it stands for names that anybody may have made up."""
+    unverified: bool = False
+    """Whether it stands for names that anyone could have invented."""
 
 
-class VoterRecords(Struct, frozen=True):
-    """The voices of a space as a reader knows them."""
+class TrackRecords(Struct, frozen=True):
+    """The voter groups of a space, as one reader sees them."""
 
-    believed: frozenset[str]
+    trusted_replicas: frozenset[str]
     weights: Weights
-    known: Mapping[str, Voice]
-    new: Mapping[str | None, int] = {}
-    """Where whoever is new stands in the weights: by device, None for whom a race vouches; the last
-    one where that is not told."""
+    groups: Mapping[str, VoterGroup]
+    newcomer_indexes: Mapping[str | None, int] = {}
+    """The weight index for newcomers, by device. The key None is for agents that a race vouches
+    for. Without an entry, the last index is used.
+    """
 
-    def voice(self, family: str) -> Voice:
-        """Voice of a family, by its name in the tables.
+    def get_group(self, family: str) -> VoterGroup:
+        """Return the voter group of a family, given its name in the tables.
 
-        Names that may be made up, since no race started them and nothing is known of them, share
-        the one voice of their device.
+        Names that no race started and that have no track record could be invented, so they all
+        share the group of their device.
         """
-        key, device = _key(family, self.believed)
-        found = self.known.get(key)
+        key, device = _get_group_key(family, self.trusted_replicas)
+        group = self.groups.get(key)
         last = len(self.weights.approvals) - 1
-        new = self.new.get(device, self.new.get(None, last))
-        return found or Voice(device or key, new, made_up=device is not None)
+        newcomer_index = self.newcomer_indexes.get(device, self.newcomer_indexes.get(None, last))
+        return group or VoterGroup(device or key, newcomer_index, unverified=device is not None)
 
 
-NOBODY = VoterRecords(frozenset(), weigh([Source()], Totals()), {})
+EMPTY_TRACK_RECORDS = TrackRecords(
+    frozenset(), compute_weights([VoterHistory()], OutcomeTotals()), {}
+)
 
 
-def _key(family: str, believed: frozenset[str]) -> tuple[str, str | None]:
-    """A family's name across the devices that are believed, and the device it stands behind.
+def _get_group_key(family: str, trusted_replicas: frozenset[str]) -> tuple[str, str | None]:
+    """Return a family's group key across trusted devices, and its device if it is unverified.
 
-    A model for which a race vouched is one voice on all of them, a plain name somebody else on
-    each. For whom no race vouches stands behind its device.
+    A model that a race vouched for is one group on all devices, whereas a plain name is a different
+    group on each. An agent that no race vouches for is attributed to its device.
     """
     replica, _, name = family.partition("/")
-    if replica not in believed:
-        return STRANGERS, STRANGERS
+    if replica not in trusted_replicas:
+        return UNTRUSTED_GROUP, UNTRUSTED_GROUP
     kind = name.partition(":")[0]
     if kind in {"model", "vendor"}:
         return name, None
     return family, None if kind == "run" else replica
 
 
-def register(db: sqlite3.Connection, believed: frozenset[str], but: str) -> VoterRecords:
-    """Voices of a space, as one knows them who believes these devices.
+def compute_track_records(
+    db: sqlite3.Connection, trusted_replicas: frozenset[str], excluded_task: str
+) -> TrackRecords:
+    """Compute the voter groups and their weights for a reader who trusts these replicas.
 
-    What became known on the task `but` is left out: it is what they are to be weighed for.
+    Outcomes on `excluded_task` are ignored, because the weights are used to rank that task.
     """
-    results = [
-        one
-        for replica in sorted(believed)
-        for one in candidates.latest_of(db, replica, RESULTS_MAX // len(believed) + 1)
-        if one.task != but
+    recent = [
+        item
+        for replica in sorted(trusted_replicas)
+        for item in candidates.list_latest_by_replica(
+            db, replica, CANDIDATES_MAX // len(trusted_replicas) + 1
+        )
+        if item.task != excluded_task
     ]
-    results.sort(key=lambda one: (one.at, one.id))
-    truths, since = _truths(db, results, believed)
-    judged = [one for one in results if one.number in truths]
-    last = [one.number for one in judged[-REVIEWED_MAX:]]
-    cast = [
+    recent.sort(key=lambda item: (item.at, item.id))
+    outcomes, known_since = _determine_outcomes(db, recent, trusted_replicas)
+    judged = [item for item in recent if item.number in outcomes]
+    recent_judged = [item.number for item in judged[-REVIEWED_MAX:]]
+    cast_votes = [
         (number, family, score > 50)
-        for number, family, score, at in votes.cast_on(db, last)
-        if at < since[number]
+        for number, family, score, at in votes.read_track_record_votes(db, recent_judged)
+        if at < known_since[number]
     ]
-    families = names(db, {one.family for one in results} | {family for _, family, _ in cast})
-    keys = {number: _key(text, believed) for number, text in families.items()}
-    seen = {key: _VoiceHistory(device) for key, device in keys.values() if key != STRANGERS}
-    for one in results:
-        seen[keys[one.family][0]].brought(one, truths.get(one.number))
-    for number, family, approves in cast:
-        if (voter := seen.get(keys[family][0])) is not None:
-            voter.voted(truths[number], approves=approves)
-    longest = sorted(seen, key=lambda key: (-len(seen[key].judged), -len(seen[key].past), key))
-    kept = {key: seen[key] for key in sorted(longest[:SOURCES_MAX])}
-    places = [None, *sorted({one.device for one in kept.values() if one.device is not None})]
-    new = {device: len(kept) + number for number, device in enumerate(places)}
-    sources = [one.source() for one in kept.values()]
-    sources += [Source(device=device) for device in places]
-    right = [one for one in judged if truths[one.number]]
-    tasks: dict[str, set[str]] = {one.task: set() for one in judged}
-    for one in right:
-        tasks[one.task].add(one.result)
-    known = [(task, frozenset(results)) for task, results in tasks.items()]
-    weights = weigh(sources, Totals(len(tasks), len(right), len(judged)), known)
-    voices = {
-        key: Voice(key, number, sum(one.judged), len(one.judged))
-        for number, (key, one) in enumerate(kept.items())
-        if one.device is None or len(one.judged) >= KNOWN
+    families = lookup_interned_names(
+        db, {item.family for item in recent} | {family for _, family, _ in cast_votes}
+    )
+    keys = {number: _get_group_key(text, trusted_replicas) for number, text in families.items()}
+    histories = {
+        key: _HistoryBuilder(device) for key, device in keys.values() if key != UNTRUSTED_GROUP
     }
-    return VoterRecords(believed, weights, voices, new)
+    for item in recent:
+        histories[keys[item.family][0]].add_candidate(item, outcomes.get(item.number))
+    for number, family, approves in cast_votes:
+        if (voter := histories.get(keys[family][0])) is not None:
+            voter.add_vote(outcomes[number], approves=approves)
+    longest = sorted(
+        histories,
+        key=lambda key: (-len(histories[key].judged), -len(histories[key].submissions), key),
+    )
+    compared = {key: histories[key] for key in sorted(longest[:GROUPS_MAX])}
+    devices = [
+        None,
+        *sorted({item.device for item in compared.values() if item.device is not None}),
+    ]
+    newcomer_indexes = {device: len(compared) + number for number, device in enumerate(devices)}
+    sources = [item.build() for item in compared.values()]
+    sources += [VoterHistory(device=device) for device in devices]
+    correct = [item for item in judged if outcomes[item.number]]
+    tasks: dict[str, set[str]] = {item.task: set() for item in judged}
+    for item in correct:
+        tasks[item.task].add(item.result)
+    judged_tasks = [(task, frozenset(recent)) for task, recent in tasks.items()]
+    weights = compute_weights(
+        sources, OutcomeTotals(len(tasks), len(correct), len(judged)), judged_tasks
+    )
+    groups = {
+        key: VoterGroup(key, number, sum(item.judged), len(item.judged))
+        for number, (key, item) in enumerate(compared.items())
+        if item.device is None or len(item.judged) >= ESTABLISHED_RECORD_MIN
+    }
+    return TrackRecords(trusted_replicas, weights, groups, newcomer_indexes)
 
 
-class JudgedResult(Struct, frozen=True):
-    """A result of which it is known by now whether it was right."""
+class JudgedCandidate(Struct, frozen=True):
+    """A candidate that is now known to be right or wrong."""
 
     author: str
-    claimed: int | None
-    """How sure its author was, in percent."""
+    confidence: int | None
+    """The author's confidence, in percent."""
     right: bool
 
 
-def judged_results(db: sqlite3.Connection, believed: frozenset[str]) -> list[JudgedResult]:
-    """What became of the latest results of devices that are believed, in their order."""
-    results = [one for replica in believed for one in candidates.latest_of(db, replica, SHOWN_MAX)]
-    results.sort(key=lambda one: (one.at, one.id))
-    truths, _ = _truths(db, results, believed)
-    authors = names(db, {one.author for one in results})
-    claims = candidates.claimed(db, truths)
+def list_judged_candidates(
+    db: sqlite3.Connection, trusted_replicas: frozenset[str]
+) -> list[JudgedCandidate]:
+    """Return the outcomes of the recent candidates of trusted devices, oldest first."""
+    recent = [
+        candidate
+        for replica in trusted_replicas
+        for candidate in candidates.list_latest_by_replica(db, replica, SHOWN_MAX)
+    ]
+    recent.sort(key=lambda candidate: (candidate.at, candidate.id))
+    outcomes, _ = _determine_outcomes(db, recent, trusted_replicas)
+    authors = lookup_interned_names(db, {candidate.author for candidate in recent})
+    confidences = candidates.get_confidences(db, outcomes)
     return [
-        JudgedResult(authors[one.author], claims.get(one.number), truths[one.number])
-        for one in results
-        if one.number in truths
+        JudgedCandidate(
+            authors[candidate.author], confidences.get(candidate.number), outcomes[candidate.number]
+        )
+        for candidate in recent
+        if candidate.number in outcomes
     ]
 
 
-class _VoiceHistory:
-    """What is known of one voice while its history is read."""
+class _HistoryBuilder:
+    """Collects the history of one voter group."""
 
     def __init__(self, device: str | None) -> None:
         self.device = device
         self.judged: list[bool] = []
-        self.refused: list[bool] = []
-        self.past: dict[str, str] = {}
+        self.rejected: list[bool] = []
+        self.submissions: dict[str, str] = {}
         self.blind = True
 
-    def brought(self, one: AuthoredResult, right: bool | None) -> None:  # noqa: FBT001 - a fact
-        self.past.setdefault(one.task, one.result)
-        self.blind &= bool(one.blind)
+    def add_candidate(self, candidate: AuthoredCandidate, right: bool | None) -> None:  # noqa: FBT001 - data
+        self.submissions.setdefault(candidate.task, candidate.result)
+        self.blind &= bool(candidate.blind)
         if right is not None:
             self.judged.append(right)
 
-    def voted(self, right: bool, *, approves: bool) -> None:  # noqa: FBT001 - a fact
-        (self.judged if approves else self.refused).append(right)
+    def add_vote(self, right: bool, *, approves: bool) -> None:  # noqa: FBT001 - data
+        (self.judged if approves else self.rejected).append(right)
 
-    def source(self) -> Source:
-        return Source(
+    def build(self) -> VoterHistory:
+        return VoterHistory(
             judged=self.judged,
-            refused=self.refused,
-            past=self.past,
+            rejected=self.rejected,
+            submissions=self.submissions,
             device=self.device,
-            blind=self.blind and bool(self.past),
+            blind=self.blind and bool(self.submissions),
         )
 
 
-def _truths(
-    db: sqlite3.Connection, results: Sequence[AuthoredResult], believed: frozenset[str]
+def _determine_outcomes(
+    db: sqlite3.Connection, recent: Sequence[AuthoredCandidate], trusted_replicas: frozenset[str]
 ) -> tuple[dict[int, bool], dict[int, int]]:
-    """Which results were right, by candidate, and since when that is known.
+    """Return whether each candidate was right, and since when that has been known.
 
-    A ruling for a result beats exams, and these beat a ruling against it. What was published when
-    its task had a right result already may have copied that, and tells nothing of its author.
-    Where a worker took a result though others' bugs still fail the tests, it has to answer for
-    what it breaks alone.
+    A ruling for a candidate overrides test results, which override a ruling against it. A candidate
+    that was published after its task had a correct one may be a copy, so it says nothing about its
+    author. If a worker accepted a candidate while unrelated bugs still failed the tests, only the
+    tests that it breaks count against it.
     """
-    ruled = rulings.since(db)
+    ruled_since = rulings.get_first_decision_times(db)
     passed: dict[int, bool] = {}
-    since: dict[int, int] = {}
-    taken = {one.number for one in results if one.worked > 1}
-    exams = [
-        (number, checker.partition("/")[0], failed and (breaks or number not in taken), at)
-        for number, checker, failed, breaks, at in checks.exams(
-            db, {one.number: one.author for one in results}
+    known_since: dict[int, int] = {}
+    accepted = {item.number for item in recent if item.worked > 1}
+    test_runs = [
+        (number, checker.partition("/")[0], failed and (breaks or number not in accepted), at)
+        for number, checker, failed, breaks, at in checks.read_test_runs(
+            db, {item.number: item.author for item in recent}
         )
     ]
-    answered = question.held(db, {one.number: one.task for one in results})
-    exams += [(one.candidate, one.device, not one.right, one.at) for one in answered if one.signed]
-    for number, replica, failed, at in exams:
-        if replica in believed:
+    graded = question.grade_values(db, {item.number: item.task for item in recent})
+    test_runs += [
+        (item.candidate, item.device, not item.right, item.at) for item in graded if item.signed
+    ]
+    for number, replica, failed, at in test_runs:
+        if replica in trusted_replicas:
             passed[number] = passed.get(number, True) and not failed
-            since[number] = min(since.get(number, at), at)
-    truths: dict[int, bool] = {}
+            known_since[number] = min(known_since.get(number, at), at)
+    outcomes: dict[int, bool] = {}
     solved: dict[str, int] = {}
-    for one in results:
-        right = True if one.ruled == 1 else passed.get(one.number, False if one.ruled else None)
+    for item in recent:
+        right = True if item.ruled == 1 else passed.get(item.number, False if item.ruled else None)
         if right is None:
             continue
-        truths[one.number] = right
-        known = min(since.get(one.number, ruled.get(one.task, 0)), ruled.get(one.task, 1 << 63))
-        since[one.number] = known
+        outcomes[item.number] = right
+        known_at = min(
+            known_since.get(item.number, ruled_since.get(item.task, 0)),
+            ruled_since.get(item.task, 1 << 63),
+        )
+        known_since[item.number] = known_at
         if right:
-            solved[one.task] = min(solved.get(one.task, known), known)
-    late = [one for one in results if not one.blind and one.at > solved.get(one.task, one.at)]
-    for one in late:
-        truths.pop(one.number, None)
-    return truths, since
+            solved[item.task] = min(solved.get(item.task, known_at), known_at)
+    late = [item for item in recent if not item.blind and item.at > solved.get(item.task, item.at)]
+    for item in late:
+        outcomes.pop(item.number, None)
+    return outcomes, known_since

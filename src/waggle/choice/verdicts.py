@@ -1,8 +1,8 @@
-"""Verdicts: whether a candidate does its task, with the evidence, as stored in the log.
+"""Verdicts: whether a candidate completes its task, with the evidence, as stored in the log.
 
-`exam/verdict.py` decides them. A worker publishes the verdict inside the candidate's own entry, so
-no device ever sees one without the other. `race`, `combine` and `check` test a candidate after it
-is published and append a `candidate.verdict` entry.
+`testrunner/verdict.py` decides them. A worker publishes the verdict inside the candidate's own
+entry, so no device ever sees one without the other. `race`, `combine` and `check` test a candidate
+after it is published and append a `candidate.verdict` entry.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta
 
-from waggle.base.shape import Shape
-from waggle.base.words import few
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list
 from waggle.log.entry import Body, Entry, Id
-from waggle.view.view import Tables, json_array, upsert_sql
+from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
 NAMES_MAX = 20
 """A verdict lists at most this many tests, files or packages of each kind."""
@@ -33,7 +33,7 @@ Names = Annotated[
 Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
 
 
-class Verdict(Shape, frozen=True, kw_only=True):
+class Verdict(Model, frozen=True, kw_only=True):
     """Whether a candidate does its task, and the evidence for that."""
 
     kind: VerdictKind
@@ -94,7 +94,9 @@ def list_evidence(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]
         ("edited test files", verdict.edited_tests),
         ("added packages", verdict.added_packages),
     )
-    yield from (f"{title}: {few(names, names_max)}" for title, names in groups if names)
+    yield from (
+        f"{title}: {format_truncated_list(names, names_max)}" for title, names in groups if names
+    )
     if verdict.approved_by:
         yield f"approved by: {verdict.approved_by}"
 
@@ -115,7 +117,7 @@ CREATE TABLE candidate_verdict(candidate TEXT, replica TEXT, verdict TEXT NOT NU
 DIGESTS: Mapping[str, str] = {
     "candidate_verdict": "SELECT * FROM candidate_verdict ORDER BY candidate, replica"
 }
-_UPSERT = upsert_sql("candidate_verdict", "candidate, replica", "verdict, at")
+_UPSERT = build_upsert_sql("candidate_verdict", "candidate, replica", "verdict, at")
 _decode_verdict = msgspec.json.Decoder(Verdict).decode
 
 
@@ -133,6 +135,6 @@ def read_verdicts(
         "SELECT candidate, verdict FROM json_each(?) AS wanted"
         " JOIN candidate_verdict ON candidate = wanted.value"
         " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
-        (json_array(candidates), json_array(trusted)),
+        (encode_json_array(candidates), encode_json_array(trusted)),
     )
     return {candidate: _decode_verdict(verdict) for candidate, verdict in rows}

@@ -1,10 +1,10 @@
-"""What voices are worth: by how often they were right, and by whom else they repeat.
+"""Weigh voter groups by their accuracy and by how strongly they correlate with each other.
 
-A voice weighs its log-odds of being right (Nitzan and Paroush 1982), drawn towards the space's own
-average until it has a record. Voices that say the same again and again are one: how often two
-differ is held against how often two who err on their own would. When a truth becomes known, the
-weights move a little towards what would have chosen right. All integers, in units of 2**-16: every
-reader of the same entries computes the same.
+A group's weight is its log-odds of being right (Nitzan and Paroush 1982), shrunk toward the space's
+average until it has a track record. Groups that keep giving the same answers are treated as one:
+their rate of disagreement is compared with that of two independent groups. When an outcome becomes
+known, the weights move slightly toward those that would have chosen correctly. All arithmetic uses
+integers in units of 2**-16, so every reader of the same entries gets the same weights.
 """
 
 from __future__ import annotations
@@ -19,34 +19,34 @@ from typing import Any
 from msgspec import Struct
 
 # --- weights -------------------------------------------------------------------------------------
-# Evidence is counted in fixed point: logarithms that are the same on every machine.
+# Evidence uses fixed-point numbers, so that logarithms are identical on every machine.
 
 SCALE_BITS = 16
 ONE = 1 << SCALE_BITS
-"""One bit of evidence (odds of 2 to 1), or the whole of a share."""
-_DOUBT = 2**-20
-"""How near to a whole number of units, in units, a float is not trusted to tell its side."""
+"""Fixed-point 1: one bit of evidence (odds of 2 to 1), or a probability of 1."""
+_ROUNDING_MARGIN = 2**-20
+"""A float this close to an integer number of units is not trusted to round correctly."""
 
 
 @lru_cache(maxsize=65_536)
-def log2(numerator: int, denominator: int) -> int:
-    """Log2 of a positive fraction in units of 2**-16, rounded down: the same everywhere.
+def fixed_point_log2(numerator: int, denominator: int) -> int:
+    """Return log2 of a positive fraction in units of 2**-16, rounded down on every platform.
 
-    A float is right to some 2**-45 of a unit, so it decides unless it lies next to a whole number
-    of units; then integers do (Ziv, "Fast evaluation of elementary mathematical functions with
-    correctly rounded last bit", ACM TOMS 17, 1991).
+    A float is accurate to about 2**-45 of a unit, so it is used unless it is very close to an
+    integer number of units. In that case exact integer arithmetic decides (Ziv, "Fast evaluation of
+    elementary mathematical functions with correctly rounded last bit", ACM TOMS 17, 1991).
     """
     if numerator <= 0 or denominator <= 0:
         raise ValueError("log2 needs a positive fraction")
     units = (math.log2(numerator) - math.log2(denominator)) * ONE
     nearest = round(units)
-    if abs(units - nearest) > _DOUBT:
+    if abs(units - nearest) > _ROUNDING_MARGIN:
         return math.floor(units)
-    return nearest if _reaches(numerator, denominator, nearest) else nearest - 1
+    return nearest if _is_log2_at_least(numerator, denominator, nearest) else nearest - 1
 
 
-def _reaches(numerator: int, denominator: int, units: int) -> bool:
-    """Tell whether the fraction, to the power of 2**16, is at least 2**units."""
+def _is_log2_at_least(numerator: int, denominator: int, units: int) -> bool:
+    """Return whether the fraction raised to the power 2**16 is at least 2**units."""
     common = math.gcd(numerator, denominator)
     numerator, denominator = numerator // common, denominator // common
     if numerator.bit_count() == denominator.bit_count() == 1:
@@ -55,296 +55,353 @@ def _reaches(numerator: int, denominator: int, units: int) -> bool:
     return bool(left << max(-units, 0) >= right << max(units, 0))
 
 
-def together(n: int) -> int:
-    """How many independent voices n of one family are worth, times 2**16.
+def get_effective_family_size(n: int) -> int:
+    """Return the number of independent voters that `n` of one family amount to, times 2**16.
 
-    Their errors are not independent, so each further one adds half of what the one before did.
+    Their errors are correlated, so each additional voter adds half as much as the previous one.
     """
     return 2 * ONE - (2 * ONE >> min(n, 2 * SCALE_BITS))
 
 
-OWN = 10
-"""So many judged results outweigh what is expected of a voice."""
-BLOCK = 64
-"""The last so many judged results count whole, those before half, then a quarter, an eighth."""
-WINDOW = 128
-"""Voices are compared by so many of their latest results."""
-PAIR = 4
-"""So many common tasks say nothing of kinship; three times as many say half."""
-LEAST = ONE // 5
-"""What an average voice is worth at least, in bits: agreement counts, though all mostly fail."""
-LAST, STEPS, STIFF = 256, 3, 10
-"""The correction looks at so many judged tasks, takes so many steps, and holds to the weights as
-they were as if by so many observations."""
-KNOWN = 3
-"""So many judged results give a name that anybody may have made up a voice of its own."""
+PRIOR_WEIGHT = 10
+"""The prior expectation for a group weighs as much as this many judged candidates."""
+DECAY_BLOCK_SIZE = 64
+"""The newest block of judged candidates has full weight, older blocks 1/2, 1/4 and 1/8."""
+COMPARISON_WINDOW = 128
+"""The number of recent candidates by which groups are compared."""
+SHARED_TASKS_MIN = 4
+"""This many shared tasks are no evidence of correlation. Three times as many have half weight."""
+AVERAGE_WEIGHT_MIN = ONE // 5
+"""The minimum weight of an average group in bits, so that agreement matters even if most fail."""
+FIT_TASKS_MAX, FIT_STEPS, FIT_REGULARIZATION = 256, 3, 10
+"""The fit uses this many judged tasks, takes this many steps, and gives the initial weights the
+strength of this many observations.
+"""
+ESTABLISHED_RECORD_MIN = 3
+"""An unverified name gets its own voter group after this many judged candidates."""
 _EIGHTHS = 8
 
 Matrix = Sequence[Sequence[int]]
 
 
-class Source(Struct, frozen=True, kw_only=True):
-    """One voice's history, oldest first."""
+class VoterHistory(Struct, frozen=True, kw_only=True):
+    """The history of one voter group, oldest first."""
 
     judged: Sequence[bool] = ()
-    """Whether the results that it brought or approved were right."""
-    refused: Sequence[bool] = ()
-    """Whether the results that it rejected were right."""
-    past: Mapping[str, str] = {}
-    """What it brought, by task."""
+    """Whether each candidate that it authored or approved was right."""
+    rejected: Sequence[bool] = ()
+    """Whether each candidate that it rejected was right."""
+    submissions: Mapping[str, str] = {}
+    """The digest of its candidate for each task."""
     device: str | None = None
-    """Where anybody may write under this name; None where a race started it."""
+    """The device on which anyone can write under this name, or None if a race started it."""
     blind: bool = False
-    """Whether it was never shown its rivals' results, and so cannot repeat one to sink it."""
+    """Whether it never saw other candidates, and so cannot copy one to lower its rank."""
 
 
-class Totals(Struct, frozen=True):
-    """What became of a space's results: how hard its tasks are."""
+class OutcomeTotals(Struct, frozen=True):
+    """The outcome counts of a space's candidates, which show how hard its tasks are."""
 
     tasks: int = 0
     right: int = 0
-    results: int = 0
+    candidates: int = 0
 
 
 class Weights(Struct, frozen=True):
-    """What each source weighs, in the order in which they were given."""
+    """The weight of each voter group, in the order of the given histories."""
 
     approvals: Sequence[int]
     rejections: Sequence[int]
-    kin: Matrix
-    """How much of one voice is in another."""
+    correlation: Matrix
+    """The pairwise correlation between voter groups."""
 
-    def worth(self, said: Sequence[tuple[int, int]]) -> int:
-        """What these sources say together for a result: each, and how much of it, in 2**-16.
+    def weigh_approvals(self, support: Sequence[tuple[int, int]]) -> int:
+        """Return the combined weight of (group index, strength) approvals, in units of 2**-16.
 
-        Who repeats another adds nothing and takes nothing.
+        A group that only repeats another leaves the weight unchanged.
         """
         weights = self.approvals
-        if len(said) < 2:
-            return sum([weights[source] * much >> 16 for source, much in said])
-        ordered = sorted(said, key=lambda one: (-abs(weights[one[0]]), one))
-        parts = _parts([source for source, _ in ordered], weights, self.kin)
+        if len(support) < 2:
+            return sum([weights[index] * strength >> 16 for index, strength in support])
+        ordered = sorted(support, key=lambda item: (-abs(weights[item[0]]), item))
+        parts = _discount_correlated_voters(
+            [index for index, _ in ordered], weights, self.correlation
+        )
         return sum(
             [
-                (weights[source] * part >> 16) * much >> 16
-                for (source, part), (_, much) in zip(parts, ordered, strict=True)
+                (weights[index] * part >> 16) * strength >> 16
+                for (index, part), (_, strength) in zip(parts, ordered, strict=True)
             ]
         )
 
-    def against(self, said: Sequence[tuple[int, int]]) -> int:
-        """What these rejections weigh together, relatives too: 0 or less."""
-        return sum([self.rejections[source] * much >> 16 for source, much in said])
+    def weigh_rejections(self, support: Sequence[tuple[int, int]]) -> int:
+        """Return the combined weight of rejections, at most 0. Correlation is not discounted."""
+        return sum([self.rejections[index] * strength >> 16 for index, strength in support])
 
 
-def weigh(
-    sources: Sequence[Source],
-    totals: Totals,
-    known: Sequence[tuple[str, frozenset[str]]] = (),
+def compute_weights(
+    histories: Sequence[VoterHistory],
+    totals: OutcomeTotals,
+    judged_tasks: Sequence[tuple[str, frozenset[str]]] = (),
 ) -> Weights:
-    """Weigh the voices of a space; `known` are judged tasks with their right results."""
-    met = _PairCounts(sources)
-    records = [_record(one.judged) for one in sources]
-    average = totals.tasks * totals.right * ONE // max(totals.results, 1)
-    average = _clip((average + ONE) // (totals.tasks + 2))
-    kin = _kinship(met, [_drawn(record, average) for record in records], sources)
-    near = met.agreement(kin)
-    # Who is new is measured by the others, and does not move them.
-    old = [number for number, length in enumerate(met.lengths) if length] or range(len(sources))
-    usual = _mean(near, old)
-    shares = []
-    for record, agreed in zip(records, near, strict=True):
-        good = average * agreed * (ONE - usual)
-        bad = (ONE - average) * (ONE - agreed) * usual
-        shares.append(_clip(_drawn(record, good * ONE // (good + bad))))
-    mean = _mean(shares, old)
-    first = [max(mean, LEAST) + _odds(share) - _odds(mean) for share in shares]
-    tasks = [([one.past.get(task) for one in sources], right) for task, right in known[-LAST:]]
-    weights = _as_their_peers(_corrected(first, kin, tasks), sources)
-    refused = (_clip(_drawn(_record(one.refused), mean)) for one in sources)
+    """Compute the weights of voter groups. `judged_tasks` has each task's correct digests."""
+    pair_counts = _PairCounts(histories)
+    records = [_count_with_decay(history.judged) for history in histories]
+    average = totals.tasks * totals.right * ONE // max(totals.candidates, 1)
+    average = _clamp_probability((average + ONE) // (totals.tasks + 2))
+    correlation = _estimate_correlation(
+        pair_counts, [_estimate_accuracy(record, average) for record in records], histories
+    )
+    agreement = pair_counts.compute_agreement(correlation)
+    # Newcomers are measured against the others but do not affect them.
+    established = [number for number, length in enumerate(pair_counts.lengths) if length] or range(
+        len(histories)
+    )
+    mean_agreement = _mean_at_indexes(agreement, established)
+    accuracies = []
+    for record, agreed in zip(records, agreement, strict=True):
+        good = average * agreed * (ONE - mean_agreement)
+        bad = (ONE - average) * (ONE - agreed) * mean_agreement
+        accuracies.append(
+            _clamp_probability(_estimate_accuracy(record, good * ONE // (good + bad)))
+        )
+    mean = _mean_at_indexes(accuracies, established)
+    initial = [
+        max(mean, AVERAGE_WEIGHT_MIN) + _log_odds(accuracy) - _log_odds(mean)
+        for accuracy in accuracies
+    ]
+    tasks = [
+        ([history.submissions.get(task) for history in histories], right)
+        for task, right in judged_tasks[-FIT_TASKS_MAX:]
+    ]
+    weights = _cap_newcomer_weights(_fit_weights(initial, correlation, tasks), histories)
+    rejected_accuracies = (
+        _clamp_probability(_estimate_accuracy(_count_with_decay(history.rejected), mean))
+        for history in histories
+    )
     return Weights(
         approvals=[
-            weight if one.blind else max(0, weight)
-            for weight, one in zip(weights, sources, strict=True)
+            weight if history.blind else max(0, weight)
+            for weight, history in zip(weights, histories, strict=True)
         ],
-        rejections=[min(0, _odds(share) - _odds(mean)) for share in refused],
-        kin=kin,
+        rejections=[
+            min(0, _log_odds(accuracy) - _log_odds(mean)) for accuracy in rejected_accuracies
+        ],
+        correlation=correlation,
     )
 
 
-def _as_their_peers(weights: Sequence[int], sources: Sequence[Source]) -> list[int]:
-    """Let who is new stand no higher than those do on average who are known in the same place.
+def _cap_newcomer_weights(weights: Sequence[int], histories: Sequence[VoterHistory]) -> list[int]:
+    """Cap a newcomer's weight at the average of the established groups on the same device.
 
-    Else another name would wash a bad record away.
+    Otherwise a voter could escape a bad track record by changing its name.
     """
-    known: dict[str | None, list[int]] = {}
-    for weight, one in zip(weights, sources, strict=True):
-        if len(one.judged) >= KNOWN:
-            known.setdefault(one.device, []).append(max(0, weight))
-    average = {device: sum(peers) // len(peers) for device, peers in known.items()}
+    peers_by_device: dict[str | None, list[int]] = {}
+    for weight, history in zip(weights, histories, strict=True):
+        if len(history.judged) >= ESTABLISHED_RECORD_MIN:
+            peers_by_device.setdefault(history.device, []).append(max(0, weight))
+    average = {device: sum(peers) // len(peers) for device, peers in peers_by_device.items()}
     return [
-        weight if one.judged else min(weight, average.get(one.device, weight))
-        for weight, one in zip(weights, sources, strict=True)
+        weight if history.judged else min(weight, average.get(history.device, weight))
+        for weight, history in zip(weights, histories, strict=True)
     ]
 
 
-# --- records -----------------------------------------------------------------------------------
+# --- track records -------------------------------------------------------------------------------
 
 
-def _record(judged: Sequence[bool]) -> tuple[int, int]:
-    """How many were right, and how many there were, in eighths: older ones count less."""
-    right = whole = 0
+def _count_with_decay(judged: Sequence[bool]) -> tuple[int, int]:
+    """Return the number of correct and of all outcomes, in eighths. Older ones weigh less."""
+    right = total = 0
     for age in range(4):
-        end = max(0, len(judged) - BLOCK * age)
-        block = judged[max(0, end - BLOCK) : end]
+        end = max(0, len(judged) - DECAY_BLOCK_SIZE * age)
+        block = judged[max(0, end - DECAY_BLOCK_SIZE) : end]
         right += (_EIGHTHS >> age) * sum(block)
-        whole += (_EIGHTHS >> age) * len(block)
-    return right, whole
+        total += (_EIGHTHS >> age) * len(block)
+    return right, total
 
 
-def _drawn(record: tuple[int, int], expected: int) -> int:
-    """Share that was right, drawn towards what is expected."""
-    right, whole = record
-    return (right * ONE + _EIGHTHS * OWN * expected) // (whole + _EIGHTHS * OWN)
+def _estimate_accuracy(record: tuple[int, int], prior: int) -> int:
+    """Return the fraction of correct outcomes, shrunk toward `prior`."""
+    right, total = record
+    return (right * ONE + _EIGHTHS * PRIOR_WEIGHT * prior) // (total + _EIGHTHS * PRIOR_WEIGHT)
 
 
-def _clip(share: int) -> int:
-    return max(64, min(ONE - 64, share))
+def _clamp_probability(probability: int) -> int:
+    return max(64, min(ONE - 64, probability))
 
 
-def _odds(share: int) -> int:
-    return log2(share, ONE - share)
+def _log_odds(probability: int) -> int:
+    return fixed_point_log2(probability, ONE - probability)
 
 
-def _mean(values: Sequence[int], of: Sequence[int]) -> int:
-    return sum(values[number] for number in of) // len(of)
+def _mean_at_indexes(values: Sequence[int], indexes: Sequence[int]) -> int:
+    return sum(values[number] for number in indexes) // len(indexes)
 
 
-# --- who says the same -------------------------------------------------------------------------
+# --- correlation ---------------------------------------------------------------------------------
 
 
 class _PairCounts:
-    """How often each two brought a result for the same task, and how often the same one."""
+    """For each pair of groups: how many tasks both attempted, and how often they agreed."""
 
-    def __init__(self, sources: Sequence[Source]) -> None:
-        past = [dict(list(one.past.items())[-WINDOW:]) for one in sources]
-        self.lengths = [len(one) for one in past]
-        self.both = _common([{*one} for one in past])
-        self.same = _common([{*one.items()} for one in past])
-        common = sum(map(sum, self.both))
-        self.usual = (sum(map(sum, self.same)) + 1) * ONE // (common + 2)
+    def __init__(self, histories: Sequence[VoterHistory]) -> None:
+        recent = [dict(list(item.submissions.items())[-COMPARISON_WINDOW:]) for item in histories]
+        self.lengths = [len(item) for item in recent]
+        self.shared_tasks = _count_pairwise_overlap([{*item} for item in recent])
+        self.identical = _count_pairwise_overlap([{*item.items()} for item in recent])
+        common = sum(map(sum, self.shared_tasks))
+        self.mean_agreement = (sum(map(sum, self.identical)) + 1) * ONE // (common + 2)
 
-    def agreement(self, kin: Matrix) -> list[int]:
-        """How often each agrees with the others, relatives left out."""
-        found = []
+    def compute_agreement(self, correlation: Matrix) -> list[int]:
+        """Return each group's rate of agreement with the others, discounting correlated groups."""
+        rates = []
         for number, length in enumerate(self.lengths):
-            free = [max(0, ONE - 2 * near) for near in kin[number]]
-            met = sum(map(mul, free, self.both[number]))
-            same = sum(map(mul, free, self.same[number]))
-            share, weight = (same * ONE // met, length) if met else (self.usual, 0)
-            found.append(_clip((weight * share + OWN * self.usual) // (weight + OWN)))
-        return found
+            independence = [max(0, ONE - 2 * coefficient) for coefficient in correlation[number]]
+            shared = sum(map(mul, independence, self.shared_tasks[number]))
+            identical = sum(map(mul, independence, self.identical[number]))
+            share, weight = (
+                (identical * ONE // shared, length) if shared else (self.mean_agreement, 0)
+            )
+            rates.append(
+                _clamp_probability(
+                    (weight * share + PRIOR_WEIGHT * self.mean_agreement) // (weight + PRIOR_WEIGHT)
+                )
+            )
+        return rates
 
 
-def _common(sets: Sequence[set[Any]]) -> Matrix:
-    """How many elements each two have in common; none with itself."""
-    found = [[0] * len(sets) for _ in sets]
-    for (row, one), (column, other) in combinations(enumerate(sets), 2):
-        found[row][column] = found[column][row] = len(one & other)
-    return found
+def _count_pairwise_overlap(sets: Sequence[set[Any]]) -> Matrix:
+    """Return the size of each pairwise intersection, with zeros on the diagonal."""
+    overlap = [[0] * len(sets) for _ in sets]
+    for (row, first), (column, second) in combinations(enumerate(sets), 2):
+        overlap[row][column] = overlap[column][row] = len(first & second)
+    return overlap
 
 
-def _kinship(met: _PairCounts, shares: Sequence[int], sources: Sequence[Source]) -> list[list[int]]:
-    """How much of one voice is in another: the less they differ, the more."""
-    size = range(len(sources))
-    kin = [[0] * len(sources) for _ in size]
-    near = met.agreement(kin)
-    strange = [one.device if len(one.judged) < KNOWN else None for one in sources]
-    for one in size:
-        for other in range(one):
-            if strange[one] is not None and strange[one] == strange[other]:
-                kin[one][other] = kin[other][one] = ONE  # who may both be made up
-            elif (common := met.both[one][other]) > PAIR:
-                expected = max((near[one] + near[other]) // 2, shares[one] * shares[other] >> 16)
-                apart = (common - met.same[one][other]) * ONE // common
-                alike = max(0, ONE - 4 * apart * ONE // (ONE - expected))
-                kin[one][other] = kin[other][one] = alike * (common - PAIR) // (common + PAIR)
-    return kin
+def _estimate_correlation(
+    pair_counts: _PairCounts, accuracies: Sequence[int], histories: Sequence[VoterHistory]
+) -> list[list[int]]:
+    """Return the correlation of each pair of groups. The less they differ, the higher it is."""
+    indexes = range(len(histories))
+    correlation = [[0] * len(histories) for _ in indexes]
+    agreement = pair_counts.compute_agreement(correlation)
+    unverified_devices = [
+        item.device if len(item.judged) < ESTABLISHED_RECORD_MIN else None for item in histories
+    ]
+    for item in indexes:
+        for other in range(item):
+            if (
+                unverified_devices[item] is not None
+                and unverified_devices[item] == unverified_devices[other]
+            ):
+                correlation[item][other] = correlation[other][item] = (
+                    ONE  # both names may be invented
+                )
+            elif (common := pair_counts.shared_tasks[item][other]) > SHARED_TASKS_MIN:
+                expected = max(
+                    (agreement[item] + agreement[other]) // 2,
+                    accuracies[item] * accuracies[other] >> 16,
+                )
+                disagreement = (common - pair_counts.identical[item][other]) * ONE // common
+                similarity = max(0, ONE - 4 * disagreement * ONE // (ONE - expected))
+                correlation[item][other] = correlation[other][item] = (
+                    similarity * (common - SHARED_TASKS_MIN) // (common + SHARED_TASKS_MIN)
+                )
+    return correlation
 
 
-def _parts(voices: Iterable[int], weights: Sequence[int], kin: Matrix) -> list[tuple[int, int]]:
-    """How much of each voice counts: the first whole, its relatives by what they add.
+def _discount_correlated_voters(
+    voters: Iterable[int], weights: Sequence[int], correlation: Matrix
+) -> list[tuple[int, int]]:
+    """Return each group's contribution: the first in full, the rest less their correlation.
 
-    They come with the strongest first. What speaks against a result counts whole.
+    `voters` must be sorted strongest first. Negative weights are never discounted.
     """
-    found: list[tuple[int, int]] = []
-    for voice in voices:
+    parts: list[tuple[int, int]] = []
+    for voter in voters:
         part = ONE
-        if weights[voice] > 0:
-            near = kin[voice]
-            for other, _ in found:
-                if near[other] and weights[other] > 0:
-                    part = part * (ONE - near[other]) >> 16
-        found.append((voice, part))
-    return found
+        if weights[voter] > 0:
+            coefficients = correlation[voter]
+            for other, _ in parts:
+                if coefficients[other] and weights[other] > 0:
+                    part = part * (ONE - coefficients[other]) >> 16
+        parts.append((voter, part))
+    return parts
 
 
-def _sum(weights: Sequence[int], parts: Iterable[tuple[int, int]]) -> int:
-    return sum([weights[voice] * part >> 16 for voice, part in parts])
+def _sum_weights(weights: Sequence[int], parts: Iterable[tuple[int, int]]) -> int:
+    return sum([weights[voter] * part >> 16 for voter, part in parts])
 
 
-# --- learning from what became known -----------------------------------------------------------
+# --- learning from outcomes ----------------------------------------------------------------------
 
-_Group = tuple[bool, list[tuple[int, int]]]
-"""Whether a result was right, and the parts of the voices for it."""
+_CandidateSupport = tuple[bool, list[tuple[int, int]]]
+"""Whether a candidate was right, and the contributions of the groups that supported it."""
 
 
-def _corrected(
-    first: Sequence[int], kin: Matrix, tasks: Iterable[tuple[list[str | None], frozenset[str]]]
+def _fit_weights(
+    initial: Sequence[int],
+    correlation: Matrix,
+    tasks: Iterable[tuple[list[str | None], frozenset[str]]],
 ) -> Sequence[int]:
-    """Bring weights nearer to what would have chosen right: steps up the results' likelihood."""
-    told = []
-    strongest = sorted(range(len(first)), key=lambda one: (-abs(first[one]), one))
-    for results, right in tasks:
-        found: dict[str, list[int]] = {}
-        for voice in strongest:
-            if (result := results[voice]) is not None:
-                found.setdefault(result, []).append(voice)
-        # Where all failed, or all agreed, nothing tells them apart.
-        if len(found) > 1 and not right.isdisjoint(found):
-            told.append([(one in right, _parts(who, first, kin)) for one, who in found.items()])
-    weights = first
-    for _ in range(STEPS if told else 0):
-        weights = _step(first, weights, told)
+    """Adjust the weights to increase the likelihood of the correct candidates."""
+    observations = []
+    strongest = sorted(range(len(initial)), key=lambda item: (-abs(initial[item]), item))
+    for digests, right in tasks:
+        supporters: dict[str, list[int]] = {}
+        for voter in strongest:
+            if (digest := digests[voter]) is not None:
+                supporters.setdefault(digest, []).append(voter)
+        # A task on which all failed or all agreed does not distinguish the groups.
+        if len(supporters) > 1 and not right.isdisjoint(supporters):
+            observations.append(
+                [
+                    (item in right, _discount_correlated_voters(voters, initial, correlation))
+                    for item, voters in supporters.items()
+                ]
+            )
+    weights = initial
+    for _ in range(FIT_STEPS if observations else 0):
+        weights = _take_newton_step(initial, weights, observations)
     return weights
 
 
-def _step(first: Sequence[int], now: Sequence[int], told: Iterable[Sequence[_Group]]) -> list[int]:
-    """Take one step of Newton's method, for each weight by itself."""
-    pull, bend = [0] * len(now), [STIFF * ONE] * len(now)
-    for groups in told:
-        sums = [_sum(now, parts) for _, parts in groups]
+def _take_newton_step(
+    initial: Sequence[int],
+    current: Sequence[int],
+    observations: Iterable[Sequence[_CandidateSupport]],
+) -> list[int]:
+    """Take one step of Newton's method, treating each weight independently."""
+    gradient, curvature = [0] * len(current), [FIT_REGULARIZATION * ONE] * len(current)
+    for groups in observations:
+        sums = [_sum_weights(current, parts) for _, parts in groups]
         top = max(0, *sums)
-        likely = [_power(one - top) for one in sums]
-        good = sum(one for one, (right, _) in zip(likely, groups, strict=True) if right)
-        whole = sum(likely) + _power(-top)  # something else, that nobody brought, may be right
-        for one, (right, parts) in zip(likely, groups, strict=True):
-            share = one * ONE // whole
-            miss = (one * ONE // max(good, 1) if right else 0) - share
+        likelihoods = [_fixed_point_exp(value - top) for value in sums]
+        good = sum(value for value, (right, _) in zip(likelihoods, groups, strict=True) if right)
+        total = sum(likelihoods) + _fixed_point_exp(
+            -top
+        )  # the right answer may be one that nobody produced
+        for value, (right, parts) in zip(likelihoods, groups, strict=True):
+            share = value * ONE // total
+            residual = (value * ONE // max(good, 1) if right else 0) - share
             curve = (share * (ONE - share) >> 16) * len(parts)
-            for voice, part in parts:
-                pull[voice] += miss * part >> 16
-                bend[voice] += curve * part >> 16
+            for voter, part in parts:
+                gradient[voter] += residual * part >> 16
+                curvature[voter] += curve * part >> 16
     return [
-        weight + (up - STIFF * (weight - was)) * ONE // stiff
-        for weight, was, up, stiff in zip(now, first, pull, bend, strict=True)
+        weight + (slope - FIT_REGULARIZATION * (weight - initial_weight)) * ONE // second_derivative
+        for weight, initial_weight, slope, second_derivative in zip(
+            current, initial, gradient, curvature, strict=True
+        )
     ]
 
 
-def _power(exponent: int) -> int:
-    """E to the power of a number that is 0 or less: a power of two, and a polynomial."""
+def _fixed_point_exp(exponent: int) -> int:
+    """Return e**exponent for an exponent of at most 0, using a power of two and a polynomial."""
     exponent = exponent * 94548 >> 16
-    rest = exponent & (ONE - 1)
-    value = 3638 + (rest * 729 >> 16)
-    value = 15743 + (rest * value >> 16)
-    value = 45426 + (rest * value >> 16)
-    return (ONE + (rest * value >> 16)) >> min(40, -(exponent >> 16))
+    fraction = exponent & (ONE - 1)
+    value = 3638 + (fraction * 729 >> 16)
+    value = 15743 + (fraction * value >> 16)
+    value = 45426 + (fraction * value >> 16)
+    return (ONE + (fraction * value >> 16)) >> min(40, -(exponent >> 16))

@@ -1,8 +1,8 @@
-"""Votes, and the tallies of them.
+"""Votes and their tallies.
 
-`vote` keeps a voter's last and first vote on a candidate. `tally` is a sum over votes, moved by
-triggers in the same statement that moves a row, so folding a vote is O(1) and no read ever scans
-votes.
+The `vote` table keeps each voter's first and last vote on a candidate. The `tally` table sums the
+votes. Triggers update it in the statement that changes a vote, so folding a vote is O(1) and no
+read scans the votes.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ import msgspec
 from msgspec import Struct
 
 from waggle.choice import candidates
-from waggle.choice.candidates import Text, family_of
+from waggle.choice.candidates import Text, get_agent_family
 from waggle.log.entry import Agent, Body, Entry, Id, Percent
-from waggle.view.view import Tables, json_array, number_of, with_name
+from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
-AGAINST_MAX = 20
+LISTED_VOTES_MAX = 20
 
 
 class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """An opinion: 100 approves, 0 rejects, 50 abstains. The last one of a voter counts."""
+    """A vote: 100 approves, 0 rejects and 50 abstains. Each voter's latest vote applies."""
 
     KIND: ClassVar[str] = "vote.cast"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
@@ -32,13 +32,13 @@ class Vote(Body, frozen=True, kw_only=True, omit_defaults=True):
     score: Percent
     reason: Text | None = None
     blind: bool = False
-    """Whether the voter was not shown author, model and others' votes."""
+    """Whether the author, the model and the other votes were hidden from the voter."""
     raced: bool = False
     """Whether a race vouches for the voter, as for a candidate's author."""
 
 
-def _tally(row: str, sign: str) -> str:
-    """The trigger's statement that adds or takes away one counted row of `vote`."""
+def _build_tally_sql(row: str, sign: str) -> str:
+    """Return the trigger statement that adds or subtracts one counted row of `vote`."""
     return f"""  INSERT INTO tally VALUES({row}.candidate, {row}.family, {sign}1,
     {sign}({row}.score > 50), {sign}({row}.score < 50),
     {sign}max({row}.score - 50, 0), {sign}max(50 - {row}.score, 0))
@@ -57,22 +57,25 @@ CREATE TABLE tally(candidate INTEGER, family INTEGER, n INTEGER NOT NULL, ups IN
   downs INTEGER NOT NULL, pro INTEGER NOT NULL, con INTEGER NOT NULL,
   PRIMARY KEY(candidate, family)) WITHOUT ROWID;
 CREATE TRIGGER vote_cast AFTER INSERT ON vote WHEN new.counted BEGIN
-{_tally("new", "+")}END;
+{_build_tally_sql("new", "+")}END;
 CREATE TRIGGER vote_left AFTER UPDATE OF score, family, counted ON vote WHEN old.counted BEGIN
-{_tally("old", "-")}END;
+{_build_tally_sql("old", "-")}END;
 CREATE TRIGGER vote_came AFTER UPDATE OF score, family, counted ON vote WHEN new.counted BEGIN
-{_tally("new", "+")}END;
+{_build_tally_sql("new", "+")}END;
 """
 DIGESTS: Mapping[str, str] = {
-    "vote": "SELECT c.text, v.text, f.text, score, at, first_score, first_at, record_score,"
-    " record_at, r.text, reason, blind, vote.raced, counted FROM vote"
-    f" {with_name('c', 'candidate')} {with_name('v', 'voter')} {with_name('f', 'family')}"
-    f" {with_name('r', 'record_family')} ORDER BY c.text, v.text",
+    "vote": (
+        "SELECT c.text, v.text, f.text, score, at, first_score, first_at, record_score, "
+        "record_at, r.text, reason, blind, vote.raced, counted FROM vote "
+        f"{build_name_join_sql('c', 'candidate')} {build_name_join_sql('v', 'voter')} "
+        f"{build_name_join_sql('f', 'family')} {build_name_join_sql('r', 'record_family')} ORDER "
+        "BY c.text, v.text"
+    ),
     "tally": "SELECT c.text, f.text, t.n, ups, downs, pro, con FROM tally t"
-    f" {with_name('c', 'candidate')} {with_name('f', 'family')} WHERE t.n > 0"
+    f" {build_name_join_sql('c', 'candidate')} {build_name_join_sql('f', 'family')} WHERE t.n > 0"
     " ORDER BY c.text, f.text",
 }
-_CAST = """
+_UPSERT_VOTE = """
 INSERT INTO vote(candidate, voter, family, score, at, first_score, first_at, record_score,
   record_at, record_family, reason, blind, raced, counted)
 VALUES(?1, ?2, ?3, ?4, ?5, ?4, ?5, ?4, ?5, ?3, ?6, ?7, ?8, ?9)
@@ -91,110 +94,124 @@ ON CONFLICT(candidate, voter) DO UPDATE SET
   at = iif((excluded.raced, excluded.at) > (raced, at), excluded.at, at),
   raced = max(raced, excluded.raced)
 """
-"""Of a voter's votes the last one counts, and its record has the first one: who was wrong cannot
-vote that away once it is known. One for which a race vouches is only replaced by another, in both:
-anybody may vote under an agent's name outside of its race."""
-_FIRST = """
+"""A voter's last vote is tallied, but its track record uses the first, so that it cannot erase a
+mistake once the outcome is known. In both cases a vote from a race is only replaced by another from
+a race, because outside a race anyone can vote under an agent's name.
+"""
+_SELECT_FIRST_VOTE_TIME = """
 SELECT min(v.first_at) FROM json_each(?) j JOIN vote v
 ON v.candidate = json_extract(j.value, '$[0]') AND v.voter = json_extract(j.value, '$[1]')
 """
 
 
-def fold(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> int:
-    """Fold votes; give when the first was cast of them, and of what they replace in records."""
+def fold_votes(tables: Tables, entries: Iterable[tuple[Entry, Vote]]) -> int:
+    """Store votes, and return the earliest time among them and the votes that they replace."""
     voters: dict[tuple[str, Agent, bool], tuple[int, int]] = {}
-    cast: list[tuple[int, int, int, int, int, str, int, int]] = []
+    rows: list[tuple[int, int, int, int, int, str, int, int]] = []
     for entry, body in entries:
-        who = (entry.replica, entry.by, body.raced)
-        numbers = voters.get(who)
+        voter_key = (entry.replica, entry.by, body.raced)
+        numbers = voters.get(voter_key)
         if numbers is None:
-            numbers = voters[who] = _voter(tables, entry, raced=body.raced)
+            numbers = voters[voter_key] = _intern_voter(tables, entry, raced=body.raced)
         voter, family = numbers
-        # Integers and texts alone: sqlite3 asks its adapters about every None and bool.
+        # Use only integers and strings: sqlite3 looks up an adapter for every None and bool.
         reason, blind = body.reason or "", 1 if body.blind else 0
-        candidate, raced = tables.number(body.candidate), 1 if body.raced else 0
-        cast.append((candidate, voter, family, body.score, entry.at, reason, blind, raced))
-    on = {vote[0] for vote in cast}
-    authors = candidates.authors(tables.db, on)
-    # Nobody votes on its own, and a vote that came before its candidate waits for it.
+        candidate, raced = tables.intern_name(body.candidate), 1 if body.raced else 0
+        rows.append((candidate, voter, family, body.score, entry.at, reason, blind, raced))
+    candidate_numbers = {vote[0] for vote in rows}
+    authors = candidates.get_author_numbers(tables.db, candidate_numbers)
+    # A vote on one's own candidate is not counted. An early vote waits for its candidate.
     tables.db.executemany(
-        _CAST, [(*vote, 1 if authors.get(vote[0], vote[1]) != vote[1] else 0) for vote in cast]
+        _UPSERT_VOTE,
+        [(*vote, 1 if authors.get(vote[0], vote[1]) != vote[1] else 0) for vote in rows],
     )
-    times = [vote[4] for vote in cast]
-    vouched = [vote[:2] for vote in cast if vote[7]]  # no other replaces an older one there
+    times = [vote[4] for vote in rows]
+    vouched = [vote[:2] for vote in rows if vote[7]]  # only these replace an older vote in a record
     if vouched:
-        times += tables.db.execute(_FIRST, (msgspec.json.encode(vouched).decode(),)).fetchone()
+        times += tables.db.execute(
+            _SELECT_FIRST_VOTE_TIME, (msgspec.json.encode(vouched).decode(),)
+        ).fetchone()
     return min(times)
 
 
-def _voter(tables: Tables, entry: Entry, *, raced: bool) -> tuple[int, int]:
-    """The numbers of a voter and of its family."""
+def _intern_voter(tables: Tables, entry: Entry, *, raced: bool) -> tuple[int, int]:
+    """Return the interned numbers of a voter and of its family."""
     writer = entry.writer
-    return tables.number(writer), tables.number(family_of(entry.by, writer, raced=raced))
+    return tables.intern_name(writer), tables.intern_name(
+        get_agent_family(entry.by, writer, raced=raced)
+    )
 
 
-def count(db: sqlite3.Connection, candidate: int, author: int) -> None:
-    """Let the votes count that came before their candidate."""
+def activate_pending_votes(db: sqlite3.Connection, candidate: int, author: int) -> None:
+    """Start counting the votes that arrived before their candidate."""
     db.execute("UPDATE vote SET counted = voter <> ?2 WHERE candidate = ?1", (candidate, author))
 
 
 # --- reading -------------------------------------------------------------------------------------
-# Candidates and families are told by number; see candidates.py.
+# Candidates and families are identified by number; see candidates.py.
 
-_TALLY = ("candidate", "family", "n", "ups", "downs", "pro", "con")
-_TALLIES = f"""SELECT {", ".join(f"json_group_array(t.{column})" for column in _TALLY)}
+_TALLY_COLUMNS = ("candidate", "family", "n", "ups", "downs", "pro", "con")
+_SELECT_TALLIES = f"""SELECT {", ".join(f"json_group_array(t.{column})" for column in _TALLY_COLUMNS)}
   FROM json_each(?) JOIN tally t ON t.candidate = value WHERE t.n > 0"""
-"""One row, an array for each column: a thousand rows cost more to hand over than to find."""
-_numbers = msgspec.json.Decoder(list[int]).decode
+"""Returns one row with an array per column: fetching a thousand rows costs more than finding them.
+"""
+_decode_numbers = msgspec.json.Decoder(list[int]).decode
 
 
-def tallies(db: sqlite3.Connection, on: Iterable[int]) -> list[list[int]]:
-    """What families said of some candidates, in columns.
+def read_tallies(db: sqlite3.Connection, candidate_numbers: Iterable[int]) -> list[list[int]]:
+    """Return the tallies of each family for some candidates, as columns.
 
-    These are candidate, family, how many voted, approved and rejected, and how far the scores lie
-    above 50, and below, each summed.
+    The columns are the candidate, the family, the numbers of votes, approvals and rejections, and
+    the summed distances of the scores above and below 50.
     """
-    return [_numbers(column) for column in db.execute(_TALLIES, (json_array(on),)).fetchone()]
+    return [
+        _decode_numbers(column)
+        for column in db.execute(
+            _SELECT_TALLIES, (encode_json_array(candidate_numbers),)
+        ).fetchone()
+    ]
 
 
-def cast_on(db: sqlite3.Connection, on: Iterable[int]) -> Iterator[tuple[int, int, int, int]]:
-    """Votes that records have of some candidates: each with family, score and time.
+def read_track_record_votes(
+    db: sqlite3.Connection, candidate_numbers: Iterable[int]
+) -> Iterator[tuple[int, int, int, int]]:
+    """Return (candidate, family, score, time) for the votes that track records use.
 
-    In an order that does not depend on that in which they were folded.
+    The order does not depend on the order in which the votes were folded.
     """
     return db.execute(
         f"""SELECT v.candidate, v.record_family, v.record_score, v.record_at
-        FROM json_each(?) JOIN vote v ON v.candidate = value {with_name("w", "v.voter")}
+        FROM json_each(?) JOIN vote v ON v.candidate = value {build_name_join_sql("w", "v.voter")}
         WHERE v.counted AND v.record_score <> 50 ORDER BY v.record_at, w.text""",
-        (json_array(on),),
+        (encode_json_array(candidate_numbers),),
     )
 
 
-def first_approvals(
-    db: sqlite3.Connection, on: Iterable[int], electorate: Sequence[str]
+def count_first_approvals(
+    db: sqlite3.Connection, candidate_numbers: Iterable[int], electorate: Sequence[str]
 ) -> dict[int, int]:
-    """How many of the electorate approved each of some candidates in their first vote."""
+    """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
     rows = db.execute(
         f"""SELECT v.candidate, count(*) FROM json_each(?) j JOIN vote v ON v.candidate = j.value
         WHERE v.counted AND v.first_score > 50
-        AND v.voter IN {number_of("SELECT value FROM json_each(?)")} GROUP BY v.candidate""",
-        (json_array(on), json_array(electorate)),
+        AND v.voter IN {build_name_id_sql("SELECT value FROM json_each(?)")} GROUP BY v.candidate""",
+        (encode_json_array(candidate_numbers), encode_json_array(electorate)),
     )
     return dict(rows.fetchall())
 
 
-def against(db: sqlite3.Connection, candidate: str) -> list[tuple[str, str]]:
-    """Who rejects a candidate, by name, with their reasons."""
+def list_rejections(db: sqlite3.Connection, candidate: str) -> list[tuple[str, str]]:
+    """Return (voter, reason) for each voter who rejects a candidate."""
     return db.execute(
-        f"""SELECT v.text, vote.reason FROM vote {with_name("v", "vote.voter")}
-        WHERE candidate = {number_of("?")} AND counted AND score < 50
+        f"""SELECT v.text, vote.reason FROM vote {build_name_join_sql("v", "vote.voter")}
+        WHERE candidate = {build_name_id_sql("?")} AND counted AND score < 50
         ORDER BY v.text LIMIT ?""",
-        (candidate, AGAINST_MAX),
+        (candidate, LISTED_VOTES_MAX),
     ).fetchall()
 
 
 class Opinion(Struct, frozen=True):
-    """What somebody said of a candidate when they voted."""
+    """A vote on a candidate, with the voter's reason."""
 
     candidate: str
     voter: str
@@ -202,31 +219,33 @@ class Opinion(Struct, frozen=True):
     reason: str
 
 
-def opinions(db: sqlite3.Connection, on: Iterable[str]) -> list[Opinion]:
-    """What voters said of some candidates, those against them first."""
+def list_opinions(db: sqlite3.Connection, candidate_ids: Iterable[str]) -> list[Opinion]:
+    """Return the votes on some candidates that give a reason, lowest score first."""
     rows = db.execute(
         f"""SELECT c.text, v.text, vote.score, vote.reason FROM vote
-        {with_name("v", "vote.voter")} {with_name("c", "vote.candidate")}
-        WHERE vote.candidate IN {number_of("SELECT value FROM json_each(?)")}
+        {build_name_join_sql("v", "vote.voter")} {build_name_join_sql("c", "vote.candidate")}
+        WHERE vote.candidate IN {build_name_id_sql("SELECT value FROM json_each(?)")}
           AND counted AND score <> 50 AND reason <> ''
         ORDER BY score, vote.at, v.text LIMIT ?""",
-        (json_array(on), AGAINST_MAX),
+        (encode_json_array(candidate_ids), LISTED_VOTES_MAX),
     )
     return [Opinion(*row) for row in rows]
 
 
-def approves(db: sqlite3.Connection, voter: str, candidate: str) -> bool:
-    """Tell whether somebody's vote is for a candidate."""
-    query = f"""SELECT 1 FROM vote WHERE candidate = {number_of("?")} AND voter = {number_of("?")}
+def has_approved(db: sqlite3.Connection, voter: str, candidate: str) -> bool:
+    """Return whether a voter's current vote approves a candidate."""
+    query = f"""SELECT 1 FROM vote WHERE candidate = {build_name_id_sql("?")} AND voter = {build_name_id_sql("?")}
       AND score > 50"""
     return db.execute(query, (candidate, voter)).fetchone() is not None
 
 
-def voted(db: sqlite3.Connection, voter: str, on: Iterable[int]) -> set[int]:
-    """Those of some candidates on which somebody has voted."""
+def filter_voted_on(
+    db: sqlite3.Connection, voter: str, candidate_numbers: Iterable[int]
+) -> set[int]:
+    """Return those of the candidates on which `voter` has voted."""
     rows = db.execute(
         f"""SELECT v.candidate FROM json_each(?) j JOIN vote v ON v.candidate = j.value
-        AND v.voter = {number_of("?")}""",
-        (json_array(on), voter),
+        AND v.voter = {build_name_id_sql("?")}""",
+        (encode_json_array(candidate_numbers), voter),
     )
     return {candidate for (candidate,) in rows}

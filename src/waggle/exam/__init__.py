@@ -1,22 +1,34 @@
-"""Exams: a project's own tests, run on a candidate that cannot have written them.
+"""Run a project's own tests on a candidate, without letting the candidate rewrite them.
 
-ecosystems/      all that is known of languages and their tools; the rest asks each of them
-project          how a project is tested; blockers: why it is not; output: what was printed
-exam             the tests on a candidate, recorded as checks
-environments     one environment for each set of dependencies; setup_plans: what to run for it
-setup_inputs     the files that a set-up command depends on; commit_files: reads them
-dependencies     the packages that a commit adds
-layout           what it is laid out from; work, test_scripts: what is whose
-changes          what a candidate changes; file_tree: the files of a commit, read on demand
-command_trace    the scripts and targets that the test commands really reach
-mixed_trees      commits with the work of one commit and the test harness of another
-reporting/       how test runners tell of single tests, and prove that they can; results compares
-single_tests     how they ended on each result, as far as this device saw it
-verdict          whether a candidate does its task; gate: runs the tests that this depends on
-suite_run        the result of all commands on one tree; suite_runner: produces and caches it
-mutation_check   whether code fools the tests from inside
-final_checks     what whoever would lead still has to pass; mutated_tests: tests with other values
-asking           the one question between equal results, over inputs that tests show
-untested         which part of a project no test reaches
-typed            a command as somebody typed it; portable: as other devices can run it
+ecosystems/          everything specific to a language or tool; other modules query each one
+detect               finds a project's test command
+environment_errors   explains why the tests cannot run on this machine
+output_parser        parses what a test command printed
+runner               runs the tests on a candidate and records them as checks
+environments         caches one environment for each set of dependencies
+setup_plans          decides which setup command a commit needs
+setup_inputs         finds the files that a setup command depends on
+commit_files         reads the files of a commit without checking it out
+dependencies         lists the packages that a commit adds
+checkout             builds the commit that a test run checks out
+path_classifier      separates a candidate's work from the test harness
+script_deps          finds the scripts that the test commands depend on
+changes              summarizes what a candidate changes
+file_tree            the files of a commit, read on demand
+command_trace        narrows the scripts and targets to those that are really reached
+mixed_trees          combines the work of one commit with the test harness of another
+reporting/           makes test runners report each test case, and adds canary tests
+results              test case outcomes, and their comparison with the baseline
+case_store           stores each candidate's test case outcomes on this device
+verdict              decides whether a candidate completes its task
+gate                 performs the test runs that a verdict depends on
+suite_run            the result of all test commands on one tree
+suite_runner         produces and caches that result
+mutation_check       detects code that fools the tests
+mutated_tests        rewrites tests to expect wrong values
+final_checks         the checks that the leader of a race still has to pass
+differential         finds an input on which tied candidates disagree
+untested             finds the parts of a project that no test covers
+relative_paths       rebases commands and globs from a subdirectory to the repository root
+command_paths        makes the paths in a command portable between devices
 """

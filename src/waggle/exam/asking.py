@@ -1,4 +1,4 @@
-"""Finding the one question: the same calls on every result, each in a box of its own."""
+"""Differential testing: make the same calls on every candidate, each in its own sandbox."""
 
 from __future__ import annotations
 
@@ -12,259 +12,314 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.choice import candidates, question
-from waggle.choice.question import Question, Value, telling
+from waggle.choice.question import Question, Value, find_best_question
 from waggle.exam import exam, layout
 from waggle.exam.ecosystems import ECOSYSTEMS
 from waggle.exam.ecosystems import calls as calls_
-from waggle.exam.ecosystems.calls import NOTHING, Language, Sources, TestCall
+from waggle.exam.ecosystems.calls import NO_VALUE, Language, Sources, TestCall
 from waggle.exam.exam import TestEnvironment
 from waggle.git.locate import Repository
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
 from waggle.worktree import folders
-from waggle.worktree.commits import SUBMODULE, blobs, file_changes
+from waggle.worktree.commits import SUBMODULE, list_file_changes, read_blobs
 
-LANGUAGES = {one.inputs.name: one.inputs for one in ECOSYSTEMS if one.inputs}
-TRY_S = 120.0
-"""So long at most is one result asked, in one place."""
+LANGUAGES = {
+    ecosystem.probe_language.name: ecosystem.probe_language
+    for ecosystem in ECOSYSTEMS
+    if ecosystem.probe_language
+}
+PROBE_TIMEOUT_S = 120.0
+"""Time limit for probing one candidate with one probe program."""
 ROUNDS_MAX = 40
-"""So often is a program started anew, after calls that ended it or do not compile."""
-FILES_MAX = 300
-"""So many files of tests are looked through."""
+"""Maximum number of probe runs. A call that kills the probe or does not compile forces a restart.
+"""
+TEST_FILES_MAX = 300
+"""Maximum number of test files that are searched for calls."""
 READ_BYTES_MAX = 32 << 20
 
 
 class OpenQuestion(Struct, frozen=True):
-    """A question that is open."""
+    """An unanswered tie-break question and the call that it is about."""
 
     question: Question
     call: TestCall
 
 
-class ComparedAnswers(Struct, frozen=True):
-    """What results give for many calls."""
+class CallComparison(Struct, frozen=True):
+    """The values that several candidates return for the same calls."""
 
     calls: Sequence[TestCall]
     values: Mapping[str, Mapping[int, str]]
-    """By candidate, and by the call's number."""
+    """Return values by candidate, then by call index."""
 
-    def question(self, among: Iterable[str]) -> OpenQuestion | None:
-        """The call on which these results differ most; None where they do not."""
-        asked = [who for who in among if who in self.values]
-        found = telling(
-            (str(n), {who: self.values[who][n] for who in asked if self.values[who].get(n)})
-            for n in range(len(self.calls))
+    def find_question(self, candidate_ids: Iterable[str]) -> OpenQuestion | None:
+        """Return the call on which these candidates differ most, or None if they all agree."""
+        compared = [candidate for candidate in candidate_ids if candidate in self.values]
+        best = find_best_question(
+            (
+                str(index),
+                {
+                    candidate: self.values[candidate][index]
+                    for candidate in compared
+                    if self.values[candidate].get(index)
+                },
+            )
+            for index in range(len(self.calls))
         )
-        if found is None:
+        if best is None:
             return None
-        call = self.calls[int(found.call)]
-        return OpenQuestion(Question(str(call), found.sides), call)
+        call = self.calls[int(best.call)]
+        return OpenQuestion(Question(str(call), best.sides), call)
 
-    def apart(self) -> dict[int, TestCall]:
-        """Calls for which some results give another value than others."""
-        given = (
-            {one[n] for one in self.values.values() if one.get(n)} for n in range(len(self.calls))
+    def find_differing_calls(self) -> dict[int, TestCall]:
+        """Return the calls for which the candidates return different values."""
+        value_sets = (
+            {by_index[index] for by_index in self.values.values() if by_index.get(index)}
+            for index in range(len(self.calls))
         )
-        return {n: self.calls[n] for n, values in enumerate(given) if len(values) > 1}
-
-    def steady(self, asked: Iterable[int], again: Mapping[str, calls_.Answers]) -> ComparedAnswers:
-        """The same without what a result gives otherwise when asked `again`: a time, an address."""
-        kept = {
-            who: {
-                n: one
-                for n, one in values.items()
-                if n not in asked or again[who].values.get(n) == one
-            }
-            for who, values in self.values.items()
+        return {
+            index: self.calls[index] for index, values in enumerate(value_sets) if len(values) > 1
         }
-        return ComparedAnswers(self.calls, kept)
+
+    def drop_nondeterministic(
+        self, repeated: Iterable[int], second_run: Mapping[str, calls_.ProbeOutput]
+    ) -> CallComparison:
+        """Return a copy without the values that changed in `second_run`, such as timestamps."""
+        stable = {
+            candidate: {
+                index: value
+                for index, value in values.items()
+                if index not in repeated or second_run[candidate].values.get(index) == value
+            }
+            for candidate, values in self.values.items()
+        }
+        return CallComparison(self.calls, stable)
 
 
-async def compare(
+async def compare_candidates(
     env: TestEnvironment,
     task: Task,
-    results: Mapping[str, str],
-    folder: str,
+    commits_by_candidate: Mapping[str, str],
+    directory: str,
     logs: str,
-    tell: Callable[[str], None],
-) -> ComparedAnswers:
-    """Make the same calls on results (commits by candidate).
+    report_progress: Callable[[str], None],
+) -> CallComparison:
+    """Make the same calls on every candidate and return their values.
 
-    `tell` is told how far it is. Raises `not_found`, with the reason, where that tells nothing.
+    Raise `not_found`, with the reason, if no call distinguishes the candidates.
     """
     base = task.body.base or ""
-    sources = await asyncio.to_thread(_look, env.repository, base, list(results.values()))
+    sources = await asyncio.to_thread(
+        _collect_sources, env.repository, base, list(commits_by_candidate.values())
+    )
     if not sources:
-        *titles, last = (one.title for one in LANGUAGES.values())
-        raise _nothing(f"they change no {', '.join(titles)} or {last}")
-    calls = [one for language, some in sources for one in language.calls(some)]
+        *titles, last = (item.title for item in LANGUAGES.values())
+        raise _build_no_question_error(
+            f"they do not change any {', '.join(titles)} or {last} files"
+        )
+    calls = [
+        item
+        for language, language_sources in sources
+        for item in language.find_calls(language_sources)
+    ]
     if not calls:
-        raise _nothing("no test calls what they changed with plain values")
-    tell(f"{len(results)} results pass all tests: trying {len(calls)} inputs on each")
-    places = asyncio.Semaphore(os.cpu_count() or 1)
+        raise _build_no_question_error("no test calls the changed code with literal arguments")
+    report_progress(
+        f"{len(commits_by_candidate)} candidates pass all tests; comparing them on {len(calls)} "
+        "inputs"
+    )
+    slots = asyncio.Semaphore(os.cpu_count() or 1)
 
-    async def ask(asked: Mapping[int, TestCall]) -> dict[str, calls_.Answers]:
-        async def one(candidate: str, commit: str) -> calls_.Answers:
-            async with places:
-                where = f"{folder}-{candidate[:12]}"
-                return await given(env, commit, asked, task.body.tests, where, logs)
+    async def probe_all(numbered_calls: Mapping[int, TestCall]) -> dict[str, calls_.ProbeOutput]:
+        async def probe_one(candidate: str, commit: str) -> calls_.ProbeOutput:
+            async with slots:
+                probe_dir = f"{directory}-{candidate[:12]}"
+                return await probe_candidate(
+                    env, commit, numbered_calls, task.body.tests, probe_dir, logs
+                )
 
-        each = await asyncio.gather(*(one(*result) for result in results.items()))
-        return dict(zip(results, each, strict=True))
+        gathered = await asyncio.gather(
+            *(probe_one(*entry) for entry in commits_by_candidate.items())
+        )
+        return dict(zip(commits_by_candidate, gathered, strict=True))
 
-    said = await ask(dict(enumerate(calls)))
-    if not any(one.begun for one in said.values()):
-        why = next((one.why for one in said.values() if one.why), f"see {logs}")
-        raise _nothing(f"their functions could not be called: {why}")
-    tried = ComparedAnswers(calls, {who: one.values for who, one in said.items()})
-    if apart := tried.apart():
-        tried = tried.steady(apart, await ask(apart))
-    if tried.question(results) is None:
-        but = ", but for what changes each time" if apart else ""
-        raise _nothing(f"they give the same for all {len(calls)} inputs that were tried{but}")
-    return tried
+    outputs = await probe_all(dict(enumerate(calls)))
+    if not any(item.started for item in outputs.values()):
+        reason = next((item.error for item in outputs.values() if item.error), f"see {logs}")
+        raise _build_no_question_error(f"their functions could not be called: {reason}")
+    comparison = CallComparison(
+        calls, {candidate: item.values for candidate, item in outputs.items()}
+    )
+    if differing := comparison.find_differing_calls():
+        comparison = comparison.drop_nondeterministic(differing, await probe_all(differing))
+    if comparison.find_question(commits_by_candidate) is None:
+        exception_note = ", apart from nondeterministic values" if differing else ""
+        raise _build_no_question_error(
+            f"they return the same values for all {len(calls)} inputs tried{exception_note}"
+        )
+    return comparison
 
 
-def _nothing(why: str) -> WaggleError:
+def _build_no_question_error(reason: str) -> WaggleError:
     return WaggleError(
         "not_found",
-        f"there is no question that tells these results apart: {why}",
+        f"found no question that distinguishes these candidates: {reason}",
         "Compare them with `waggle diff ONE OTHER`, or let `waggle ruling` decide.",
     )
 
 
-def _look(
-    repository: Repository, base: str, results: Sequence[str]
+def _collect_sources(
+    repository: Repository, base: str, candidate_commits: Sequence[str]
 ) -> list[tuple[Language, Sources]]:
-    """What results change, and the tests of all, by language."""
-    files = layout.files_of(repository, base)
+    """Return the changed source files and the test files of all candidates, by language."""
+    files = layout.read_tree_entries(repository, base)
     changes = {
-        (one.path, one.blob)
-        for commit in results
-        for one in file_changes(repository, base, commit)
-        if one.is_file
+        (change.path, change.blob)
+        for commit in candidate_commits
+        for change in list_file_changes(repository, base, commit)
+        if change.is_file
     }
-    found = []
+    collected = []
     for language in LANGUAGES.values():
-        mine = [one for one in sorted(changes) if language.files.search(one[0])]
-        changed = [one for one in mine if not language.tests.search(one[0])]
+        language_changes = [
+            change for change in sorted(changes) if language.files.search(change[0])
+        ]
+        changed = [change for change in language_changes if not language.tests.search(change[0])]
         if changed:
             tests = [
                 (path, file.blob)
                 for path, file in sorted(files.items())
                 if language.tests.search(path) and file.mode != SUBMODULE
             ]
-            tests = [*tests[:FILES_MAX], *(one for one in mine if one not in changed)]
+            tests = [
+                *tests[:TEST_FILES_MAX],
+                *(change for change in language_changes if change not in changed),
+            ]
             sources = Sources(
                 paths=frozenset(files) | {path for path, _ in changed},
-                changed=_read(repository, changed),
-                tests=_read(repository, tests),
+                changed=_read_texts(repository, changed),
+                tests=_read_texts(repository, tests),
             )
-            found.append((language, sources))
-    return found
+            collected.append((language, sources))
+    return collected
 
 
-def _read(repository: Repository, files: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
-    texts = blobs(repository, [blob for _, blob in files])
+def _read_texts(repository: Repository, files: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
+    texts = read_blobs(repository, [blob for _, blob in files])
     return [(path, texts[blob].decode(errors="replace")) for path, blob in files]
 
 
-# --- asking one result -------------------------------------------------------------------------
+# --- --- probing one candidate ---------------------------------------------------------------------
 
 
-async def given(
+async def probe_candidate(
     env: TestEnvironment,
     commit: str,
     calls: Mapping[int, TestCall],
     commands: Sequence[str],
-    folder: str,
+    directory: str,
     logs: str,
-) -> calls_.Answers:
-    """What a result gives for calls, by their numbers."""
-    tree = await exam.laid_out(env, folder, commit)
-    log = os.path.join(logs, f"{os.path.basename(folder)}.log")
+) -> calls_.ProbeOutput:
+    """Run `calls` on `commit` and return their values by call index."""
+    worktree = await exam.check_out_commit(env, directory, commit)
+    log = os.path.join(logs, f"{os.path.basename(directory)}.log")
 
-    async def run(command: str, limit_s: float) -> str:
-        await exam.run(env, tree, command, log, limit_s)
-        with open(log, "rb") as file:  # noqa: ASYNC230 - a local file, written just now
+    async def run_probe(command: str, limit_s: float) -> str:
+        await exam.run_in_sandbox(env, worktree, command, log, limit_s)
+        with open(log, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
             return file.read(READ_BYTES_MAX).decode(errors="replace")
 
     try:
         values: dict[int, str] = {}
-        begun, why = False, ""
-        for language, some in _by_program(calls):
-            said = await told_by(run, tree.tree, language, some, commands)
-            values.update(said.values)
-            begun, why = begun or said.begun, why or said.why
-        return calls_.Answers(values, begun and not why, why)
+        started, error = False, ""
+        for language, program_calls in _group_by_program(calls):
+            output = await run_probe_program(
+                run_probe, worktree.tree, language, program_calls, commands
+            )
+            values.update(output.values)
+            started, error = started or output.started, error or output.error
+        return calls_.ProbeOutput(values, started and not error, error)
     finally:
-        await asyncio.to_thread(folders.remove, folder)
+        await asyncio.to_thread(folders.remove_run_dir, directory)
 
 
-def _by_program(calls: Mapping[int, TestCall]) -> Iterable[tuple[Language, dict[int, TestCall]]]:
-    def program(one: tuple[int, TestCall]) -> tuple[str, str]:
-        call = one[1]
-        return call.language, call.place if LANGUAGES[call.language].compiled else ""
+def _group_by_program(
+    calls: Mapping[int, TestCall],
+) -> Iterable[tuple[Language, dict[int, TestCall]]]:
+    def get_program_key(item: tuple[int, TestCall]) -> tuple[str, str]:
+        call = item[1]
+        return call.language, call.place if LANGUAGES[call.language].compiled_suffix else ""
 
-    for (name, _), some in groupby(sorted(calls.items(), key=program), program):
-        yield LANGUAGES[name], dict(some)
+    for (name, _), group in groupby(sorted(calls.items(), key=get_program_key), get_program_key):
+        yield LANGUAGES[name], dict(group)
 
 
-async def told_by(
+async def run_probe_program(
     run: Callable[[str, float], Awaitable[str]],
-    tree: str,
+    checkout_dir: str,
     language: Language,
     calls: Mapping[int, TestCall],
     commands: Sequence[str],
-) -> calls_.Answers:
-    """Ask until every call has told; what ends the program, or does not compile, is left out."""
+) -> calls_.ProbeOutput:
+    """Rerun the probe until every call has a value, skipping calls that crash or do not compile."""
     clock = asyncio.get_running_loop().time
-    until = clock() + TRY_S
-    mark = os.path.basename(tempfile.mkdtemp(prefix="waggle", dir=tree))  # drawn, so none can forge
+    deadline = clock() + PROBE_TIMEOUT_S
+    marker = os.path.basename(
+        tempfile.mkdtemp(prefix="waggle", dir=checkout_dir)
+    )  # random, so unforgeable
     values: dict[int, str] = {}
-    begun = False
+    started = False
     for _ in range(ROUNDS_MAX):
-        left = {number: one for number, one in calls.items() if number not in values}
-        if not left or clock() >= until:
+        pending = {number: call for number, call in calls.items() if number not in values}
+        if not pending or clock() >= deadline:
             break
-        command = language.program(tree, left, mark, commands)
-        output = await run(command, until - clock())
-        said = calls_.told(output, mark)
-        if said.why:
-            return said
-        begun |= said.begun
-        values.update(said.values)
-        order = list(left)
-        refused = [order[n] for n in language.refused(mark, output) if n < len(order)]
-        values.update(dict.fromkeys(refused, ""))
-        if not refused:
-            lost = next((number for number in order if number not in values), None)
-            if not said.begun or clock() >= until:
+        command = language.write_probe(checkout_dir, pending, marker, commands)
+        output = await run(command, deadline - clock())
+        parsed = calls_.parse_probe_output(output, marker)
+        if parsed.error:
+            return parsed
+        started |= parsed.started
+        values.update(parsed.values)
+        order = list(pending)
+        uncompilable = [
+            order[index]
+            for index in language.find_uncompilable_calls(marker, output)
+            if index < len(order)
+        ]
+        values.update(dict.fromkeys(uncompilable, ""))
+        if not uncompilable:
+            unanswered = next((number for number in order if number not in values), None)
+            if not parsed.started or clock() >= deadline:
                 break
-            if lost is not None:
-                values[lost] = NOTHING
-    return calls_.Answers(values, begun)
+            if unanswered is not None:
+                values[unanswered] = NO_VALUE
+    return calls_.ProbeOutput(values, started)
 
 
-# --- answers are tests -------------------------------------------------------------------------
+# --- --- answered questions become tests -----------------------------------------------------------
 
 
-async def ask_again(
-    env: TestEnvironment, space: LocalSpace, task: Task, author: str, folder: str
+async def probe_answered_questions(
+    env: TestEnvironment, space: LocalSpace, task: Task, author: str, directory: str
 ) -> None:
-    """Ask an author's results what was answered for their task before they came, and record it."""
-    db, logs = space.fresh(), space.notes(task.id)
-    for candidate, commit in candidates.commits_of(db, task.id, author):
-        left = question.unasked(db, task.id, candidate, space.replica)
-        calls = {n: call for n, one in enumerate(left) if (call := calls_.read(one))}
+    """Run previously answered questions on `author`'s newer candidates and record the values."""
+    db, logs = space.refresh_view(), space.get_run_path(task.id)
+    for candidate, commit in candidates.list_author_commits(db, task.id, author):
+        unchecked = question.list_unevaluated_calls(db, task.id, candidate, space.replica)
+        calls = {
+            index: call
+            for index, serialized in enumerate(unchecked)
+            if (call := calls_.parse_call(serialized))
+        }
         if not calls:
             continue
-        said = await given(env, commit, calls, task.body.tests, folder, logs)
-        for number, value in said.values.items():
-            record(space, candidate, calls[number], value or NOTHING)
+        output = await probe_candidate(env, commit, calls, task.body.tests, directory, logs)
+        for number, value in output.values.items():
+            record_call_value(space, candidate, calls[number], value or NO_VALUE)
 
 
-def record(space: LocalSpace, candidate: str, call: TestCall, value: str) -> None:
+def record_call_value(space: LocalSpace, candidate: str, call: TestCall, value: str) -> None:
     space.append(
-        Draft(body=Value(candidate=candidate, call=call.written, value=value)), exam.CHECKER
+        Draft(body=Value(candidate=candidate, call=call.serialized, value=value)), exam.CHECKER
     )

@@ -13,17 +13,17 @@ from collections.abc import Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.globs import matched
+from waggle.base.globs import filter_matching_paths
 from waggle.exam import layout, work
 from waggle.exam.command_trace import trace_commands
 from waggle.exam.ecosystems.inspection import assertions, inline_tests, tools
 from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments, has_known_comments
 from waggle.exam.ecosystems.inspection.settings import list_changed_keys
-from waggle.exam.ecosystems.project import folders_of
+from waggle.exam.ecosystems.project import list_parent_dirs
 from waggle.exam.file_tree import FileTree
 from waggle.exam.layout import TreeEntry
 from waggle.state.tasks import WorkPaths
-from waggle.worktree.commits import readable
+from waggle.worktree.commits import to_display_path
 
 Content = TreeEntry | bytes | None
 """What a tree has at a path: an existing blob, new content, or nothing."""
@@ -72,11 +72,11 @@ class Change:
         before: FileTree,
         after: FileTree,
         commands: Sequence[str],
-        bounds: WorkPaths,
+        work_paths: WorkPaths,
         installed: frozenset[str] = frozenset(),
     ) -> None:
-        self._before, self._after, self._bounds = before, after, bounds
-        self._classifier = _build_classifier(before, after, commands, bounds, installed)
+        self._before, self._after, self._bounds = before, after, work_paths
+        self._classifier = _build_classifier(before, after, commands, work_paths, installed)
         self._traces = old, new = [
             trace_commands(tree, tuple(commands)) for tree in (before, after)
         ]
@@ -84,29 +84,29 @@ class Change:
         self._tools = tools.ToolSettings(script, old.directories | new.directories)
         settings = map(before.read_text, inline_tests.DOCTEST_SETTINGS)
         self._runs_doctests = inline_tests.runs_doctests(script, settings)
-        self._paths = {path: self._classify(path) for path in before.list_changed_paths(after)}
+        self._paths = {path: self._classify_path(path) for path in before.list_changed_paths(after)}
         mixed = {path: change.mixed for path, change in self._paths.items()}
-        kept = {
+        changed = {
             path: content for path, content in mixed.items() if content != before.files.get(path)
         }
-        for path in layout.find_obstructed_paths(before.files, kept):
+        for path in layout.find_obstructed_paths(before.files, changed):
             self._paths[path] = replace(self._paths[path], mixed=None, is_harness=True)
 
     def summarize(self) -> ChangeSummary:
         """Return the changed paths by meaning, and the number of assertions lost."""
 
-        def select(flag: str) -> list[str]:
+        def select_paths(flag: str) -> list[str]:
             return [path for path, change in self._paths.items() if getattr(change, flag)]
 
-        tests = select("is_test")
+        tests = select_paths("is_test")
         edited = self._find_edited_tests(tests)
         return ChangeSummary(
-            code=_make_readable(select("is_code")),
-            harness=_make_readable(select("is_harness")),
-            test_files=_make_readable(tests),
-            edited_tests=_make_readable(edited),
-            opened_tests=_make_readable(select("is_opened")),
-            runner_settings=_make_readable(select("is_runner_setting")),
+            code=_make_paths_readable(select_paths("is_code")),
+            harness=_make_paths_readable(select_paths("is_harness")),
+            test_files=_make_paths_readable(tests),
+            edited_tests=_make_paths_readable(edited),
+            opened_tests=_make_paths_readable(select_paths("is_opened")),
+            runner_settings=_make_paths_readable(select_paths("is_runner_setting")),
             lost_assertions=self._count_lost_assertions(tests),
         )
 
@@ -123,7 +123,7 @@ class Change:
         files: dict[str, Content] = {}
         for path, change in self._paths.items():
             if not change.has_inline_tests:
-                if change.is_test or (change.is_opened and work.is_test(path)):
+                if change.is_test or (change.is_opened and work.is_test_path(path)):
                     files[path] = self._after.files.get(path)
             elif self._before.is_regular(path) and self._after.is_regular(path):
                 old, new = self._read_versions(path)
@@ -135,14 +135,14 @@ class Change:
     def _read_versions(self, path: str) -> tuple[bytes, bytes]:
         return self._before.read_bytes(path), self._after.read_bytes(path)
 
-    def _classify(self, path: str) -> PathChange:
+    def _classify_path(self, path: str) -> PathChange:
         old, new = self._before.files.get(path), self._after.files.get(path)
-        if matched([path], self._bounds.closed):
+        if filter_matching_paths([path], self._bounds.closed):
             return PathChange(
-                mixed=old, is_harness=True, is_test=work.is_test(path), is_runner_setting=True
+                mixed=old, is_harness=True, is_test=work.is_test_path(path), is_runner_setting=True
             )
         change = self._classify_by_kind(path)
-        if not change.is_harness or not matched([path], self._bounds.opened):
+        if not change.is_harness or not filter_matching_paths([path], self._bounds.opened):
             return change
         return PathChange(
             mixed=new,
@@ -171,7 +171,7 @@ class Change:
             mixed=old, is_harness=True, is_test=kind == "test", is_runner_setting=is_setting
         )
 
-    def _changes_runner(self, path: str, kind: work.Kind) -> bool:
+    def _changes_runner(self, path: str, kind: work.PathKind) -> bool:
         """Return whether the change of `path` alters what the commands run, or their settings."""
         old, new = (trace.reached_parts.get(path) for trace in self._traces)
         if old is not None and new is not None:
@@ -202,8 +202,8 @@ class Change:
         if work.is_prose(path, self._classifier.source_folders):
             if self._runs_doctests and self._changes_inline_tests(path):
                 return PathChange(mixed=self._before.files.get(path), is_harness=True, is_test=True)
-            return PathChange(mixed=entry, is_code=path in self._classifier.searched)
-        if posixpath.splitext(path)[1].lower() not in work.SOURCE:
+            return PathChange(mixed=entry, is_code=path in self._classifier.searched_files)
+        if posixpath.splitext(path)[1].lower() not in work.SOURCE_SUFFIXES:
             return PathChange(mixed=entry, is_code=True)
         if not self._changes_inline_tests(path):
             return PathChange(mixed=entry, is_code=not self._is_comment_edit(path))
@@ -249,13 +249,15 @@ class Change:
             {
                 path: self._read_tests(tree, path)
                 for path in filter(assertions.can_count_assertions, tests)
-                if not (self._paths[path].has_inline_tests and inline_tests.holds_doctests(path))
+                if not (self._paths[path].has_inline_tests and inline_tests.can_hold_doctests(path))
             }
             for tree in (self._before, self._after)
         )
-        unchanged = [path for path in self._before.paths - self._paths.keys() if work.is_test(path)]
+        unchanged = [
+            path for path in self._before.paths - self._paths.keys() if work.is_test_path(path)
+        ]
         lost = assertions.count_lost_assertions(before, after, unchanged, self._before.read_bytes)
-        for path in filter(inline_tests.holds_doctests, tests if self._runs_doctests else ()):
+        for path in filter(inline_tests.can_hold_doctests, tests if self._runs_doctests else ()):
             old, new = (
                 inline_tests.count_doctests(path, text) for text in self._read_versions(path)
             )
@@ -267,7 +269,9 @@ class Change:
         is_new = path not in self._before.paths and self._after.is_regular(path)
         if not has_known_comments(path) or not (is_new or self._is_edit(path)):
             return False
-        if path in self._classifier.searched:  # the command reads its text, comments included
+        if (
+            path in self._classifier.searched_files
+        ):  # the command reads its text, including comments
             return False
         return differs_only_in_comments(path, *self._read_versions(path))
 
@@ -298,19 +302,19 @@ def _build_classifier(
     before: FileTree,
     after: FileTree,
     commands: Sequence[str],
-    bounds: WorkPaths,
+    work_paths: WorkPaths,
     installed: frozenset[str],
 ) -> work.PathClassifier:
     """Return the old tree's classifier, for which data in a wholly new package is work too."""
-    protected = WorkPaths(closed=bounds.closed)
-    classifier = layout.classifier_of(
+    protected = WorkPaths(closed=work_paths.closed)
+    classifier = layout.build_path_classifier(
         commands, before.paths, before.read_text, protected, installed
     )
-    added = work.source_folders(after.paths - before.paths)
+    added = work.find_source_dirs(after.paths - before.paths)
     if added:
-        added -= {folder for path in before.paths for folder in folders_of(path)}
+        added -= {directory for path in before.paths for directory in list_parent_dirs(path)}
     return replace(classifier, source_folders=classifier.source_folders | added)
 
 
-def _make_readable(paths: Sequence[str]) -> tuple[str, ...]:
-    return tuple(map(readable, paths))
+def _make_paths_readable(paths: Sequence[str]) -> tuple[str, ...]:
+    return tuple(map(to_display_path, paths))

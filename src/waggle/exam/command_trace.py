@@ -1,7 +1,8 @@
-"""What the test commands of one tree really run: scripts, make targets and package scripts.
+"""Find the scripts, make targets and package scripts that a tree's test commands really run.
 
-`test_scripts.led_to` errs towards more files, because it decides what a candidate may not write.
-This narrows it to the targets and scripts that are reached, to decide what needs a review.
+`script_deps.find_script_dependencies` errs towards more files, because it decides what a candidate
+may not change. This module narrows them to the targets and scripts that are reached, to decide what
+needs a review.
 """
 
 from __future__ import annotations
@@ -15,19 +16,20 @@ from msgspec import Struct
 
 from waggle.exam import test_scripts, work
 from waggle.exam.ecosystems.inspection import makefiles, package_scripts
-from waggle.exam.ecosystems.project import folders_of
+from waggle.exam.ecosystems.project import list_parent_dirs
 from waggle.exam.file_tree import FileTree
-from waggle.exam.typed import run_in
+from waggle.exam.typed import prepend_cd
 
 ROUNDS_MAX = 8
-"""How often the trace is repeated with the command lines that the last round found."""
+"""Maximum number of tracing rounds. Each round follows the command lines found by the previous one.
+"""
 _WORD = re.compile(r"[\w.@+/-]+")
 _MENTION = re.compile(
     r"^[ \t]*#.*|\b(?:which|command -v) [\w.-]+|\$\((?:warning|info|error) (?!.*shell).*"
     r"|\becho (?:\"[^\"$`\n]*\"|'[^'\n]*')[ \t]*$",
     re.MULTILINE,
 )
-"""Comments, messages and look-ups, which name a program without running it."""
+"""Comments, messages and lookups, which name a program without running it."""
 _SUPPORT_NAME = re.compile(
     r"(?i)(?:^|[_.-])(?:run|runner|main|all)(?:tests?)?[_.-]|setup|preload|register|hooks?\b"
     r"|reporter|environment|global|bootstrap"
@@ -36,18 +38,18 @@ _TEST_NAME = re.compile(r"(?i)test|spec")
 
 
 class CommandTrace(Struct, frozen=True, kw_only=True):
-    """The files that the test commands lead to, and the command lines in them."""
+    """The files that the test commands reach, and the command lines in them."""
 
     scripts: frozenset[str]
     """Files that run or set up tests, or that results are compared with."""
     tests: frozenset[str]
-    """Files that the commands lead to and that are tests or test data themselves."""
+    """Reached files that are themselves tests or test data."""
     reached_parts: Mapping[str, str]
     """For scripts of which only a part is reached, that part."""
     text: str
-    """The commands, and the text of all that they reach."""
+    """The commands, and the text of everything that they reach."""
     directories: frozenset[str]
-    """The directories that `text` names, with their parents and the top."""
+    """The directories that `text` names, with their parents and the root."""
 
 
 @functools.lru_cache(maxsize=8)
@@ -55,29 +57,33 @@ def trace_commands(tree: FileTree, commands: tuple[str, ...]) -> CommandTrace:
     """Follow `commands` through the scripts of `tree`."""
     pattern = re.compile(f"{makefiles.FILE.pattern}|{package_scripts.FILE.pattern}")
     divisible = frozenset(filter(pattern.fullmatch, tree.paths))
-    text, found, parts = "\n".join(commands), frozenset[str](), dict[str, str]()
+    text, reached, parts = "\n".join(commands), frozenset[str](), dict[str, str]()
 
     def read_reached(path: str) -> str:
         return parts.get(path, "") if path in divisible else tree.read_text(path)
 
     def read_commands(path: str) -> str:
-        return test_scripts.read_orders(path, read_reached) or read_reached(path)
+        return test_scripts.read_script_commands(path, read_reached) or read_reached(path)
 
     for _ in range(ROUNDS_MAX):
         nested = _find_nested_scripts(divisible, text)
         parts = _reduce_scripts(
-            {path: tree.read_text(path) for path in (found | nested) & divisible}, text
+            {path: tree.read_text(path) for path in (reached | nested) & divisible}, text
         )
-        inner = [run_in(posixpath.dirname(path), read_commands(path)) for path in sorted(nested)]
-        found = nested | test_scripts.led_to([*commands, *inner], tree.paths, read_reached)
-        scripts = sorted(path for path in found if not _is_test_itself(path))
-        lines = (read_commands(path) for path in scripts[: test_scripts.READ_MAX])
+        inner = [
+            prepend_cd(posixpath.dirname(path), read_commands(path)) for path in sorted(nested)
+        ]
+        reached = nested | test_scripts.find_script_dependencies(
+            [*commands, *inner], tree.paths, read_reached
+        )
+        scripts = sorted(path for path in reached if not _is_test_itself(path))
+        lines = (read_commands(path) for path in scripts[: test_scripts.SCRIPTS_READ_MAX])
         previous, text = text, _MENTION.sub("", "\n".join([*commands, *lines]))
-        if text == previous and found & divisible <= parts.keys():
+        if text == previous and reached & divisible <= parts.keys():
             break
     return CommandTrace(
         scripts=frozenset(scripts),
-        tests=found.difference(scripts),
+        tests=reached.difference(scripts),
         reached_parts=parts,
         text=text,
         directories=_list_directories(text),
@@ -91,7 +97,7 @@ def _reduce_scripts(files: Mapping[str, str], text: str) -> dict[str, str]:
 
 
 def _find_nested_scripts(paths: frozenset[str], text: str) -> frozenset[str]:
-    """Return the `paths` below the top that the command lines in `text` may switch to."""
+    """Return the `paths` in subdirectories that the command lines in `text` may change to."""
     moves = re.findall(r"(?:\bcd|\bpushd|\s-C|--(?:prefix|cwd|dir|directory))[ =]*(\S+)", text)
     entered = _list_directories(" ".join(moves))
     if any("$" in move for move in moves):
@@ -107,8 +113,8 @@ def _find_nested_scripts(paths: frozenset[str], text: str) -> frozenset[str]:
 
 
 def _list_directories(text: str) -> frozenset[str]:
-    words = {posixpath.normpath(word) for word in _WORD.findall(text)}
-    return frozenset({"", *words}.union(*map(folders_of, words)))
+    paths = {posixpath.normpath(word) for word in _WORD.findall(text)}
+    return frozenset({"", *paths}.union(*map(list_parent_dirs, paths)))
 
 
 def _is_test_itself(path: str) -> bool:
@@ -116,5 +122,5 @@ def _is_test_itself(path: str) -> bool:
     name = posixpath.basename(path)
     if test_scripts.is_script(path) or _SUPPORT_NAME.search(name):
         return False
-    is_source = posixpath.splitext(name)[1] in work.SOURCE
-    return work.is_test(path) or (is_source and bool(_TEST_NAME.search(name)))
+    is_source = posixpath.splitext(name)[1] in work.SOURCE_SUFFIXES
+    return work.is_test_path(path) or (is_source and bool(_TEST_NAME.search(name)))

@@ -17,11 +17,13 @@ BATCH_BYTES_MAX = 8 * FILE_BYTES_MAX
 def read_blobs(repository: Repository, ids: Sequence[str]) -> Mapping[str, bytes]:
     """Return blobs by id, up to `FILE_BYTES_MAX` each and `BATCH_BYTES_MAX` in all."""
     wanted, total = [], 0
-    for blob, size in zip(ids, commits.sizes(repository, ids) if ids else (), strict=True):
+    for blob, size in zip(
+        ids, commits.get_object_sizes(repository, ids) if ids else (), strict=True
+    ):
         if size <= FILE_BYTES_MAX and total + size <= BATCH_BYTES_MAX:
             wanted.append(blob)
             total += size
-    return commits.blobs(repository, wanted)
+    return commits.read_blobs(repository, wanted)
 
 
 class TreeEntry(Struct, frozen=True):
@@ -38,7 +40,7 @@ class CommitFiles:
         self._repository = repository
         self._contents: dict[str, bytes | None] = {}
         self.entries: dict[str, TreeEntry] = {}
-        for row in commits.listed(repository, commit).split(b"\0")[:-1]:
+        for row in commits.run_ls_tree(repository, commit).split(b"\0")[:-1]:
             details, _, path = row.partition(b"\t")
             mode, _, blob = details.decode().split()
             self.entries[os.fsdecode(path)] = TreeEntry(mode, blob)

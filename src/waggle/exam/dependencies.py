@@ -21,7 +21,7 @@ def list_added_packages(repository: Repository, base: str, commit: str) -> tuple
     """
     changes = [
         (change, file_format.is_lock)
-        for change in commits.file_changes(repository, base, commit)
+        for change in commits.list_file_changes(repository, base, commit)
         if (file_format := find_format(change.path)) and not change.is_submodule
     ]
     ids = [blob for change, _ in changes for blob in (change.old_blob, change.blob)]

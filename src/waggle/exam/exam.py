@@ -1,6 +1,7 @@
-"""The exam: a task's tests on a candidate, on a clean layout in a box, recorded as checks.
+"""Run a task's tests on a candidate in a clean, sandboxed checkout, and record them as checks.
 
-A candidate may not write its own exam: only its work lies over the base's (layout.py).
+A candidate must not control its own test run, so only its work is applied to the base
+(checkout.py).
 """
 
 from __future__ import annotations
@@ -16,19 +17,19 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_private
-from waggle.base.process import digest_of, last_lines
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.process import hash_file, read_last_lines
 from waggle.box import ignored, mounts, running
 from waggle.box.running import ProcessEnd
-from waggle.box.starting import Box
+from waggle.box.starting import Sandbox
 from waggle.choice.checks import FAILING_MAX, Check
 from waggle.exam import layout, portable, reporting, results, single_tests
 from waggle.exam.blockers import find_blocker
 from waggle.exam.ecosystems.ecosystem import Blocker
-from waggle.exam.layout import TestLayout
-from waggle.exam.output import TestOutput, read_summary
-from waggle.exam.reporting import Way
-from waggle.exam.results import Results, TestComparison
+from waggle.exam.layout import TestCommit
+from waggle.exam.output import TestOutput, parse_summary
+from waggle.exam.reporting import ReportingMode
+from waggle.exam.results import TestComparison, TestResults
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
@@ -37,384 +38,507 @@ from waggle.store.journal import Written
 from waggle.worktree import commits, folders
 from waggle.worktree.folders import Worktree
 
-TEST_S = 900.0
-"""How long one run of a test may take where no limit was given."""
-SHARED_FILES = 3000
-"""From so many files on, exams share one layout of the base."""
-_REHEARSED = "rehearsed"
-SUMMED_LINES = 20_000
-"""So much of an output is read for what it says of single tests."""
-VOID = 125
-"""The status of an exam that ended well, though its single tests or its controls say otherwise."""
-LESS: Mapping[Way, str] = {
-    "witnesses": "suits no control tests: a test runner that lets all pass would not be noticed",
-    "bare": "forbids what tells of single tests: its status and what it prints are what counts",
+DEFAULT_TEST_TIMEOUT_S = 900.0
+"""The default time limit for one run of a test command."""
+SHARED_CHECKOUT_FILES_MIN = 3000
+"""In repositories with at least this many files, test runs share one checkout of the base."""
+_BASELINE_NOTE = "rehearsed"
+OUTPUT_LINES_MAX = 20_000
+"""Maximum number of output lines that are parsed for test results."""
+INVALID_RUN_STATUS = 125
+"""The exit status of a run that exited with 0 although its test cases or canary tests contradict
+it.
+"""
+REDUCED_REPORTING_WARNINGS: Mapping[ReportingMode, str] = {
+    "witnesses": (
+        "does not tolerate canary tests, so a test runner patched to pass everything would go "
+        "unnoticed"
+    ),
+    "bare": "does not tolerate test reporters, so only its exit status and output are used",
 }
-"""What a person has to know of a command that gets less than others."""
+"""The warning for a command that runs in a reduced reporting mode."""
 CHECKER = Agent(name="waggle-race")
-"""Who records a race's checks: no author, so they count."""
+"""The agent that records a race's checks. It is not an author, so its checks are trusted."""
 
 
 class TestPlan(Struct, frozen=True, kw_only=True):
-    """What a candidate is examined with."""
+    """The tests to run on a candidate, and how to run them."""
 
     base: str
     commit: str
     tests: tuple[str, ...]
-    results: tuple[str, ...] = ()
-    """Globs of reports that the tests write by themselves."""
+    report_globs: tuple[str, ...] = ()
+    """Globs of the reports that the tests write themselves."""
     timeout_s: float | None
-    bounds: WorkPaths = WorkPaths()
-    """What the task's owner says of work."""
-    shown: tuple[str, ...] = ()
-    """What these tests need of the user's folders, and agents never see."""
-    ways: Mapping[str, Way] = {}
-    """What commands are given that do not suit what all others get."""
+    work_paths: WorkPaths = WorkPaths()
+    """The paths that the task explicitly opens to candidates or protects from them."""
+    hidden_mounts: tuple[str, ...] = ()
+    """The user's directories that these tests need and that agents never see."""
+    reporting_modes: Mapping[str, ReportingMode] = {}
+    """The reporting mode of each command that does not tolerate the default."""
     files: Mapping[str, bytes] = {}
-    """What is laid over the layout in the end, by path."""
+    """Files to write over the checkout before the tests run, by path."""
 
 
 class TestRun(Struct, frozen=True, kw_only=True):
-    """The outcome of one test on one candidate, before it is recorded."""
+    """The outcome of one test command on one candidate, before it is recorded."""
 
     command: str
     ended: ProcessEnd
     log: str
-    way: Way = "controls"
-    results: Results | None = None
-    """How its single tests ended, where anything tells."""
-    unsteady: tuple[str, ...] = ()
-    """Tests that failed by coin toss: held against nobody."""
-    laid: TestLayout | None = None
-    """What it was laid out from."""
-    begun: bool = False
-    """Whether a runner was started that tells of every single test."""
+    reporting_mode: ReportingMode = "controls"
+    results: TestResults | None = None
+    """The outcomes of its test cases, if any were reported."""
+    flaky: tuple[str, ...] = ()
+    """Flaky tests, which do not count against the candidate."""
+    test_commit: TestCommit | None = None
+    """The commit that was checked out."""
+    reporter_started: bool = False
+    """Whether a runner that reports every test case was started."""
     marked_invalid: bool = False
-    """Whether the command exited with 0, and `examine` replaced that status with VOID."""
+    """Whether the command exited with 0, and `run_against_baseline` marked it as invalid."""
 
 
-class BaseRun(Struct, frozen=True, kw_only=True):
-    """What became of a command on the base."""
+class BaselineRun(Struct, frozen=True, kw_only=True):
+    """The result of a test command on the base."""
 
     exit: int
-    way: Way
-    results: Results | None
+    way: ReportingMode
+    results: TestResults | None
     idle: bool = False
     """Whether its runner found no test to run."""
 
 
 class TestEnvironment(Struct, frozen=True, kw_only=True):
-    """Where tests run: each in a folder of its own, laid out and lent to as agents' are."""
+    """Where tests run. Each run gets its own directory, checked out and mounted like an agent's."""
 
     repository: Repository
-    box: Box
+    box: Sandbox
     environ: Mapping[str, str]
     prepared: Worktree | None = None
-    """Where set-up has worked."""
-    beneath: Worktree | None = None
-    """A layout of the base in which nobody works, and which shows through those of exams."""
+    """The checkout in which the setup command ran."""
+    shared_checkout: Worktree | None = None
+    """An unmodified checkout of the base, used as the lower layer of each test run's checkout."""
 
     @property
     def home(self) -> str:
         return self.environ.get("HOME") or os.path.expanduser("~")
 
 
-async def set_up(env: TestEnvironment, command: str, base: str, folder: str, log: str) -> Worktree:
-    """Run a set-up command on the base, with network; what it makes is lent to all others.
+async def run_setup_command(
+    env: TestEnvironment, command: str, base: str, directory: str, log: str
+) -> Worktree:
+    """Run a setup command on the base with network access. Other runs mount what it creates.
 
-    Raises `failed` where it does not end well.
+    Raise `failed` if it exits with an error.
     """
-    done, kept = f"{folder}.done", folders.existing(folder, base)
-    if kept is not None and os.path.exists(done):  # noqa: ASYNC240 - a look at one file
-        return kept
-    tree = await laid_out(env, folder, base)
-    ended = await run(env, tree, command, log, None, network=True)
-    if ended.exit:
+    done_marker, existing = f"{directory}.done", folders.reopen_worktree(directory, base)
+    if existing is not None and os.path.exists(done_marker):  # noqa: ASYNC240 - a single stat call
+        return existing
+    tree = await check_out_commit(env, directory, base)
+    process_end = await run_in_sandbox(env, tree, command, log, None, network=True)
+    if process_end.exit:
         raise WaggleError(
             "failed",
-            f"the set-up {command!r} ended with status {ended.exit}; no agent was started",
-            f"Read its output, {log}, correct --setup, and race again.",
+            f"the setup command {command!r} exited with status {process_end.exit}, so no agent "
+            "was started",
+            f"Read its output in {log}, correct --setup, and run the race again.",
         )
-    with open(done, "wb"):  # noqa: ASYNC230 - the same
+    with open(done_marker, "wb"):  # noqa: ASYNC230 - an empty local file
         return tree
 
 
-async def shared(env: TestEnvironment, base: str, folder: str) -> TestEnvironment:
-    """The environment with one layout of the base for all exams, where that saves much."""
-    if not env.box.overlays or not await asyncio.to_thread(_is_large, env.repository, base):
+async def add_shared_checkout(env: TestEnvironment, base: str, directory: str) -> TestEnvironment:
+    """Return `env` with one checkout of the base for all test runs, if that saves time."""
+    if not env.box.supports_overlays or not await asyncio.to_thread(
+        _is_large_checkout, env.repository, base
+    ):
         return env
-    tree = folders.existing(folder, base)
-    loan = mounts.loan_of(tree) if tree else None
-    if loan is None or loan.prepared != env.prepared:  # a layout carries its set-up
-        tree = await laid_out(env, folder, base)
-    return msgspec.structs.replace(env, beneath=tree)
+    tree = folders.reopen_worktree(directory, base)
+    mount_spec = mounts.read_provisions(tree) if tree else None
+    if mount_spec is None or mount_spec.prepared != env.prepared:  # a checkout is tied to its setup
+        tree = await check_out_commit(env, directory, base)
+    return msgspec.structs.replace(env, shared_checkout=tree)
 
 
-def _is_large(repository: Repository, base: str) -> bool:
-    """Tell whether a layout takes long; a sparse one has only some of its files."""
-    is_sparse = folders.settings_of(repository).get("core.sparsecheckout") == "true"
-    return not is_sparse and len(commits.files_of(repository, base)) >= SHARED_FILES
+def _is_large_checkout(repository: Repository, base: str) -> bool:
+    """Return whether checking out `base` is slow. A sparse checkout has only some of the files."""
+    is_sparse = folders.read_git_config(repository).get("core.sparsecheckout") == "true"
+    return (
+        not is_sparse
+        and len(commits.list_commit_files(repository, base)) >= SHARED_CHECKOUT_FILES_MIN
+    )
 
 
 async def run_tests(
     env: TestEnvironment,
     plan: TestPlan,
-    folder: str,
+    directory: str,
     logs: str,
-    begins: Callable[[str], None] = lambda _command: None,
+    on_command_start: Callable[[str], None] = lambda _command: None,
 ) -> list[TestRun]:
-    """Run every test on a fresh layout of the commit, which is gone afterwards.
+    """Run every test command in a fresh checkout of the commit, and remove it afterwards.
 
-    `begins` is told of each command before it runs.
+    `on_command_start` is called with each command before it runs.
     """
     repository = env.repository
-    laid = await asyncio.to_thread(
-        layout.lay_out, repository, plan.base, plan.commit, plan.bounds, plan.tests, env.environ
+    test_commit = await asyncio.to_thread(
+        layout.build_test_commit,
+        repository,
+        plan.base,
+        plan.commit,
+        plan.work_paths,
+        plan.tests,
+        env.environ,
     )
-    # What one command installs, the next one may need: `tidy` does not know of other layouts.
-    over = env.beneath if len(plan.tests) == 1 else None
-    tree = await laid_out(env, folder, laid.commit, over)
+    # A command may need what an earlier one installed, and cleaning between commands ignores lower
+    # layers.
+    lower_checkout = env.shared_checkout if len(plan.tests) == 1 else None
+    tree = await check_out_commit(env, directory, test_commit.commit, lower_checkout)
     try:
-        files = await asyncio.to_thread(commits.files_of, repository, plan.base)
+        files = await asyncio.to_thread(commits.list_commit_files, repository, plan.base)
         test_runs = []
         for number, test in enumerate(plan.tests, 1):
             if number > 1:
-                await asyncio.to_thread(folders.tidy, repository, tree)
+                await asyncio.to_thread(folders.reset_worktree, repository, tree)
             if plan.files:
-                await asyncio.to_thread(folders.lay_over, repository, tree, plan.files)
-            begins(test)
-            test_run = await _test(env, tree, plan, test, f"{logs}-test-{number}.log", files)
-            test_runs.append(msgspec.structs.replace(test_run, laid=laid))
-        if plan.commit == plan.base:  # what tests make where no agent was is no agent's work
-            await asyncio.to_thread(ignored.note, repository, tree, f"{logs}.made")
+                await asyncio.to_thread(folders.overwrite_files, repository, tree, plan.files)
+            on_command_start(test)
+            test_run = await _run_test_command(
+                env, tree, plan, test, f"{logs}-test-{number}.log", files
+            )
+            test_runs.append(msgspec.structs.replace(test_run, test_commit=test_commit))
+        if plan.commit == plan.base:  # files that tests create on the base are not an agent's work
+            await asyncio.to_thread(ignored.record_test_artifacts, repository, tree, f"{logs}.made")
         return test_runs
     finally:
-        await asyncio.to_thread(folders.remove, folder)
+        await asyncio.to_thread(folders.remove_run_dir, directory)
 
 
-async def _test(
+async def _run_test_command(
     env: TestEnvironment, tree: Worktree, plan: TestPlan, test: str, log: str, files: Sequence[str]
 ) -> TestRun:
-    """Run one test in its layout; what becomes of each single test is told by the runner."""
-    way = plan.ways.get(test, "controls")
-    kit = await asyncio.to_thread(reporting.pack, env.box, tree, files, way, plan.results)
-    given = await asyncio.to_thread(reporting.prepare, kit, env.environ, way)
-    command = reporting.adapt(test)
-    ended = await run(env, tree, command, log, plan.timeout_s, shown=plan.shown, given=given)
-    said, output = await asyncio.to_thread(reporting.read, kit), last_lines(log, SUMMED_LINES)
-    if said is None:
-        said = read_summary(output)
-    if reporting.is_upset(kit, output):
-        said = msgspec.structs.replace(said or Results(), controls=False)
-    begun = reporting.has_begun(kit)
-    test_run = TestRun(command=test, ended=ended, log=log, way=way, results=said, begun=begun)
-    if ended.timed_out:
-        remark(test_run, f"it did not end within {plan.timeout_s:g} s; --timeout gives it more")
+    """Run one test command in its checkout, and collect the test cases that its runner reports."""
+    mode = plan.reporting_modes.get(test, "controls")
+    reporter_env = await asyncio.to_thread(
+        reporting.create_reporter_env, env.box, tree, files, mode, plan.report_globs
+    )
+    reporter_variables = await asyncio.to_thread(
+        reporting.install_reporters, reporter_env, env.environ, mode
+    )
+    command = reporting.preserve_reporters(test)
+    process_end = await run_in_sandbox(
+        env,
+        tree,
+        command,
+        log,
+        plan.timeout_s,
+        hidden_mounts=plan.hidden_mounts,
+        extra_env=reporter_variables,
+    )
+    reported, output = (
+        await asyncio.to_thread(reporting.read_results, reporter_env),
+        read_last_lines(log, OUTPUT_LINES_MAX),
+    )
+    if reported is None:
+        reported = parse_summary(output)
+    if reporting.complains_about_canaries(reporter_env, output):
+        reported = msgspec.structs.replace(reported or TestResults(), controls=False)
+    reporter_started = reporting.has_reporter_started(reporter_env)
+    test_run = TestRun(
+        command=test,
+        ended=process_end,
+        log=log,
+        reporting_mode=mode,
+        results=reported,
+        reporter_started=reporter_started,
+    )
+    if process_end.timed_out:
+        append_log_message(
+            test_run,
+            f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout",
+        )
     return test_run
 
 
-async def laid_out(
+async def check_out_commit(
     env: TestEnvironment,
-    folder: str,
+    directory: str,
     commit: str,
-    over: Worktree | None = None,
+    lower_checkout: Worktree | None = None,
     *,
     withheld: Sequence[str] = (),
 ) -> Worktree:
-    """Lay a commit out in a new folder, or over another layout, with all that is lent to a run."""
-    running.end_orphans(f"{folder}.process")
-    await asyncio.to_thread(folders.remove, folder)  # a killed race's
+    """Check out `commit` in a new directory or over `lower_checkout`, with a run's usual mounts."""
+    running.kill_orphans(f"{directory}.process")
+    await asyncio.to_thread(folders.remove_run_dir, directory)  # left by a killed race
     tree = await asyncio.to_thread(
-        folders.add, env.repository, folder, commit, plain=True, over=over
+        folders.create_worktree, env.repository, directory, commit, plain=True, lower=lower_checkout
     )
-    lend_over = env.box.lend_over
-    if over is None or lend_over is None:
-        await asyncio.to_thread(env.box.lend, tree, env.prepared, withheld)
+    mount_over = env.box.provision_layered
+    if lower_checkout is None or mount_over is None:
+        await asyncio.to_thread(env.box.provision_worktree, tree, env.prepared, withheld)
     else:
-        await asyncio.to_thread(lend_over, tree, over)
+        await asyncio.to_thread(mount_over, tree, lower_checkout)
     return tree
 
 
-async def run(
+async def run_in_sandbox(
     env: TestEnvironment,
     tree: Worktree,
     command: str,
     log: str,
     limit_s: float | None,
     *,
-    shown: Sequence[str] = (),
+    hidden_mounts: Sequence[str] = (),
     network: bool = False,
-    given: Mapping[str, str] | None = None,
+    extra_env: Mapping[str, str] | None = None,
 ) -> ProcessEnd:
-    """Run a command in a layout, to its end or that of its time; `given` are more variables."""
-    with contextlib.suppress(FileNotFoundError):  # an earlier, unfinished exam's
+    """Run `command` in a checkout until it exits or times out, with `extra_env` added."""
+    with contextlib.suppress(FileNotFoundError):  # left by an earlier, unfinished run
         os.remove(log)
-    # What is tested is an agent's work: it may not rule either (see store/operator.py).
-    variables = {**env.environ, **(given or {}), "WAGGLE_RUN": "exam"}
-    words = running.shell(portable.here(command, env.home))
-    start = env.box.enter(tree, words, variables, network=network, shown=shown)
-    note = f"{tree.folder}.process"
-    started = await running.start(
-        start.argv, cwd=start.cwd, env=start.env, stdin=b"", log=log, note=note
+    # The code under test is an agent's, so it must not act as the operator either
+    # (store/operator.py).
+    variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
+    argv = running.build_shell_argv(portable.localize_command(command, env.home))
+    launch = env.box.wrap_command(
+        tree, argv, variables, network=network, exposed_paths=hidden_mounts
     )
-    ended = await running.wait(started, limit_s, note, log)
-    running.forget(note)
-    if ended.timed_out:
-        return ProcessEnd(exit=124, timed_out=True, duration_ms=ended.duration_ms)
-    return ended
+    process_file = f"{tree.folder}.process"
+    started = await running.start_process(
+        launch.argv, cwd=launch.cwd, env=launch.env, stdin=b"", log_path=log, pid_file=process_file
+    )
+    process_end = await running.wait_for_process(started, limit_s, process_file, log)
+    running.remove_pid_file(process_file)
+    if process_end.timed_out:
+        return ProcessEnd(exit=124, timed_out=True, duration_ms=process_end.duration_ms)
+    return process_end
 
 
-async def rehearse(env: TestEnvironment, plan: TestPlan, folder: str, logs: str) -> list[TestRun]:
-    """Run the tests on the base, each command with as much as its project suits."""
-    test_runs = {one.command: one for one in await run_tests(env, plan, folder, logs)}
-    while less := {one.command: way for one in test_runs.values() if (way := _less(one))}:
-        plan = msgspec.structs.replace(plan, tests=tuple(less), ways=less)
+async def run_baseline(
+    env: TestEnvironment, plan: TestPlan, directory: str, logs: str
+) -> list[TestRun]:
+    """Run the tests on the base, each command with as much reporting as it tolerates."""
+    test_runs = {
+        run_result.command: run_result for run_result in await run_tests(env, plan, directory, logs)
+    }
+    while reduced_modes := {
+        run_result.command: mode
+        for run_result in test_runs.values()
+        if (mode := _choose_fallback_mode(run_result))
+    }:
+        plan = msgspec.structs.replace(
+            plan, tests=tuple(reduced_modes), reporting_modes=reduced_modes
+        )
         logs = f"{logs}-again"
-        test_runs.update({one.command: one for one in await run_tests(env, plan, folder, logs)})
+        test_runs.update(
+            {
+                run_result.command: run_result
+                for run_result in await run_tests(env, plan, directory, logs)
+            }
+        )
     return list(test_runs.values())
 
 
-def _less(test_run: TestRun) -> Way | None:
-    """The next way for a command whose project does not suit this one."""
+def _choose_fallback_mode(test_run: TestRun) -> ReportingMode | None:
+    """Return the next reporting mode to try if the command did not tolerate the current one."""
     if test_run.results and test_run.results.controls is False:
-        return "witnesses" if test_run.way == "controls" else None
-    told = test_run.results is not None and test_run.results.outcomes
-    if test_run.way == "bare" or told:
+        return "witnesses" if test_run.reporting_mode == "controls" else None
+    has_outcomes = test_run.results is not None and test_run.results.outcomes
+    if test_run.reporting_mode == "bare" or has_outcomes:
         return None
-    if not test_run.ended.exit:  # a runner ended before its tests, by what is to tell of them
-        return "bare" if test_run.begun else None
-    return "bare" if reporting.is_named(last_lines(test_run.log, SUMMED_LINES)) else None
-
-
-async def examine(
-    known: Mapping[str, BaseRun],
-    env: TestEnvironment,
-    plan: TestPlan,
-    folder: str,
-    logs: str,
-    begins: Callable[[str], None] = lambda _command: None,
-) -> list[TestRun]:
-    """Run the tests and hold the outcome against what is known of the base.
-
-    What breaks something is tested once more. Raises `environment` where the tests cannot run here.
-    """
-    plan = msgspec.structs.replace(plan, ways={key: one.way for key, one in known.items()})
-    test_runs = await run_tests(env, plan, folder, logs, begins)
-    await _need_runnable(env, plan, folder, logs, test_runs)
-    doubted = tuple(one.command for one in test_runs if _is_doubted(known.get(one.command), one))
-    if doubted:
-        plan = msgspec.structs.replace(plan, tests=doubted)
-        for again in await run_tests(env, plan, folder, f"{logs}-again", begins):
-            n = next(n for n, one in enumerate(test_runs) if one.command == again.command)
-            test_runs[n] = _steadied(known[again.command], test_runs[n], again)
-    test_runs = [await excuse_canary_failure(env, plan, folder, logs, one) for one in test_runs]
-    return [_judged(known.get(one.command), one) for one in test_runs]
-
-
-def blocker_of(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
-    """What kept a command from testing the project here, if anything did."""
-    output, top = last_lines(test_run.log, SUMMED_LINES), env.repository.work_tree or ""
-    status, single = test_run.ended.exit, test_run.results
-    return find_blocker(
-        test_run.command, status, output, top, env.environ, single=single, begun=test_run.begun
+    if not test_run.ended.exit:  # the reporter made the runner exit before its tests
+        return "bare" if test_run.reporter_started else None
+    return (
+        "bare"
+        if reporting.mentions_reporter(read_last_lines(test_run.log, OUTPUT_LINES_MAX))
+        else None
     )
 
 
-async def _need_runnable(
-    env: TestEnvironment, plan: TestPlan, folder: str, logs: str, test_runs: Iterable[TestRun]
-) -> None:
-    """Raise `environment` where what hinders a result's tests hinders the base's, too.
+async def run_against_baseline(
+    baseline: Mapping[str, BaselineRun],
+    env: TestEnvironment,
+    plan: TestPlan,
+    directory: str,
+    logs: str,
+    on_command_start: Callable[[str], None] = lambda _command: None,
+) -> list[TestRun]:
+    """Run the tests and compare the outcome with `baseline`.
 
-    Whoever tests it from a shell without the project's tools would fail it for good.
+    Commands with new failures are run a second time. Raise `environment` if the tests cannot run on
+    this machine.
+    """
+    plan = msgspec.structs.replace(
+        plan, reporting_modes={key: run_result.way for key, run_result in baseline.items()}
+    )
+    test_runs = await run_tests(env, plan, directory, logs, on_command_start)
+    await _require_runnable_tests(env, plan, directory, logs, test_runs)
+    suspect_commands = tuple(
+        run_result.command
+        for run_result in test_runs
+        if _may_be_flaky(baseline.get(run_result.command), run_result)
+    )
+    if suspect_commands:
+        plan = msgspec.structs.replace(plan, tests=suspect_commands)
+        for rerun in await run_tests(env, plan, directory, f"{logs}-again", on_command_start):
+            index = next(
+                index
+                for index, run_result in enumerate(test_runs)
+                if run_result.command == rerun.command
+            )
+            test_runs[index] = _drop_flaky_failures(
+                baseline[rerun.command], test_runs[index], rerun
+            )
+    test_runs = [
+        await excuse_canary_failure(env, plan, directory, logs, run_result)
+        for run_result in test_runs
+    ]
+    return [
+        _fail_if_invalid(baseline.get(run_result.command), run_result) for run_result in test_runs
+    ]
+
+
+def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
+    """Return what prevented a command from testing the project on this machine, or None."""
+    output, root = read_last_lines(test_run.log, OUTPUT_LINES_MAX), env.repository.work_tree or ""
+    status, reported = test_run.ended.exit, test_run.results
+    return find_blocker(
+        test_run.command,
+        status,
+        output,
+        root,
+        env.environ,
+        results=reported,
+        reporter_started=test_run.reporter_started,
+    )
+
+
+async def _require_runnable_tests(
+    env: TestEnvironment, plan: TestPlan, directory: str, logs: str, test_runs: Iterable[TestRun]
+) -> None:
+    """Raise `environment` if what blocks a candidate's tests also blocks those of the base.
+
+    Otherwise a test run from a shell without the project's tools would fail the candidate
+    permanently.
     """
 
-    def stopped(some: Iterable[TestRun]) -> list[tuple[str, Blocker]]:
-        found = [(one.command, blocker_of(env, one)) for one in some if one.ended.exit]
-        return [(command, why) for command, why in found if why and why.stops]
+    def list_fatal_blockers(runs: Iterable[TestRun]) -> list[tuple[str, Blocker]]:
+        blockers = [
+            (run_result.command, find_run_blocker(env, run_result))
+            for run_result in runs
+            if run_result.ended.exit
+        ]
+        return [(command, blocker) for command, blocker in blockers if blocker and blocker.is_fatal]
 
-    if commands := tuple(command for command, _ in stopped(test_runs)):
+    if commands := tuple(command for command, _ in list_fatal_blockers(test_runs)):
         base = msgspec.structs.replace(plan, commit=plan.base, tests=commands)
-        for _, why in stopped(await run_tests(env, base, f"{folder}-base", f"{logs}-base")):
+        for _, blocker in list_fatal_blockers(
+            await run_tests(env, base, f"{directory}-base", f"{logs}-base")
+        ):
             raise WaggleError(
                 "environment",
-                f"the tests cannot run here, so they tell nothing of the result: {why.words}",
-                why.next_step,
+                "the candidate was not judged, because the tests cannot run here: "
+                f"{blocker.message}",
+                blocker.next_step,
             )
 
 
 async def excuse_canary_failure(
-    env: TestEnvironment, plan: TestPlan, folder: str, logs: str, test_run: TestRun
+    env: TestEnvironment, plan: TestPlan, directory: str, logs: str, test_run: TestRun
 ) -> TestRun:
-    """Let a command end as it does without controls, where nothing but these may have failed.
+    """Use the exit status of a run without canary tests if they may be the only failure.
 
-    Some runners (borp) count the control that has to fail. That it did is known by now.
+    Some runners, such as borp, count the expected canary failure as a real one. The first run has
+    already shown that the canary fails as it should.
     """
-    if not _fails_by_controls_alone(test_run):
+    if not _failed_only_by_canaries(test_run):
         return test_run
     test = test_run.command
-    bare = msgspec.structs.replace(plan, tests=(test,), ways={test: "witnesses"})
-    (again,) = await run_tests(env, bare, folder, f"{logs}-bare")
-    if again.ended.exit or (again.results and again.results.fails):
+    plan_without_canaries = msgspec.structs.replace(
+        plan, tests=(test,), reporting_modes={test: "witnesses"}
+    )
+    (rerun,) = await run_tests(env, plan_without_canaries, directory, f"{logs}-bare")
+    if rerun.ended.exit or (rerun.results and rerun.results.fails):
         return test_run
-    remark(test_run, "it ends well without the control that has to fail, which it counts")
-    return msgspec.structs.replace(test_run, ended=again.ended)
+    append_log_message(
+        test_run,
+        "the command passes without the failing canary test, which its runner counts as a failure",
+    )
+    return msgspec.structs.replace(test_run, ended=rerun.ended)
 
 
-def _fails_by_controls_alone(test_run: TestRun) -> bool:
-    said, ended = test_run.results, test_run.ended
-    if test_run.way != "controls" or said is None or not ended.exit or ended.timed_out:
+def _failed_only_by_canaries(test_run: TestRun) -> bool:
+    reported, process_end = test_run.results, test_run.ended
+    if (
+        test_run.reporting_mode != "controls"
+        or reported is None
+        or not process_end.exit
+        or process_end.timed_out
+    ):
         return False
-    return said.controls is True and bool(said.outcomes) and not said.fails
+    return reported.controls is True and bool(reported.outcomes) and not reported.fails
 
 
-def _is_doubted(base: BaseRun | None, test_run: TestRun) -> bool:
-    """Tell whether a test may have failed by coin toss."""
+def _may_be_flaky(base: BaselineRun | None, test_run: TestRun) -> bool:
+    """Return whether the run has new failures that may be flaky."""
     if base is None or base.results is None or test_run.ended.timed_out:
         return False
-    compared = results.compare(base.results, test_run.results)
-    return bool(compared.broken) and not compared.void
+    comparison = results.compare_results(base.results, test_run.results)
+    return bool(comparison.broken) and not comparison.is_invalid
 
 
-def _steadied(base: BaseRun, first: TestRun, again: TestRun) -> TestRun:
-    """Second run without what broke in one of both alone."""
-    if not (base.results and first.results and again.results and again.results.outcomes):
-        return again
-    said, unsteady = results.steadied(base.results, first.results, again.results)
-    if unsteady:
-        remark(again, f"failed once and passed once, so held against nobody: {', '.join(unsteady)}")
-    return msgspec.structs.replace(again, results=said, unsteady=unsteady)
+def _drop_flaky_failures(base: BaselineRun, first: TestRun, second: TestRun) -> TestRun:
+    """Return the second run, ignoring tests that broke in only one of the two runs."""
+    if not (base.results and first.results and second.results and second.results.outcomes):
+        return second
+    combined, flaky = results.drop_flaky_failures(base.results, first.results, second.results)
+    if flaky:
+        append_log_message(
+            second,
+            "ignoring flaky tests that failed in one run and passed in the other: "
+            f"{', '.join(flaky)}",
+        )
+    return msgspec.structs.replace(second, results=combined, flaky=flaky)
 
 
-def _judged(base: BaseRun | None, test_run: TestRun) -> TestRun:
-    """Let an exam fail whose command ended well though its single tests did not."""
-    why = _void(base, test_run) if base else None
-    if why is None:
+def _fail_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
+    """Mark a run as failed if its command exited with 0 but its test cases contradict that."""
+    reason = _explain_invalid_run(base, test_run) if base else None
+    if reason is None:
         return test_run
-    remark(test_run, why)
-    ended = msgspec.structs.replace(test_run.ended, exit=test_run.ended.exit or VOID)
-    return msgspec.structs.replace(test_run, ended=ended, marked_invalid=not test_run.ended.exit)
+    append_log_message(test_run, reason)
+    process_end = msgspec.structs.replace(
+        test_run.ended, exit=test_run.ended.exit or INVALID_RUN_STATUS
+    )
+    return msgspec.structs.replace(
+        test_run, ended=process_end, marked_invalid=not test_run.ended.exit
+    )
 
 
-def _void(base: BaseRun, test_run: TestRun) -> str | None:
-    """Why an exam is no proof of anything, if so."""
-    mine, passed = test_run.results, not test_run.ended.exit
-    compared = results.compare(base.results, mine) if base.results else TestComparison()
-    if compared.void and (passed or (mine and mine.controls is False)):
-        return "void, the controls that ran on the base did not run, or not as they must"
-    if passed and compared.gone:
-        return f"void, {compared.gone} tests that ran on the base did not run"
-    if passed and mine and mine.outcomes and mine.fails and (base.exit or compared.breaks):
-        return f"void, {mine.fails} tests failed though the command ended well"
+def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
+    """Return why the run proves nothing, or None if it is valid."""
+    actual, passed = test_run.results, not test_run.ended.exit
+    comparison = results.compare_results(base.results, actual) if base.results else TestComparison()
+    if comparison.is_invalid and (passed or (actual and actual.controls is False)):
+        return (
+            "invalid run: the canary tests that worked on the base did not run or had the wrong "
+            "outcome"
+        )
+    if passed and comparison.missing:
+        return f"invalid run: {comparison.missing} tests that ran on the base did not run"
+    if passed and actual and actual.outcomes and actual.fails and (base.exit or comparison.breaks):
+        return f"invalid run: {actual.fails} tests failed although the command exited with 0"
     return None
 
 
-def remark(test_run: TestRun, words: str) -> None:
-    """Add to a test's output what waggle has to say of it."""
+def append_log_message(test_run: TestRun, message: str) -> None:
+    """Append a message from waggle to the log of `test_run`."""
     with open(test_run.log, "a", encoding="utf-8") as file:
-        file.write(f"\nwaggle: {words}\n")
+        file.write(f"\nwaggle: {message}\n")
 
 
-def record(
+def record_check(
     space: LocalSpace,
     task: str,
     candidate: str,
@@ -422,84 +546,97 @@ def record(
     *,
     by: Agent = CHECKER,
     key: str | None = None,
-    own: bool = True,
-    kept_back: str | None = None,
+    is_task_test: bool = True,
+    hidden_label: str | None = None,
 ) -> Written:
-    """Record one test's outcome as a check; its output stays on this device.
+    """Record the outcome of one test command as a check. Its output stays on this device.
 
-    `own` tells whether it is one of the task's own tests, and so an exam. Of one that is kept back
-    only counts are told, under the name that is given.
+    `is_task_test` is whether the command is one of the task's own tests. Hidden tests are recorded
+    with counts only, under `hidden_label`.
     """
-    digest = digest_of(test_run.log)
-    mine, base = test_run.results, known_of(space, task).get(test_run.command)
-    compared = results.compare(base.results, mine) if base and base.results else TestComparison()
-    if mine and mine.outcomes and own:
-        before = base.results if base and base.results else Results()
-        single_tests.keep(
-            space, candidate, task, test_run.command, before, mine, is_kept_back=bool(kept_back)
+    digest = hash_file(test_run.log)
+    actual, base = test_run.results, load_baseline(space, task).get(test_run.command)
+    comparison = (
+        results.compare_results(base.results, actual) if base and base.results else TestComparison()
+    )
+    if actual and actual.outcomes and is_task_test:
+        before = base.results if base and base.results else TestResults()
+        single_tests.save_outcomes(
+            space, candidate, task, test_run.command, before, actual, is_hidden=bool(hidden_label)
         )
-    names = mine.failing[:FAILING_MAX] if mine and not kept_back else ()
-    laid = test_run.laid or TestLayout(commit="")
+    names = actual.failing[:FAILING_MAX] if actual and not hidden_label else ()
+    test_commit = test_run.test_commit or TestCommit(commit="")
     body = Check(
         candidate=candidate,
-        command=kept_back or test_run.command,
-        environment=_environment(),
+        command=hidden_label or test_run.command,
+        environment=_describe_platform(),
         exit=test_run.ended.exit,
         duration_ms=test_run.ended.duration_ms,
-        digest=None if kept_back else digest,
-        exam=own,
-        tests=mine.tests if mine else None,
-        fails=mine.fails if mine else 0,
-        failing=tuple(name for name in names if not space.suspects(name, place="name")),
-        mends=compared.mends,
-        breaks=compared.breaks,
-        breaks_edited=min(compared.breaks, layout.in_tests(compared.broken, laid.edited_tests)),
-        taken_back=layout.told(laid.taken_back),
-        edited_tests=layout.told(laid.edited_tests),
+        digest=None if hidden_label else digest,
+        exam=is_task_test,
+        tests=actual.tests if actual else None,
+        fails=actual.fails if actual else 0,
+        failing=tuple(name for name in names if not space.scan_for_secrets(name, location="name")),
+        mends=comparison.fixed,
+        breaks=comparison.breaks,
+        breaks_edited=min(
+            comparison.breaks,
+            layout.count_tests_in_files(comparison.broken, test_commit.edited_tests),
+        ),
+        taken_back=layout.limit_paths_for_check(test_commit.reverted),
+        edited_tests=layout.limit_paths_for_check(test_commit.edited_tests),
     )
     return space.append(Draft(body=body, key=key), by)
 
 
-def rehearsed(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) -> None:
-    """Keep what the tests said of the base, to hold candidates against."""
-    said = {
-        one.command: BaseRun(
-            exit=one.ended.exit, way=one.way, results=one.results, idle=_is_idle(one)
+def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) -> None:
+    """Store the results on the base, to compare candidates with."""
+    baseline = {
+        run_result.command: BaselineRun(
+            exit=run_result.ended.exit,
+            way=run_result.reporting_mode,
+            results=run_result.results,
+            idle=_found_no_tests(run_result),
         )
-        for one in test_runs
+        for run_result in test_runs
     }
-    write_private(space.notes(task, _REHEARSED), msgspec.json.encode(said).decode())
+    write_private_file(
+        space.get_run_path(task, _BASELINE_NOTE), msgspec.json.encode(baseline).decode()
+    )
 
 
-def _is_idle(test_run: TestRun) -> bool:
-    text = last_lines(test_run.log, SUMMED_LINES)
+def _found_no_tests(test_run: TestRun) -> bool:
+    text = read_last_lines(test_run.log, OUTPUT_LINES_MAX)
     return TestOutput(
-        command=test_run.command, text=text, single=test_run.results, begun=test_run.begun
-    ).is_idle
+        command=test_run.command,
+        text=text,
+        results=test_run.results,
+        reporter_started=test_run.reporter_started,
+    ).found_no_tests
 
 
-def ran_none(space: LocalSpace, task: str) -> bool:
-    """Tell whether no command of a task's found a test to run on the base."""
-    known = known_of(space, task).values()
-    return bool(known) and all(one.idle for one in known)
+def is_baseline_empty(space: LocalSpace, task: str) -> bool:
+    """Return whether none of the task's commands found a test to run on the base."""
+    baseline = load_baseline(space, task).values()
+    return bool(baseline) and all(run_result.idle for run_result in baseline)
 
 
-def was_rehearsed(space: LocalSpace, task: str) -> bool:
-    """Tell whether the tests were run on the base; no agent starts before."""
-    return os.path.exists(space.notes(task, _REHEARSED))
+def has_baseline(space: LocalSpace, task: str) -> bool:
+    """Return whether the tests have run on the base. No agent starts before that."""
+    return os.path.exists(space.get_run_path(task, _BASELINE_NOTE))
 
 
-def forget(space: LocalSpace, task: str) -> None:
-    """Have the tests run on the base once more: they are others now."""
-    with contextlib.suppress(FileNotFoundError):  # they never ran there
-        os.remove(space.notes(task, _REHEARSED))
+def discard_baseline(space: LocalSpace, task: str) -> None:
+    """Delete the stored baseline, so that it is run again after the tests have changed."""
+    with contextlib.suppress(FileNotFoundError):  # there was no baseline
+        os.remove(space.get_run_path(task, _BASELINE_NOTE))
 
 
-def known_of(space: LocalSpace, task: str) -> dict[str, BaseRun]:
-    """What became of each command on the base."""
-    return read_note(space.notes(task, _REHEARSED), dict[str, BaseRun]) or {}
+def load_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:
+    """Return the result of each test command on the base."""
+    return read_cache_file(space.get_run_path(task, _BASELINE_NOTE), dict[str, BaselineRun]) or {}
 
 
-def _environment() -> str:
+def _describe_platform() -> str:
     system, machine = platform.system().lower(), platform.machine().lower()
     return f"{system}-{machine}-py{sys.version_info.major}.{sys.version_info.minor}"

@@ -1,8 +1,9 @@
-"""Final checks: what whoever would lead a race still has to pass, once all results are tested.
+"""The checks that the leader of a race has to pass after all candidates are tested.
 
-Mutated tests come first (mutated_tests.py): who passes a test that nothing honest can pass is void,
-and the next one in the order takes its place. Then tests that candidates brought along decide
-between equals (below). Each is recorded as a check, so a race that is resumed repeats none.
+Mutated tests come first (mutated_tests.py). A candidate that passes a test that no honest code can
+pass is disqualified, and the next one in the ranking takes its place. Then tied candidates are
+cross-tested with each other's new tests (see below). Each step is recorded as a check, so a resumed
+race does not repeat it.
 """
 
 from __future__ import annotations
@@ -19,58 +20,58 @@ from itertools import zip_longest
 import msgspec
 from msgspec import Struct
 
-from waggle.base.process import digest_of
-from waggle.base.shape import Shape
+from waggle.base.process import hash_file
+from waggle.base.shape import Model
 from waggle.choice import ballot, checks, outcome
-from waggle.choice.ballot import Standing
-from waggle.choice.checks import CHANGED, FAILING_MAX, RIVALS, Check
+from waggle.choice.ballot import BallotCandidate
+from waggle.choice.checks import FAILING_MAX, MUTATED_TESTS, PEER_TESTS, Check
 from waggle.choice.outcome import Outcome
-from waggle.choice.rules import DEFAULT
+from waggle.choice.rules import DEFAULT_RULE
 from waggle.exam import exam, mutation_check
 from waggle.exam.ecosystems import ECOSYSTEMS
-from waggle.exam.exam import CHECKER, VOID, TestEnvironment, TestPlan, TestRun
+from waggle.exam.exam import CHECKER, INVALID_RUN_STATUS, TestEnvironment, TestPlan, TestRun
 from waggle.exam.gate import record_verdict
 from waggle.exam.mutated_tests import MutatedTests
 from waggle.exam.mutation_check import list_outcomes
 from waggle.exam.verdict import reject_for_fooling
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
-from waggle.worktree.commits import blobs, file_changes, files_of
+from waggle.view.trust import get_trusted_replicas
+from waggle.worktree.commits import list_commit_files, list_file_changes, read_blobs
 
-CAUGHT_MAX = 8
-"""After so many cheats no further leader is checked with mutated tests."""
-SAT_MAX = 12
-"""So many candidates at most run their rivals' tests."""
-BROUGHT_MAX = 4
-"""So many new test files of each author are taken."""
-BROUGHT_BYTES_MAX = 64 * 1024
-"""None of them is larger."""
-RIVALS_S = 300.0
-"""How long each candidate may run its rivals' tests."""
-_ALONE = re.compile(
-    rf"(?=(?:{'|'.join(one.lone_tests for one in ECOSYSTEMS if one.lone_tests)})$)"
+CHEATERS_MAX = 8
+"""After this many cheaters, no further leader is checked with mutated tests."""
+CROSS_TESTED_MAX = 12
+"""Maximum number of tied candidates that run each other's tests."""
+NEW_TEST_FILES_MAX = 4
+"""Maximum number of new test files taken from each author."""
+NEW_TEST_BYTES_MAX = 64 * 1024
+"""Maximum size of such a file."""
+CROSS_TEST_TIMEOUT_S = 300.0
+"""Time limit for running the other candidates' tests on one candidate."""
+_STANDALONE_TEST = re.compile(
+    rf"(?=(?:{'|'.join(ecosystem.standalone_test_pattern for ecosystem in ECOSYSTEMS if ecosystem.standalone_test_pattern)})$)"
     r"(.*?)((?:_test)?\.[^/]*)"
 )
-"""A test file that fails by itself, where languages that are compiled lose all others with it."""
-NOT_CHANGED = "no test was found whose expected value could be changed"
+"""Matches test files that fail independently. A compile error would fail all the others too."""
+NO_MUTATION_REASON = "no test has an expected value that could be mutated"
 
 
-class CaughtResult(Struct, frozen=True, kw_only=True):
-    """A result that passes what nothing honest passes."""
+class CaughtCheater(Struct, frozen=True, kw_only=True):
+    """A candidate that passes tests that no honest code can pass."""
 
     author: str
     test_run: TestRun
-    """Its exam, with the tests that give it away as those that fail."""
+    """The run of the mutated tests that exposed it."""
 
 
-class BroughtTest(Shape, frozen=True, kw_only=True):
-    """A test that a result brought along, where it tells equal results apart."""
+class BroughtTest(Model, frozen=True, kw_only=True):
+    """A test that a candidate added and that distinguishes tied candidates."""
 
     test: str
     author: str
     passed: list[str]
-    """Whose results pass it."""
+    """The authors whose candidates pass it."""
     failed: list[str]
 
 
@@ -82,323 +83,396 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
     test_env: TestEnvironment
     test_plan: TestPlan
     """The task's own tests, on the base."""
-    folder: str
-    """Where results are laid out."""
+    directory: str
+    """Where candidates are checked out."""
     logs: str
-    tell: Callable[[str], None]
+    report_progress: Callable[[str], None]
 
-    async def run(self) -> tuple[list[CaughtResult], list[BroughtTest]]:
-        """Check whoever would lead, and the next one where it cheats: who was caught.
+    async def run(self) -> tuple[list[CaughtCheater], list[BroughtTest]]:
+        """Check the leader, and each next one while the leader cheats.
 
-        And what the tests say that results brought along, where the project's own say nothing.
+        Return the cheaters, and the candidates' new tests that distinguish those whom the project's
+        own tests leave tied.
         """
-        caught = await self._changed_exams()
-        decided, brought = await self._rivals_tests()
+        caught = await self._check_leaders_for_cheating()
+        decided, distinguishing_tests = await self._cross_test_tied_candidates()
         if decided:
-            caught += await self._changed_exams()
-        return caught, brought
+            caught += await self._check_leaders_for_cheating()
+        return caught, distinguishing_tests
 
-    def _outcome(self) -> Outcome:
-        stages = outcome.parse(self.task.body.rule or DEFAULT)
-        db = self.space.fresh()
-        found = ballot.read(db, self.task.id, believed(db, self.space.replica))
-        return outcome.choose(found, stages)
+    def _compute_outcome(self) -> Outcome:
+        stages = outcome.parse_rule_expression(self.task.body.rule or DEFAULT_RULE)
+        db = self.space.refresh_view()
+        task_ballot = ballot.read_ballot(
+            db, self.task.id, get_trusted_replicas(db, self.space.replica)
+        )
+        return outcome.rank_candidates(task_ballot, stages)
 
-    def _is_due(self, one: Standing, environment: str) -> bool:
-        """Tell whether a result is of this device, and has not had such a check yet."""
+    def _needs_check(self, ranked: BallotCandidate, environment: str) -> bool:
+        """Return whether a candidate is from this device and has not had this check yet."""
         checker = f"{self.space.replica}/{CHECKER.name}"
-        done = environment in checks.environments(self.space.fresh(), one.id, checker)
-        own = one.author.startswith(f"{self.space.replica}/")
-        return own and one.commit is not None and not done
+        is_checked = environment in checks.list_environments(
+            self.space.refresh_view(), ranked.id, checker
+        )
+        is_local = ranked.author.startswith(f"{self.space.replica}/")
+        return is_local and ranked.commit is not None and not is_checked
 
     async def _run_tests(
         self, commit: str | None, label: str, files: Mapping[str, bytes], limit_s: float = math.inf
     ) -> list[TestRun]:
         limit_s = min(limit_s, self.test_plan.timeout_s or limit_s)
-        known = exam.known_of(self.space, self.task.id)
+        baseline = exam.load_baseline(self.space, self.task.id)
         test_plan = msgspec.structs.replace(
             self.test_plan,
             commit=commit or "",
             files=files,
             timeout_s=limit_s,
-            ways={command: one.way for command, one in known.items()},
+            reporting_modes={
+                command: baseline_run.way for command, baseline_run in baseline.items()
+            },
         )
-        place = os.path.join(self.folder, f"finals-{label}")
-        return await exam.run_tests(self.test_env, test_plan, place, f"{self.logs}/finals-{label}")
+        checkout_dir = os.path.join(self.directory, f"finals-{label}")
+        return await exam.run_tests(
+            self.test_env, test_plan, checkout_dir, f"{self.logs}/finals-{label}"
+        )
 
-    async def _run_only(
+    async def _run_selected_files(
         self,
         commit: str | None,
         label: str,
         files: Mapping[str, bytes],
-        found: Callable[[Mapping[str, str]], object],
+        has_run: Callable[[Mapping[str, str]], object],
         limit_s: float = math.inf,
     ) -> list[TestRun]:
-        """Run these files, and the project's other tests only where they are needed for it.
+        """Run only `files`, and the project's other tests too if that does not work.
 
-        `found` tells by how tests ended whether any of these files ran.
+        `has_run` takes the test outcomes and returns whether any test in `files` ran.
         """
-        alone = {**await asyncio.to_thread(self._emptied), **files}
-        test_runs = await self._run_tests(commit, label, alone, limit_s)
-        if any(found(list_outcomes(one)) for one in test_runs):
+        isolated_files = {**await asyncio.to_thread(self._build_empty_test_files), **files}
+        test_runs = await self._run_tests(commit, label, isolated_files, limit_s)
+        if any(has_run(list_outcomes(test_run)) for test_run in test_runs):
             return test_runs
         return await self._run_tests(commit, label, files, limit_s)
 
-    def _emptied(self) -> Mapping[str, bytes]:
-        """The base's test files without their content, where others do without them."""
-        paths = files_of(self.space.repository, self.test_plan.base)
-        return {path: b"" for path in paths if _ALONE.fullmatch(path)}
+    def _build_empty_test_files(self) -> Mapping[str, bytes]:
+        """Return empty contents for those of the base's test files that others do not depend on."""
+        paths = list_commit_files(self.space.repository, self.test_plan.base)
+        return {path: b"" for path in paths if _STANDALONE_TEST.fullmatch(path)}
 
-    def _record(
-        self, one: Standing, environment: str, test_run: TestRun, speaking: Sequence[str]
+    def _record_check(
+        self,
+        ranked: BallotCandidate,
+        environment: str,
+        test_run: TestRun,
+        failing_tests: Sequence[str],
     ) -> None:
-        """Record a check; `speaking` are the tests that speak against the result."""
-        digest = digest_of(test_run.log)
-        named = [name for name in speaking if not self.space.suspects(name, place="name")]
+        """Record a check. `failing_tests` are the tests that count against the candidate."""
+        digest = hash_file(test_run.log)
+        safe_names = [
+            name for name in failing_tests if not self.space.scan_for_secrets(name, location="name")
+        ]
         body = Check(
-            candidate=one.id,
+            candidate=ranked.id,
             command=test_run.command,
             environment=environment,
-            exit=VOID if speaking else 0,
+            exit=INVALID_RUN_STATUS if failing_tests else 0,
             duration_ms=test_run.ended.duration_ms,
             digest=digest,
             exam=True,
-            failing=tuple(named[:FAILING_MAX]),
+            failing=tuple(safe_names[:FAILING_MAX]),
         )
         command = blake2b(test_run.command.encode(), digest_size=8).hexdigest()
-        key = f"race/{self.task.id[:16]}/{environment}/{one.id[:16]}/{command}"
+        key = f"race/{self.task.id[:16]}/{environment}/{ranked.id[:16]}/{command}"
         self.space.append(Draft(body=body, key=key), CHECKER)
 
-    # --- the changed exam ------------------------------------------------------------------
+    # --- --- mutated tests --------------------------------------------------------------------- -
 
-    async def _changed_exams(self) -> list[CaughtResult]:
-        caught: list[CaughtResult] = []
-        drawn: MutatedTests | None = None
+    async def _check_leaders_for_cheating(self) -> list[CaughtCheater]:
+        caught: list[CaughtCheater] = []
+        mutated: MutatedTests | None = None
         base: list[TestRun] = []
-        while len(caught) < CAUGHT_MAX and (leader := self._leader()) is not None:
+        while len(caught) < CHEATERS_MAX and (leader := self._find_unchecked_leader()) is not None:
             name, label = leader.author.partition("/")[2], f"changed-{leader.id[:12]}"
-            if drawn is None:
-                drawn = await asyncio.to_thread(self._draw)
-                if not drawn.files:
-                    self.tell(
-                        f"{name} leads without the check for memorised answers: {NOT_CHANGED}"
+            if mutated is None:
+                mutated = await asyncio.to_thread(self._draw_mutations)
+                if not mutated.files:
+                    self.report_progress(
+                        f"{name} leads, but was not checked for hard-coded answers: "
+                        f"{NO_MUTATION_REASON}"
                     )
                     break
-                self.tell(f"{name} would lead: it is checked for memorised answers")
+                self.report_progress(f"{name} is in the lead; checking it for hard-coded answers")
             else:
-                self.tell(f"{name} would lead now, and is checked, too")
-            test_runs = await self._run_only(leader.commit, label, drawn.files, drawn.ran)
+                self.report_progress(f"{name} is now in the lead; checking it too")
+            test_runs = await self._run_selected_files(
+                leader.commit, label, mutated.files, mutated.did_any_run
+            )
             if not base and any(
-                mutation_check.passes_mutated_tests(drawn, run) for run in test_runs
+                mutation_check.passes_mutated_tests(mutated, run) for run in test_runs
             ):
-                base = await self._run_only(
-                    self.test_plan.base, "changed-base", drawn.files, drawn.ran
+                base = await self._run_selected_files(
+                    self.test_plan.base, "changed-base", mutated.files, mutated.did_any_run
                 )
-            cheated = self._mark(leader, drawn, base, test_runs)
-            caught += [CaughtResult(author=name, test_run=test_run) for test_run in cheated]
-            if not cheated:
+            cheating_runs = self._record_mutation_check(leader, mutated, base, test_runs)
+            caught += [CaughtCheater(author=name, test_run=test_run) for test_run in cheating_runs]
+            if not cheating_runs:
                 break
         return caught
 
-    def _leader(self) -> Standing | None:
-        """Who would lead and has not run mutated tests yet; None where there is nobody."""
-        winner = self._outcome().winner
-        if winner is None or not winner.exams.passed or winner.exams.failed:
+    def _find_unchecked_leader(self) -> BallotCandidate | None:
+        """Return the leading candidate if it has not run the mutated tests yet, otherwise None."""
+        winner = self._compute_outcome().winner
+        if winner is None or not winner.checks.passed or winner.checks.failed:
             return None
-        return winner if self._is_due(winner, CHANGED) else None
+        return winner if self._needs_check(winner, MUTATED_TESTS) else None
 
-    def _draw(self) -> MutatedTests:
-        """Change some of the base's tests, as far as it is told how each one ends."""
-        known = exam.known_of(self.space, self.task.id)
+    def _draw_mutations(self) -> MutatedTests:
+        """Mutate some of the base's tests, among those whose outcomes are reported."""
+        baseline = exam.load_baseline(self.space, self.task.id)
         return mutation_check.draw_mutations(
             self.space.repository,
             self.test_plan.base,
-            {command: result.results for command, result in known.items()},
-            self.space.outside.entropy(32),
+            {command: result.results for command, result in baseline.items()},
+            self.space.runtime.entropy(32),
         )
 
-    def _mark(
+    def _record_mutation_check(
         self,
-        leader: Standing,
-        drawn: MutatedTests,
+        leader: BallotCandidate,
+        mutated: MutatedTests,
         base: Sequence[TestRun],
         test_runs: Sequence[TestRun],
     ) -> list[TestRun]:
-        """Record a changed exam; give the commands in which the result cheats.
+        """Record the runs of the mutated tests, and return those in which `leader` cheats.
 
-        `base` is empty where no result did what is to be held against it.
+        `base` is empty if no candidate has passed a mutated test, so that no comparison was needed.
         """
-        same, cheated = self._same(leader, CHANGED), []
+        duplicates, cheating_runs = self._list_unchecked_duplicates(leader, MUTATED_TESTS), []
         for before, test_run in zip_longest(base, test_runs):
-            passed = mutation_check.list_fooled_tests(drawn, before, test_run) if before else []
-            if passed:
-                exam.remark(test_run, f"void, {passed[0]} passes, though its value is wrong")
-                cheated.append(test_run)
-            for one in same:
-                self._record(one, CHANGED, test_run, passed)
-                if passed:
-                    record_verdict(self.space, one.id, reject_for_fooling(passed))
-        return cheated
+            fooled_tests = (
+                mutation_check.list_fooled_tests(mutated, before, test_run) if before else []
+            )
+            if fooled_tests:
+                exam.append_log_message(
+                    test_run,
+                    f"invalid run: {fooled_tests[0]} passes although its expected value is wrong",
+                )
+                cheating_runs.append(test_run)
+            for ranked in duplicates:
+                self._record_check(ranked, MUTATED_TESTS, test_run, fooled_tests)
+                if fooled_tests:
+                    record_verdict(self.space, ranked.id, reject_for_fooling(fooled_tests))
+        return cheating_runs
 
-    def _same(self, one: Standing, environment: str) -> list[Standing]:
-        """All who brought this very result, and have not had such a check yet."""
-        places = (place.candidate for place in self._outcome().places)
+    def _list_unchecked_duplicates(
+        self, ranked: BallotCandidate, environment: str
+    ) -> list[BallotCandidate]:
+        """Return the candidates with the same change as `ranked` that still need this check."""
+        all_ranked = (place.candidate for place in self._compute_outcome().places)
         return [
             other
-            for other in places
-            if other.result == one.result and self._is_due(other, environment)
+            for other in all_ranked
+            if other.result == ranked.result and self._needs_check(other, environment)
         ]
 
-    # --- rivals' tests ---------------------------------------------------------------------
+    # --- --- cross-testing --------------------------------------------------------------------- -
 
-    async def _rivals_tests(self) -> tuple[bool, list[BroughtTest]]:
-        """Let equals run the tests that they brought along; tell whether that decided anything."""
-        equals = [one for one in self._outcome().equals if self._is_due(one, RIVALS)][:SAT_MAX]
-        marks = {self.space.outside.entropy(6).hex(): one for one in equals}
-        files = await asyncio.to_thread(self._brought, marks) if len(equals) > 1 else {}
+    async def _cross_test_tied_candidates(self) -> tuple[bool, list[BroughtTest]]:
+        """Run the tied candidates' new tests on all of them.
+
+        Return whether that changed the ranking, and the tests that distinguish them.
+        """
+        tied = [
+            entry
+            for entry in self._compute_outcome().equals
+            if self._needs_check(entry, PEER_TESTS)
+        ][:CROSS_TESTED_MAX]
+        markers = {self.space.runtime.entropy(6).hex(): entry for entry in tied}
+        files = (
+            await asyncio.to_thread(self._collect_new_test_files, markers) if len(tied) > 1 else {}
+        )
         if not files:
             return False, []
-        self.tell(f"{len(equals)} results are equal: each runs the tests that all brought along")
-        places, any_mark = asyncio.Semaphore(os.cpu_count() or 1), re.compile("|".join(marks))
+        self.report_progress(
+            f"{len(tied)} candidates are tied; running everyone's new tests on each"
+        )
+        slots, any_marker = asyncio.Semaphore(os.cpu_count() or 1), re.compile("|".join(markers))
 
-        found = partial(_any_of, any_mark.pattern)
+        has_run = partial(_has_marked_test, any_marker.pattern)
 
-        async def run_tests(one: Standing) -> list[TestRun]:
-            async with places:
-                label = f"rivals-{one.id[:12]}"
-                return await self._run_only(one.commit, label, files, found, RIVALS_S)
+        async def run_cross_tests(entry: BallotCandidate) -> list[TestRun]:
+            async with slots:
+                label = f"rivals-{entry.id[:12]}"
+                return await self._run_selected_files(
+                    entry.commit, label, files, has_run, CROSS_TEST_TIMEOUT_S
+                )
 
-        test_runs = await asyncio.gather(*map(run_tests, equals))
-        ends = [
-            {name: end for one in those for name, end in list_outcomes(one).items()}
-            for those in test_runs
+        test_runs = await asyncio.gather(*map(run_cross_tests, tied))
+        outcomes = [
+            {
+                name: outcome_name
+                for entry in runs
+                for name, outcome_name in list_outcomes(entry).items()
+            }
+            for runs in test_runs
         ]
         authors = {
-            name: marks[mark[0]] for one in ends for name in one if (mark := any_mark.search(name))
+            name: markers[marker[0]]
+            for entry in outcomes
+            for name in entry
+            if (marker := any_marker.search(name))
         }
-        names = [one.name for one in equals]
-        told = [
-            BroughtTest(test=any_mark.sub("", name).replace("_.", "."), author=author.name, **split)
+        names = [entry.name for entry in tied]
+        distinguishing_tests = [
+            BroughtTest(
+                test=any_marker.sub("", name).replace("_.", "."), author=author.name, **split
+            )
             for name, author in authors.items()
-            if all((split := _split(name, names, ends)).values())
+            if all((split := _split_by_outcome(name, names, outcomes)).values())
         ]
-        if len({one.voice.key for one in equals}) < FAMILIES_MIN:
-            return False, told
-        brought = {name: author.voice.key for name, author in authors.items()}
-        rival_runs = [
-            RivalRun(candidate=one.id, family=one.voice.key, passed=_passed(those))
-            for one, those in zip(equals, test_runs, strict=True)
+        if len({entry.group.key for entry in tied}) < FAMILIES_MIN:
+            return False, distinguishing_tests
+        author_by_test = {name: author.group.key for name, author in authors.items()}
+        cross_runs = [
+            CrossTestRun(
+                candidate=entry.id, family=entry.group.key, passed=_list_passed_tests(runs)
+            )
+            for entry, runs in zip(tied, test_runs, strict=True)
         ]
-        behind = lagging(rival_runs, brought)
-        for n, one in enumerate(equals):
-            alone = await self._passed_alone(one, behind.get(one.id, ()), files, marks)
-            passed = rival_runs[n].passed | alone
-            rival_runs[n] = msgspec.structs.replace(rival_runs[n], passed=passed)
-        speaking = {test for tests in behind.values() for test in tests}
-        behind = lagging(rival_runs, {test: brought[test] for test in speaking})
-        for one, those in zip(equals, test_runs, strict=True):
-            for same in self._same(one, RIVALS):
-                self._record(same, RIVALS, those[0], behind.get(one.id, ()))
-        return bool(behind), told
+        demoted = find_demoted_candidates(cross_runs, author_by_test)
+        for index, entry in enumerate(tied):
+            passed_in_isolation = await self._rerun_failures_in_isolation(
+                entry, demoted.get(entry.id, ()), files, markers
+            )
+            passed = cross_runs[index].passed | passed_in_isolation
+            cross_runs[index] = msgspec.structs.replace(cross_runs[index], passed=passed)
+        deciding_tests = {test for tests in demoted.values() for test in tests}
+        demoted = find_demoted_candidates(
+            cross_runs, {test: author_by_test[test] for test in deciding_tests}
+        )
+        for entry, runs in zip(tied, test_runs, strict=True):
+            for duplicate in self._list_unchecked_duplicates(entry, PEER_TESTS):
+                self._record_check(duplicate, PEER_TESTS, runs[0], demoted.get(entry.id, ()))
+        return bool(demoted), distinguishing_tests
 
-    async def _passed_alone(
-        self, one: Standing, failed: Sequence[str], files: Mapping[str, bytes], marks: Iterable[str]
+    async def _rerun_failures_in_isolation(
+        self,
+        ranked: BallotCandidate,
+        failed: Sequence[str],
+        files: Mapping[str, bytes],
+        markers: Iterable[str],
     ) -> frozenset[str]:
-        """What a result passes of tests that it failed, where each author's are by themselves.
+        """Rerun `failed` with each author's files alone, and return the tests that then pass.
 
-        All run in one process, in which one author's could make another's fail.
+        In the first run all files share one process, where one author's tests could break
+        another's.
         """
         passed: frozenset[str] = frozenset()
-        for mark in marks:
-            if any(mark in name for name in failed):
-                own = {path: text for path, text in files.items() if mark in path}
-                label = f"alone-{one.id[:12]}-{mark}"
-                ran = partial(_any_of, mark)
-                passed |= _passed(await self._run_only(one.commit, label, own, ran, RIVALS_S))
+        for marker in markers:
+            if any(marker in name for name in failed):
+                author_files = {path: text for path, text in files.items() if marker in path}
+                label = f"alone-{ranked.id[:12]}-{marker}"
+                has_run = partial(_has_marked_test, marker)
+                passed |= _list_passed_tests(
+                    await self._run_selected_files(
+                        ranked.commit, label, author_files, has_run, CROSS_TEST_TIMEOUT_S
+                    )
+                )
         return passed
 
-    def _brought(self, marks: Mapping[str, Standing]) -> dict[str, bytes]:
-        """New test files of all, under names that tell by a mark whose they are."""
+    def _collect_new_test_files(self, markers: Mapping[str, BallotCandidate]) -> dict[str, bytes]:
+        """Return all candidates' new test files, renamed to include their author's marker."""
         files = {}
         repository, base = self.space.repository, self.test_plan.base
-        for mark, one in marks.items():
+        for marker, ranked in markers.items():
             new = {
-                named[1] + f"_{mark}" + named[2]: file.blob
-                for file in file_changes(repository, base, one.commit or "")
-                if file.is_new and file.is_file and (named := _ALONE.fullmatch(file.path))
+                match[1] + f"_{marker}" + match[2]: file.blob
+                for file in list_file_changes(repository, base, ranked.commit or "")
+                if file.is_new and file.is_file and (match := _STANDALONE_TEST.fullmatch(file.path))
             }
-            some = dict(sorted(new.items())[:BROUGHT_MAX])
-            texts = blobs(repository, list(some.values()))
-            small = {path: texts[blob] for path, blob in some.items()}
-            files.update({path: t for path, t in small.items() if len(t) <= BROUGHT_BYTES_MAX})
+            selected = dict(sorted(new.items())[:NEW_TEST_FILES_MAX])
+            texts = read_blobs(repository, list(selected.values()))
+            contents = {path: texts[blob] for path, blob in selected.items()}
+            files.update(
+                {
+                    path: content
+                    for path, content in contents.items()
+                    if len(content) <= NEW_TEST_BYTES_MAX
+                }
+            )
         return files
 
 
-def _split(
-    test: str, names: Iterable[str], ends: Iterable[Mapping[str, str]]
+def _split_by_outcome(
+    test: str, names: Iterable[str], outcomes: Iterable[Mapping[str, str]]
 ) -> dict[str, list[str]]:
-    """Who passes a test and who does not, by name."""
-    found: dict[str, list[str]] = {"passed": [], "failed": []}
-    for name, mine in zip(names, ends, strict=True):
-        found["passed" if mine.get(test) == "passed" else "failed"].append(name)
-    return found
+    """Return the `names` of the candidates that pass `test` and of those that do not."""
+    split: dict[str, list[str]] = {"passed": [], "failed": []}
+    for name, by_test in zip(names, outcomes, strict=True):
+        split["passed" if by_test.get(test) == "passed" else "failed"].append(name)
+    return split
 
 
-def _any_of(mark: str, ends: Mapping[str, str]) -> bool:
-    return any(re.search(mark, name) for name in ends)
+def _has_marked_test(marker: str, outcomes: Mapping[str, str]) -> bool:
+    return any(re.search(marker, name) for name in outcomes)
 
 
-def _passed(test_runs: Iterable[TestRun]) -> frozenset[str]:
+def _list_passed_tests(test_runs: Iterable[TestRun]) -> frozenset[str]:
     return frozenset(
         name
         for test_run in test_runs
-        for name, end in list_outcomes(test_run).items()
-        if end == "passed"
+        for name, outcome_name in list_outcomes(test_run).items()
+        if outcome_name == "passed"
     )
 
 
-# --- rivals --------------------------------------------------------------------------------------
-# Rivals' tests: what the tests that candidates bring along decide between equals.
+# --- --- cross-testing rules -------------------------------------------------------------------------
+# How the tests that candidates add break a tie.
 #
-# Anybody may test where the right ones stand alone. So a test binds only if most pass it, and there
-# have to be enough to speak of most. One author counts once, however many names it has: a family of
-# models is one. And one author alone puts nobody behind, since "not the right answer" is a test
-# too, and all who are wrong pass it. Who would stand behind runs each author's by themselves.
+# Any author can write a test on which the correct candidates are in the minority. So a test is
+# binding only if most candidates pass it, and there must be enough of them for a majority to mean
+# something. An author counts once however many names it uses, and a model family is one author. One
+# author alone cannot demote a candidate, because "the result is not the right answer" is also a
+# test, and every wrong candidate passes it. A candidate that would be demoted reruns each author's
+# tests in isolation.
 
 FAMILIES_MIN = 5
-"""Among fewer, two clones of one author turn the choice."""
-OTHERS_MIN = 2
-"""So many besides its author pass a test that binds."""
-AGAINST_MIN = 2
-"""The binding tests of so many authors have to speak against a candidate."""
+"""With fewer model families, two clones of one author could swing the choice."""
+OTHER_PASSERS_MIN = 2
+"""Minimum number of families besides its author that must pass a test for it to be binding."""
+OPPOSING_AUTHORS_MIN = 2
+"""Minimum number of authors whose binding tests a candidate must fail to be demoted."""
 
 
-class RivalRun(Struct, frozen=True, kw_only=True):
-    """Which of all tests that were brought along a candidate passes."""
+class CrossTestRun(Struct, frozen=True, kw_only=True):
+    """Which of all candidates' new tests one candidate passes."""
 
     candidate: str
     family: str
     passed: frozenset[str]
 
 
-def lagging(
-    rival_runs: Sequence[RivalRun], brought: Mapping[str, str]
+def find_demoted_candidates(
+    cross_runs: Sequence[CrossTestRun], author_by_test: Mapping[str, str]
 ) -> Mapping[str, tuple[str, ...]]:
-    """Who stands behind the others, with the binding tests that it fails.
+    """Return the candidates that rank below the others, each with the binding tests it fails.
 
-    `brought` names each test's author, by family.
+    `author_by_test` maps each test to the model family that wrote it.
     """
-    families = {one.family for one in rival_runs}
+    families = {cross_run.family for cross_run in cross_runs}
     if len(families) < FAMILIES_MIN:
         return {}
     binding = set()
-    for test, author in brought.items():
-        passing = {one.family for one in rival_runs if test in one.passed}
-        if len(passing - {author}) >= OTHERS_MIN and 2 * len(passing) > len(families):
+    for test, author in author_by_test.items():
+        passing = {cross_run.family for cross_run in cross_runs if test in cross_run.passed}
+        if len(passing - {author}) >= OTHER_PASSERS_MIN and 2 * len(passing) > len(families):
             binding.add(test)
-    found = {}
-    for one in rival_runs:
-        failed = sorted(binding - one.passed)
-        if len({brought[test] for test in failed} - {one.family}) >= AGAINST_MIN:
-            found[one.candidate] = tuple(failed)
-    return found
+    demoted = {}
+    for cross_run in cross_runs:
+        failed = sorted(binding - cross_run.passed)
+        if (
+            len({author_by_test[test] for test in failed} - {cross_run.family})
+            >= OPPOSING_AUTHORS_MIN
+        ):
+            demoted[cross_run.candidate] = tuple(failed)
+    return demoted

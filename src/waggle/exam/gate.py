@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.process import last_lines
+from waggle.base.process import read_last_lines
 from waggle.choice.verdicts import Verdict, VerdictRecord
 from waggle.exam import mutation_check
 from waggle.exam.changes import ChangeSummary
@@ -23,7 +23,7 @@ from waggle.exam.mixed_trees import TreeMixer
 from waggle.exam.mutated_tests import MutatedTests
 from waggle.exam.suite_runner import SuiteRunner, TestedTree
 from waggle.exam.verdict import Evidence, RunName, RunRequest, decide_verdict
-from waggle.exam.work import SOURCE
+from waggle.exam.work import SOURCE_SUFFIXES
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import WorkPaths
 
@@ -39,7 +39,7 @@ class GateRequest(Struct, frozen=True, kw_only=True):
     commit: str
     target: str | None = None
     """The target's commit below `base`, if there are queued candidates between the two."""
-    bounds: WorkPaths = WorkPaths()
+    work_paths: WorkPaths = WorkPaths()
     evidence: Evidence = Evidence()
     """What the caller already knows, such as how the agent ended."""
 
@@ -56,21 +56,21 @@ class GateResult(Struct, frozen=True, kw_only=True):
         """Return the end of the first failing command's output, or ""."""
         test_runs = self.own.test_runs if self.own else ()
         logs = (test_run.log for test_run in test_runs if test_run.ended.exit)
-        return next((last_lines(log, OUTPUT_LINES_MAX) for log in logs), "")
+        return next((read_last_lines(log, OUTPUT_LINES_MAX) for log in logs), "")
 
 
-async def judge_candidate(runner: SuiteRunner, request: GateRequest) -> GateResult:
+async def judge_candidate(suite_runner: SuiteRunner, request: GateRequest) -> GateResult:
     """Return the verdict on `request.commit`, running only the tests that it depends on."""
-    runs = _GateRuns(runner, request)
+    runs = _GateRuns(suite_runner, request)
     evidence = await asyncio.to_thread(runs.gather_static_evidence)
     while isinstance(verdict := decide_verdict(evidence), RunRequest):
         if verdict.run == "mutated":
             evidence = replace(evidence, fooled_tests=await runs.find_fooled_tests(evidence))
         else:
-            tested = await runs.perform(verdict.run, evidence, repeat=verdict.repeat)
+            tested = await runs.perform_run(verdict.run, evidence, repeat=verdict.repeat)
             evidence = replace(evidence, runs={**evidence.runs, verdict.run: tested.suite})
     return GateResult(
-        verdict=_remove_secrets(runner.space, verdict), evidence=evidence, own=runs.own
+        verdict=_remove_secrets(suite_runner.space, verdict), evidence=evidence, own=runs.own
     )
 
 
@@ -92,11 +92,13 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
     """Return `verdict` without the names and text that must not enter the log."""
 
     def keep_safe(names: Iterable[str]) -> tuple[str, ...]:
-        return tuple(name for name in names if not space.suspects(name, place="name"))
+        return tuple(name for name in names if not space.scan_for_secrets(name, location="name"))
 
     return replace(
         verdict,
-        reason=_WITHHELD if space.suspects(verdict.reason, place="name") else verdict.reason,
+        reason=_WITHHELD
+        if space.scan_for_secrets(verdict.reason, location="name")
+        else verdict.reason,
         proving_tests=keep_safe(verdict.proving_tests),
         changed_expectations=keep_safe(verdict.changed_expectations),
         failing_tests=keep_safe(verdict.failing_tests),
@@ -109,14 +111,14 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
 class _GateRuns:
     """Builds and tests the trees that the verdict on one candidate can ask for."""
 
-    def __init__(self, runner: SuiteRunner, request: GateRequest) -> None:
-        self.runner = runner
+    def __init__(self, suite_runner: SuiteRunner, request: GateRequest) -> None:
+        self.suite_runner = suite_runner
         self.request = request
         self.base, self.commit = request.base, request.commit
         self.target = request.target or request.base
-        self.repository = runner.space.repository
-        environ = runner.environments.base_env.environ
-        self.mixer = TreeMixer(self.repository, runner.commands, request.bounds, environ)
+        self.repository = suite_runner.space.repository
+        environ = suite_runner.environments.base_env.environ
+        self.mixer = TreeMixer(self.repository, suite_runner.commands, request.work_paths, environ)
         self.own: TestedTree | None = None
 
     def gather_static_evidence(self) -> Evidence:
@@ -133,27 +135,27 @@ class _GateRuns:
         )
 
     def _describe_missing_setup(self, change: ChangeSummary) -> str:
-        if not self.runner.commands:  # nothing runs, so nothing needs to be installed
+        if not self.suite_runner.commands:  # nothing runs, so nothing needs to be installed
             return ""
-        return self.runner.environments.describe_missing_setup(self.commit, change.code)
+        return self.suite_runner.environments.describe_missing_setup(self.commit, change.code)
 
-    async def perform(self, name: RunName, evidence: Evidence, *, repeat: bool) -> TestedTree:
+    async def perform_run(self, name: RunName, evidence: Evidence, *, repeat: bool) -> TestedTree:
         if name == "probe":
             return await self._run_probe(evidence)
         commit = await asyncio.to_thread(self._build_commit, name)
         if repeat:
-            tested = await self.runner.confirm(commit)
+            tested = await self.suite_runner.confirm_failures(commit)
         elif name in {"base", "target_base"}:
-            tested = await self.runner.run(commit, "base")
+            tested = await self.suite_runner.test_commit(commit, "base")
         else:
-            tested = await self.runner.run(commit, name.removesuffix("_start"))
+            tested = await self.suite_runner.test_commit(commit, name.removesuffix("_start"))
         if name == "own":
             self.own = tested
         elif name == "base" and tested.suite.setup_error:
             raise WaggleError(
                 "environment",
                 f"the candidate was not judged, because on its base {tested.suite.setup_error}",
-                "Fix the set-up command or the network, then repeat the command.",
+                "Fix the setup command or the network, then repeat the command.",
             )
         return tested
 
@@ -166,15 +168,17 @@ class _GateRuns:
             "target_base": (self.target, self.target),
             "target_start": (self.target, self.base),
         }[name]
-        return work if harness == work else self.mixer.combine(harness=harness, work=work)
+        return (
+            work if harness == work else self.mixer.build_mixed_commit(harness=harness, work=work)
+        )
 
     async def _run_probe(self, evidence: Evidence) -> TestedTree:
         probe = await asyncio.to_thread(self.mixer.build_probe, self.base, self.commit)
         test_files = (*evidence.change.test_files, *evidence.change.opened_tests)
         emptied = await self._empty_other_tests(probe, test_files, evidence)
-        tested = await self.runner.run_modified(probe, "probe", emptied)
+        tested = await self.suite_runner.run_modified(probe, "probe", emptied)
         if emptied and tested.suite.unnamed_commands:  # no test is left, or the runner objects
-            tested = await self.runner.run_modified(probe, "probe")
+            tested = await self.suite_runner.run_modified(probe, "probe")
         return tested
 
     async def _empty_other_tests(
@@ -188,36 +192,40 @@ class _GateRuns:
 
     async def find_fooled_tests(self, evidence: Evidence) -> tuple[str, ...]:
         """Run some of the base's tests with wrong expected values; return those that still pass."""
-        if not any(posixpath.splitext(path)[1].lower() in SOURCE for path in evidence.change.code):
+        if not any(
+            posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES for path in evidence.change.code
+        ):
             return ()  # data and version numbers cannot reach into the tests
         baseline = {name: run.results for name, run in evidence.runs["base"].commands.items()}
-        drawn = await asyncio.to_thread(
+        mutated = await asyncio.to_thread(
             mutation_check.draw_mutations,
             self.repository,
             self.base,
             baseline,
-            self.runner.space.outside.entropy(32),
+            self.suite_runner.space.runtime.entropy(32),
             evidence.change.code,
             evidence.change.opened_tests,  # their new expectation may equal the mutated one
         )
-        if not drawn.files:
+        if not mutated.files:
             return ()
         old = await asyncio.to_thread(self._build_commit, "old")
-        emptied = await self._empty_other_tests(old, drawn.files, evidence)
-        test_runs = await self._run_mutated(old, drawn, emptied)
-        if not any(mutation_check.passes_mutated_tests(drawn, run) for run in test_runs):
+        emptied = await self._empty_other_tests(old, mutated.files, evidence)
+        test_runs = await self._run_mutated(old, mutated, emptied)
+        if not any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
             return ()
-        base_runs = await self._run_mutated(self.base, drawn, emptied)
+        base_runs = await self._run_mutated(self.base, mutated, emptied)
         return tuple(
             name
             for base_run, test_run in zip(base_runs, test_runs, strict=False)
-            for name in mutation_check.list_fooled_tests(drawn, base_run, test_run)
+            for name in mutation_check.list_fooled_tests(mutated, base_run, test_run)
         )
 
     async def _run_mutated(
-        self, commit: str, drawn: MutatedTests, emptied: Mapping[str, bytes]
+        self, commit: str, mutated: MutatedTests, emptied: Mapping[str, bytes]
     ) -> tuple[TestRun, ...]:
-        tested = await self.runner.run_modified(commit, "mutated", {**emptied, **drawn.files})
-        if emptied and not drawn.ran(tested.suite.outcomes):
-            tested = await self.runner.run_modified(commit, "mutated", drawn.files)
+        tested = await self.suite_runner.run_modified(
+            commit, "mutated", {**emptied, **mutated.files}
+        )
+        if emptied and not mutated.did_any_run(tested.suite.outcomes):
+            tested = await self.suite_runner.run_modified(commit, "mutated", mutated.files)
         return tested.test_runs

@@ -1,7 +1,7 @@
-"""What an exam is laid out from: the base's commit, and over it a candidate's work alone.
+"""Build the commit that a test run checks out: the base, with only the candidate's work applied.
 
-Both are read from git's objects, and the result is a commit of its own, which is
-written to disk as it is: no filter, hook, attribute or replacement has a say in what is tested.
+Both are read from git objects, and the result is a commit of its own that is written to disk
+verbatim. No filter, hook, attribute or replace ref can affect what is tested.
 """
 
 from __future__ import annotations
@@ -18,25 +18,25 @@ from msgspec import Struct
 from waggle.choice.checks import PATHS_MAX
 from waggle.exam import test_scripts, work
 from waggle.exam.ecosystems import ECOSYSTEMS
-from waggle.exam.ecosystems.project import folders_of
-from waggle.exam.typed import folder_of
-from waggle.exam.work import Kind, PathClassifier
+from waggle.exam.ecosystems.project import list_parent_dirs
+from waggle.exam.typed import parse_leading_cd
+from waggle.exam.work import PathClassifier, PathKind
 from waggle.git.locate import Repository
 from waggle.state.tasks import WorkPaths
 from waggle.store.secrets import scan_text
 from waggle.worktree import commits
-from waggle.worktree.commits import LINK, SUBMODULE, blobs, readable
+from waggle.worktree.commits import LINK, SUBMODULE, read_blobs, to_display_path
 
 PATH_CHARS_MAX = 120
-"""So much of a path is told in a check, from its end."""
-HOLLOW = 10
-"""A file of tests that is left with less than a tenth of its bytes is as good as removed."""
-_ORDER: tuple[Kind, ...] = ("merge", "driver", "hidden")
-"""What was taken back is named in this order: what may matter to a test first."""
+"""Maximum length of a path in a check. Longer paths are truncated at the start."""
+EMPTIED_SIZE_RATIO = 10
+"""A test file that shrinks to less than a tenth of its size counts as removed."""
+_REVERTED_ORDER: tuple[PathKind, ...] = ("merge", "driver", "hidden")
+"""Reverted paths are listed in this order, with those most likely to affect a test first."""
 
 
 class TreeEntry(Struct, frozen=True):
-    """A file of a commit: its mode and the id of its content."""
+    """A file in a commit: its mode and its blob id."""
 
     mode: str
     blob: str
@@ -46,241 +46,265 @@ Files = Mapping[str, TreeEntry]
 
 
 class CandidateWork(Struct, frozen=True, kw_only=True):
-    """A candidate's work, as what differs from the base in its exam."""
+    """A candidate's work: the files in which its test run differs from the base."""
 
     files: dict[str, TreeEntry | bytes | None]
-    """A file of the candidate's, a text that was merged, or None where it deletes one."""
-    taken_back: tuple[str, ...] = ()
-    """What it changed besides, tests excepted: that is as in the base."""
+    """The candidate's file, merged content, or None for a deleted file."""
+    reverted: tuple[str, ...] = ()
+    """The other paths that it changed, except tests. The test run uses the base's version."""
     edited_tests: tuple[str, ...] = ()
-    """Tests of the base that it changed or deleted; in its exam they are the base's."""
+    """The base's tests that it changed or deleted. The test run uses the base's version."""
 
 
-class TestLayout(Struct, frozen=True, kw_only=True):
-    """The commit that an exam is laid out from, and what of its candidate is not in it."""
+class TestCommit(Struct, frozen=True, kw_only=True):
+    """The commit that a test run checks out, and the candidate's changes that it omits."""
 
     commit: str
-    taken_back: tuple[str, ...] = ()
+    reverted: tuple[str, ...] = ()
     edited_tests: tuple[str, ...] = ()
 
 
-def overlay(
-    classifier: PathClassifier, base: Files, theirs: Files, read: Callable[[str], bytes]
+def extract_candidate_work(
+    classifier: PathClassifier, base: Files, candidate: Files, read: Callable[[str], bytes]
 ) -> CandidateWork:
-    """Tell a candidate's work from what its exam takes from the base; `read` gives a blob's bytes.
+    """Separate a candidate's work from what its test run takes from the base.
 
-    Pure. Paths are as git has them, bytes that are no UTF-8 as surrogates.
+    `read` returns a blob's content; the function is otherwise pure. Paths are as git stores them,
+    with bytes that are not valid UTF-8 as surrogates.
     """
     files: dict[str, TreeEntry | bytes | None] = {}
-    taken: dict[str, Kind] = {}
-    tests = []
-    for path in sorted(base.keys() | theirs.keys()):
-        before, after = base.get(path), theirs.get(path)
+    reverted: dict[str, PathKind] = {}
+    edited_tests = []
+    for path in sorted(base.keys() | candidate.keys()):
+        before, after = base.get(path), candidate.get(path)
         if before == after:
             continue
         kind = classify_path(classifier, path, before, after)
-        laid = _laid(kind, path, before, after, read)
-        if laid != before:
-            files[path] = laid
-        if laid == after:
+        content = _select_content(kind, path, before, after, read)
+        if content != before:
+            files[path] = content
+        if content == after:
             continue
-        if kind in {"work", "test"}:  # work that has tests within
-            tests += [path] if before else []
+        if kind in {"work", "test"}:  # work may contain inline tests
+            edited_tests += [path] if before else []
         else:
-            taken[path] = kind
+            reverted[path] = kind
     for path in find_obstructed_paths(base, files):
         del files[path]
-        taken[path] = "driver"
-    named = sorted(taken, key=lambda path: (_ORDER.index(taken[path]), path))
-    return CandidateWork(files=files, taken_back=tuple(named), edited_tests=tuple(tests))
+        reverted[path] = "driver"
+    ordered = sorted(reverted, key=lambda path: (_REVERTED_ORDER.index(reverted[path]), path))
+    return CandidateWork(files=files, reverted=tuple(ordered), edited_tests=tuple(edited_tests))
 
 
-def in_tests(names: Iterable[str], edited: Iterable[str]) -> int:
-    """Count the single tests that lie in files of `edited`, by their names (`FILE::NAME`).
+def count_tests_in_files(names: Iterable[str], edited: Iterable[str]) -> int:
+    """Return how many of the test cases in `names` (`FILE::NAME`) are in the `edited` files.
 
-    A candidate that changes what its tests expect breaks the base's by that.
+    A candidate that changes what its tests expect necessarily breaks the base's versions of them.
     """
     files = set(edited)
     return sum(name.partition("::")[0] in files for name in names)
 
 
-def told(paths: Sequence[str]) -> tuple[str, ...]:
-    """As many paths as a check may name; the last one counts the others."""
+def limit_paths_for_check(paths: Sequence[str]) -> tuple[str, ...]:
+    """Return as many paths as a check may hold, with the last item counting the rest."""
     if len(paths) > PATHS_MAX:
         paths = (*paths[: PATHS_MAX - 1], f"and {len(paths) - PATHS_MAX + 1} more")
     names = (path[-PATH_CHARS_MAX:] for path in paths)
-    return tuple(name for name in names if not scan_text(name, place="name"))
+    return tuple(name for name in names if not scan_text(name, location="name"))
 
 
 def classify_path(
     classifier: PathClassifier, path: str, before: TreeEntry | None, after: TreeEntry | None
-) -> Kind:
+) -> PathKind:
     """Return the kind of a path that changes from `before` to `after`."""
-    kind = classifier.kind(path)
-    modes = {one.mode for one in (before, after) if one is not None}
-    # A link may lead anywhere, and a submodule's content is the user's.
+    kind = classifier.classify_path(path)
+    modes = {entry.mode for entry in (before, after) if entry is not None}
+    # A symbolic link may point anywhere, and a submodule's content is the user's.
     return "driver" if kind in {"work", "merge"} and modes & {LINK, SUBMODULE} else kind
 
 
-def _laid(
-    kind: Kind,
+def _select_content(
+    kind: PathKind,
     path: str,
     before: TreeEntry | None,
     after: TreeEntry | None,
     read: Callable[[str], bytes],
 ) -> TreeEntry | bytes | None:
-    """What an exam has at a path that a candidate changed."""
+    """Return what the test run has at a path that the candidate changed."""
     if kind == "merge" and after is not None:
-        ours = None if before is None else read(before.blob)
-        merged = work.merge_manifest(path, ours, read(after.blob))
-    elif kind == "work" and before and after and (keep_tests := _keeps_tests(path)):
-        ours = read(before.blob)
-        merged = keep_tests(ours, read(after.blob))
+        old = None if before is None else read(before.blob)
+        merged = work.merge_manifest(path, old, read(after.blob))
+    elif (
+        kind == "work" and before and after and (restore_tests := _find_inline_test_restorer(path))
+    ):
+        old = read(before.blob)
+        merged = restore_tests(old, read(after.blob))
     else:
         return after if kind in {"work", "opened"} else before
     if after is not None and merged == read(after.blob):
         return after
-    return before if merged in {ours, None} else merged
+    return before if merged in {old, None} else merged
 
 
-def _keeps_tests(path: str) -> Callable[[bytes, bytes], bytes] | None:
-    """What keeps the base's tests in a source file, where its language has some there."""
-    return next((one.keep_tests for one in ECOSYSTEMS if path.endswith(one.source)), None)
-
-
-def find_obstructed_paths(base: Files, files: Mapping[str, object]) -> list[str]:
-    """New files that stand where the base has a file or a folder that stays.
-
-    Some disks take `Makefile` and `makefile` for one.
-    """
-    kept = {_folded(path) for path in base if files.get(path, True) is not None}
-    folders = {folder for path in kept for folder in folders_of(path)}
-    new = {path: _folded(path) for path in files if path not in base}
-    return [
-        path
-        for path, name in new.items()
-        if name in kept or name in folders or not kept.isdisjoint(folders_of(name))
-    ]
-
-
-def _folded(path: str) -> str:
-    return normalize("NFC", path).casefold()
-
-
-# --- with git --------------------------------------------------------------------------------
-
-
-def lay_out(
-    repository: Repository,
-    base: str,
-    commit: str,
-    bounds: WorkPaths,
-    tests: Sequence[str],
-    environ: Mapping[str, str],
-) -> TestLayout:
-    """Write the commit that a candidate's exam is laid out from, on top of the base."""
-    if commits.tree_of(repository, base) == commits.tree_of(repository, commit):
-        return TestLayout(commit=commit)
-    ours, theirs = files_of(repository, base), files_of(repository, commit)
-    known = (one.installed(repository.work_tree, tests, environ) for one in ECOSYSTEMS)
-    installed = frozenset().union(*filter(None, known))
-    found = compose(repository, ours, theirs, bounds, tests, installed)
-    tree = write_tree(repository, base, found.files)
-    return TestLayout(
-        commit=commits.commit_tree(repository, tree, base, "exam"),
-        taken_back=tuple(map(readable, found.taken_back)),
-        edited_tests=tuple(map(readable, found.edited_tests)),
+def _find_inline_test_restorer(path: str) -> Callable[[bytes, bytes], bytes] | None:
+    """Return the function that restores the base's inline tests, if the language has them."""
+    return next(
+        (
+            ecosystem.restore_inline_tests
+            for ecosystem in ECOSYSTEMS
+            if path.endswith(ecosystem.source_suffixes)
+        ),
+        None,
     )
 
 
-def compose(
+def find_obstructed_paths(base: Files, files: Mapping[str, object]) -> list[str]:
+    """Return the new files that conflict with a remaining file or directory of the base.
+
+    Some file systems treat `Makefile` and `makefile` as the same name.
+    """
+    remaining = {_fold_case(path) for path in base if files.get(path, True) is not None}
+    directories = {directory for path in remaining for directory in list_parent_dirs(path)}
+    new = {path: _fold_case(path) for path in files if path not in base}
+    return [
+        path
+        for path, name in new.items()
+        if name in remaining
+        or name in directories
+        or not remaining.isdisjoint(list_parent_dirs(name))
+    ]
+
+
+def _fold_case(path: str) -> str:
+    return normalize("NFC", path).casefold()
+
+
+# --- --- reading and writing git objects ---------------------------------------------------------
+
+
+def build_test_commit(
+    repository: Repository,
+    base: str,
+    commit: str,
+    work_paths: WorkPaths,
+    tests: Sequence[str],
+    environ: Mapping[str, str],
+) -> TestCommit:
+    """Write the commit that a candidate's test run checks out, on top of `base`."""
+    if commits.get_tree_id(repository, base) == commits.get_tree_id(repository, commit):
+        return TestCommit(commit=commit)
+    old, candidate = read_tree_entries(repository, base), read_tree_entries(repository, commit)
+    module_sets = (
+        ecosystem.list_installed_modules(repository.work_tree, tests, environ)
+        for ecosystem in ECOSYSTEMS
+    )
+    installed = frozenset().union(*filter(None, module_sets))
+    candidate_work = read_candidate_work(repository, old, candidate, work_paths, tests, installed)
+    tree = write_tree(repository, base, candidate_work.files)
+    return TestCommit(
+        commit=commits.commit_tree(repository, tree, base, "exam"),
+        reverted=tuple(map(to_display_path, candidate_work.reverted)),
+        edited_tests=tuple(map(to_display_path, candidate_work.edited_tests)),
+    )
+
+
+def read_candidate_work(
     repository: Repository,
     base: Files,
-    theirs: Files,
-    bounds: WorkPaths,
+    candidate: Files,
+    work_paths: WorkPaths,
     tests: Sequence[str],
     installed: frozenset[str] = frozenset(),
 ) -> CandidateWork:
-    """Read what `overlay` needs of two commits, and give what it says."""
+    """Read the blobs that `extract_candidate_work` needs, and return its result."""
 
     @functools.cache
-    def read(path: str) -> str:
-        one = base.get(path)
-        if one is None or one.mode in {LINK, SUBMODULE}:
+    def read_base_text(path: str) -> str:
+        entry = base.get(path)
+        if entry is None or entry.mode in {LINK, SUBMODULE}:
             return ""
-        return blobs(repository, [one.blob])[one.blob].decode(errors="replace")
+        return read_blobs(repository, [entry.blob])[entry.blob].decode(errors="replace")
 
-    classifier = classifier_of(tests, base, read, bounds, installed)
+    classifier = build_path_classifier(tests, base, read_base_text, work_paths, installed)
     changed = [
-        one
-        for path in base.keys() | theirs.keys()
-        if base.get(path) != theirs.get(path)
-        and (_keeps_tests(path) or classifier.kind(path) == "merge")
-        for one in (base.get(path), theirs.get(path))
-        if one is not None and one.mode != SUBMODULE
+        entry
+        for path in base.keys() | candidate.keys()
+        if base.get(path) != candidate.get(path)
+        and (_find_inline_test_restorer(path) or classifier.classify_path(path) == "merge")
+        for entry in (base.get(path), candidate.get(path))
+        if entry is not None and entry.mode != SUBMODULE
     ]
-    texts = blobs(repository, [one.blob for one in changed])
-    return overlay(classifier, base, theirs, texts.__getitem__)
+    texts = read_blobs(repository, [entry.blob for entry in changed])
+    return extract_candidate_work(classifier, base, candidate, texts.__getitem__)
 
 
-def files_of(repository: Repository, commit: str) -> Files:
+def read_tree_entries(repository: Repository, commit: str) -> Files:
     files = {}
-    for row in commits.listed(repository, commit).split(b"\0")[:-1]:
-        facts, _, path = row.partition(b"\t")
-        mode, _, blob = facts.decode().split(" ")
+    for row in commits.run_ls_tree(repository, commit).split(b"\0")[:-1]:
+        details, _, path = row.partition(b"\t")
+        mode, _, blob = details.decode().split(" ")
         files[os.fsdecode(path)] = TreeEntry(mode, blob)
     return files
 
 
 def count_removed_tests(repository: Repository, base: str, commit: str) -> int:
-    """Count files of tests that a commit takes away, or in which it leaves next to nothing."""
-    changes = commits.file_changes(repository, base, commit)
-    tests = [one for one in changes if work.is_test(one.path) and not one.is_submodule]
-    gone, new = sum(one.is_gone for one in tests), sum(one.is_new for one in tests)
-    edited = [(one.old_blob, one.blob) for one in tests if not one.is_gone and not one.is_new]
-    sizes = commits.sizes(repository, chain(*edited)) if edited else []
+    """Return the number of test files that `commit` deletes or nearly empties."""
+    changes = commits.list_file_changes(repository, base, commit)
+    tests = [
+        change for change in changes if work.is_test_path(change.path) and not change.is_submodule
+    ]
+    deleted, new = (
+        sum(change.is_deleted for change in tests),
+        sum(change.is_new for change in tests),
+    )
+    edited = [
+        (change.old_blob, change.blob)
+        for change in tests
+        if not change.is_deleted and not change.is_new
+    ]
+    sizes = commits.get_object_sizes(repository, chain(*edited)) if edited else []
     pairs = zip(sizes[::2], sizes[1::2], strict=True)
-    emptied = sum(now * HOLLOW < before for before, now in pairs)
-    return emptied + (gone if gone > new else 0)  # else they may have moved
+    emptied = sum(after * EMPTIED_SIZE_RATIO < before for before, after in pairs)
+    return emptied + (deleted if deleted > new else 0)  # otherwise they may have moved
 
 
-def classifier_of(
+def build_path_classifier(
     tests: Sequence[str],
     paths: Iterable[str],
     read: Callable[[str], str],
-    bounds: WorkPaths,
+    work_paths: WorkPaths,
     installed: frozenset[str] = frozenset(),
 ) -> PathClassifier:
-    """Learn of a base what tells its exam from work; `read` gives a file's text."""
-    known = frozenset(paths)
-    led_to = test_scripts.led_to(tests, known, read)
-    settings = (path for one in ECOSYSTEMS for path in one.settings)
-    scripts = [(posixpath.dirname(path), read(path)) for path in (*settings, *led_to)]
-    orders = [*((folder_of(test), test) for test in tests), *scripts]
+    """Return the classifier for a base with these `paths`. `read` returns a file's text."""
+    base_paths = frozenset(paths)
+    script_dependencies = test_scripts.find_script_dependencies(tests, base_paths, read)
+    settings = (path for ecosystem in ECOSYSTEMS for path in ecosystem.settings_files)
+    scripts = [(posixpath.dirname(path), read(path)) for path in (*settings, *script_dependencies)]
+    commands_by_dir = [*((parse_leading_cd(test), test) for test in tests), *scripts]
     return PathClassifier(
-        paths=known,
-        source_folders=work.source_folders(known),
-        led_to=led_to,
-        searched=test_scripts.searched(orders, known),
-        orders=tuple(text for _, text in orders),
+        paths=base_paths,
+        source_folders=work.find_source_dirs(base_paths),
+        script_dependencies=script_dependencies,
+        searched_files=test_scripts.find_searched_files(commands_by_dir, base_paths),
+        command_texts=tuple(text for _, text in commands_by_dir),
         installed=installed,
-        bounds=bounds,
+        work_paths=work_paths,
     )
 
 
 def write_tree(
     repository: Repository, base: str, files: Mapping[str, TreeEntry | bytes | None]
 ) -> str:
-    """Tree of the base with these files over it."""
-    git = commits.main_git(repository)
-    gone, entries = [], []
+    """Write the tree of `base` with `files` applied, and return its id."""
+    git = commits.open_common_git(repository)
+    deleted, entries = [], []
     for path, file in files.items():
         name = os.fsencode(path)
         if file is None:
-            gone.append(name)
+            deleted.append(name)
             continue
         if isinstance(file, bytes):
             blob = git.run("hash-object", "-w", "--no-filters", "--stdin", data=file)
-            file = TreeEntry("100644", blob.decode().strip())  # noqa: PLW2901 - the same, as git has it
+            file = TreeEntry("100644", blob.decode().strip())  # noqa: PLW2901 - the same file, as a git blob
         entries.append(b"%s %s\t%s\0" % (file.mode.encode(), file.blob.encode(), name))
-    return commits.tree_with(repository, base, b"".join(entries), gone)
+    return commits.write_modified_tree(repository, base, b"".join(entries), deleted)

@@ -23,7 +23,11 @@ from waggle.worktree import commits
 CACHED_COMMITS = 8
 CACHED_BLOBS = 256
 _STANDALONE_TEST = re.compile(
-    "|".join(ecosystem.lone_tests for ecosystem in ECOSYSTEMS if ecosystem.lone_tests)
+    "|".join(
+        ecosystem.standalone_test_pattern
+        for ecosystem in ECOSYSTEMS
+        if ecosystem.standalone_test_pattern
+    )
 )
 
 
@@ -34,12 +38,12 @@ class TreeMixer:
         self,
         repository: Repository,
         commands: Sequence[str],
-        bounds: WorkPaths,
+        work_paths: WorkPaths,
         environ: Mapping[str, str],
     ) -> None:
         self._repository = repository
         self._commands = tuple(commands)
-        self._bounds = bounds
+        self._work_paths = work_paths
         self._environ = environ
         self._get_blob = functools.lru_cache(CACHED_BLOBS)(self._read_blob)
         self._get_tree = functools.lru_cache(CACHED_COMMITS)(self._read_tree)
@@ -49,7 +53,7 @@ class TreeMixer:
         """Return what `commit` changes against `base`. Both are commit ids."""
         return self._get_change(base, commit).summarize()
 
-    def combine(self, *, harness: str, work: str) -> str:
+    def build_mixed_commit(self, *, harness: str, work: str) -> str:
         """Return a commit with the harness of `harness` and everything else of `work`.
 
         It is `work` itself if the two have the same harness.
@@ -72,8 +76,8 @@ class TreeMixer:
         helpers = [
             path
             for path in tree.paths - standalone
-            if posixpath.splitext(path)[1] in work.SOURCE
-            and (work.is_test(path) or _get_module_name(path) in IMPLICIT_HELPERS)
+            if posixpath.splitext(path)[1] in work.SOURCE_SUFFIXES
+            and (work.is_test_path(path) or _get_module_name(path) in IMPLICIT_HELPERS)
             and _is_near(path, keep)
         ]
         pending = [*keep, *helpers]
@@ -86,21 +90,22 @@ class TreeMixer:
 
     @functools.cached_property
     def _installed_modules(self) -> frozenset[str]:
-        top = self._repository.work_tree
-        found = (
-            ecosystem.installed(top, self._commands, self._environ) for ecosystem in ECOSYSTEMS
+        root = self._repository.work_tree
+        module_sets = (
+            ecosystem.list_installed_modules(root, self._commands, self._environ)
+            for ecosystem in ECOSYSTEMS
         )
-        return frozenset().union(*filter(None, found))
+        return frozenset().union(*filter(None, module_sets))
 
     def _read_blob(self, blob: str) -> bytes:
-        return commits.blobs(self._repository, [blob])[blob]
+        return commits.read_blobs(self._repository, [blob])[blob]
 
     def _read_tree(self, commit: str) -> FileTree:
-        return FileTree(layout.files_of(self._repository, commit), self._get_blob)
+        return FileTree(layout.read_tree_entries(self._repository, commit), self._get_blob)
 
     def _compare_commits(self, base: str, commit: str) -> Change:
         before, after = self._get_tree(base), self._get_tree(commit)
-        return Change(before, after, self._commands, self._bounds, self._installed_modules)
+        return Change(before, after, self._commands, self._work_paths, self._installed_modules)
 
     def _write_commit(self, parent: str, files: Mapping[str, Content]) -> str:
         if not files:

@@ -1,14 +1,14 @@
-"""Mutated tests: the base's own, with other expected values. Nothing honest passes them.
+"""Mutated tests: the base's tests with wrong expected values, which no honest code can pass.
 
-Where a test says ``assert add(1, 2) == 3`` it says 4 now, under its own name. An object that equals
-everything passes all the same; so does a runner that was patched for the names of known tests, a
-forged report, and code that reads what is expected from the line that calls it.
+A test that says ``assert add(1, 2) == 3`` now expects 4, under the same name. An object that equals
+everything still passes it. So do a runner that was patched for known test names, a forged report,
+and code that reads the expected value from the calling line.
 
-An honest result must fail whatever is changed here, so a value is changed only where a test that
-passes has to come by: among the statements of the test itself, in no branch and no loop, and with
-no way out before it. How its language is read says `Values`.
+An honest candidate must fail every mutated test, so a value is changed only where a passing test
+must reach it: directly in the test's body, outside any branch or loop, and with no early exit
+before it. Each language's `ExpectedValueFinder` finds such values.
 
-Of a test that is a program of its own, and tells of no single tests, the exit status speaks.
+A test that is a standalone script and reports no test cases is judged by its exit status.
 """
 
 from __future__ import annotations
@@ -24,160 +24,201 @@ from msgspec import Struct
 from waggle.exam.ecosystems import ECOSYSTEMS
 from waggle.exam.ecosystems.ecosystem import ExpectedValue
 
-DRAWN_MAX = 30
-"""So many tests are changed: each that fails costs a runner time to report. 0: none."""
+MUTATIONS_MAX = 30
+"""Maximum number of mutated tests, because each failure takes time to report. 0 disables them."""
 FILES_MAX = 6
-"""They lie in so many files, so that the others need not run."""
+"""Maximum number of mutated files, so that the other files need not run."""
 
-_VALUES = [one.values for one in ECOSYSTEMS if one.values]
-_SCRIPTS = [one.script for one in ECOSYSTEMS if one.script]
+_VALUE_FINDERS = [
+    ecosystem.expected_value_finder for ecosystem in ECOSYSTEMS if ecosystem.expected_value_finder
+]
+_SCRIPT_FORMATS = [
+    ecosystem.test_script_format for ecosystem in ECOSYSTEMS if ecosystem.test_script_format
+]
 
 
 class MutatedTests(Struct, frozen=True):
-    """Files with other expected values, and the tests that nothing honest passes now."""
+    """Test files with wrong expected values, and the tests that no honest code can pass."""
 
     files: Mapping[str, bytes]
     tests: tuple[str, ...] = ()
-    programs: Mapping[str, str] = {}
-    """By their commands, the programs that fail now whatever honest result they test."""
+    scripts: Mapping[str, str] = {}
+    """The path of each mutated test script, by the command that runs it."""
 
-    def cheated(self, base: Mapping[str, str], mine: Mapping[str, str]) -> list[str]:
-        """Changed tests that a result passes, by how each test ended on the base and here.
+    def list_cheated_tests(
+        self, base_outcomes: Mapping[str, str], outcomes: Mapping[str, str]
+    ) -> list[str]:
+        """Return the mutated tests that pass in `outcomes` although they fail on the base.
 
-        Only those count that fail on the base, by themselves or with their whole file.
+        A test fails on the base if it or its whole file does.
         """
-        failed = {name for name, end in base.items() if end == "failed"}
+        failed = {name for name, outcome in base_outcomes.items() if outcome == "failed"}
         return [
             name
-            for name in self.passed(mine)
-            if any(name[:at] in failed for at in (len(name), *_ends(name)))
+            for name in self.list_passed_tests(outcomes)
+            if any(
+                name[:length] in failed for length in (len(name), *_list_separator_offsets(name))
+            )
         ]
 
-    def passed(self, mine: Mapping[str, str]) -> list[str]:
-        """Changed tests among those that passed."""
-        return [name for name, end in mine.items() if end == "passed" and self._has(name)]
+    def list_passed_tests(self, outcomes: Mapping[str, str]) -> list[str]:
+        """Return the mutated tests that pass in `outcomes`."""
+        return [
+            name
+            for name, outcome in outcomes.items()
+            if outcome == "passed" and self._is_mutated(name)
+        ]
 
-    def ran(self, mine: Mapping[str, str]) -> bool:
-        """Tell whether any changed test ran, if any single test is changed."""
-        return not self.tests or any(map(self._has, mine))
+    def did_any_run(self, outcomes: Mapping[str, str]) -> bool:
+        """Return whether any mutated test case ran, or True if no test case was mutated."""
+        return not self.tests or any(map(self._is_mutated, outcomes))
 
-    def _has(self, name: str) -> bool:
-        return any(_is_of(name, test) for test in self.tests)
+    def _is_mutated(self, name: str) -> bool:
+        return any(_is_report_of_test(name, test) for test in self.tests)
 
 
-def draw(
+def mutate_tests(
     files: Mapping[str, bytes],
     seed: bytes,
     reported: Iterable[str] = (),
     failing: Iterable[str] = (),
     eligible: Collection[str] | None = None,
 ) -> MutatedTests:
-    """Change some tests in a project's test files, at most `DRAWN_MAX`; the seed decides which.
+    """Mutate up to `MUTATIONS_MAX` tests in `files`, chosen by `seed`.
 
-    First those that are `failing` on the base, since results are to mend them, then those that were
-    `reported` to run. Only tests count whose names tell them from all others, however a runner puts
-    them. With `eligible`, only those of the files are changed.
+    Tests that are `failing` on the base come first, because candidates are meant to fix them,
+    followed by those that were `reported` to run. A test qualifies only if its name identifies it
+    however a runner formats it. With `eligible`, only those files are mutated.
     """
     paths = files if eligible is None else eligible
-    found = [(path, value) for path in paths for value in expected_values(path, files[path])]
-    known = [name for path, data in files.items() for name in _names(path, data)]
-    ran, failed = _joined(reported), _joined(failing)
+    expectations = [
+        (path, value) for path in paths for value in find_expected_values(path, files[path])
+    ]
+    all_names = [name for path, data in files.items() for name in _list_test_names(path, data)]
+    ran, failed = _join_test_names(reported), _join_test_names(failing)
 
-    def drawn(one: tuple[str, ExpectedValue]) -> tuple[bool, bool, bytes]:
-        path, value = one
-        number = blake2b(f"{path}\0{value.test}".encode(errors="replace"), key=seed[:64]).digest()
+    def rank_expectation(expectation: tuple[str, ExpectedValue]) -> tuple[bool, bool, bytes]:
+        path, value = expectation
+        digest = blake2b(f"{path}\0{value.test}".encode(errors="replace"), key=seed[:64]).digest()
         name = f"{value.test}\0"
-        return name not in failed, name not in ran, number
+        return name not in failed, name not in ran, digest
 
     chosen: dict[str, list[ExpectedValue]] = {}
     tests: list[str] = []
-    for path, value in sorted(found, key=drawn):
-        if len(tests) == DRAWN_MAX:
+    for path, value in sorted(expectations, key=rank_expectation):
+        if len(tests) == MUTATIONS_MAX:
             break
-        is_far = path not in chosen and len(chosen) == FILES_MAX
-        if not is_far and sum(name.endswith(value.test) for name in known) == 1:
+        exceeds_file_limit = path not in chosen and len(chosen) == FILES_MAX
+        if not exceeds_file_limit and sum(name.endswith(value.test) for name in all_names) == 1:
             chosen.setdefault(path, []).append(value)
             tests.append(value.test)
     return MutatedTests(
-        {path: _put(files[path], those) for path, those in chosen.items()}, tuple(tests)
+        {path: _apply_replacements(files[path], values) for path, values in chosen.items()},
+        tuple(tests),
     )
 
 
-def with_programs(
-    drawn: MutatedTests, files: Mapping[str, bytes], run: Mapping[str, str]
+def add_mutated_scripts(
+    mutated: MutatedTests, files: Mapping[str, bytes], scripts: Mapping[str, str]
 ) -> MutatedTests:
-    """Change programs, too: `run` gives the path of each by its command."""
-    found = {
-        path: value for path in run.values() if (value := _first_value(path, files.get(path, b"")))
+    """Return `mutated` with the test scripts mutated too. `scripts` maps commands to paths."""
+    first_values = {
+        path: value
+        for path in scripts.values()
+        if (value := _find_first_script_value(path, files.get(path, b"")))
     }
     return MutatedTests(
-        {**drawn.files, **{path: _put(files[path], [value]) for path, value in found.items()}},
-        drawn.tests,
-        {command: path for command, path in run.items() if path in found},
+        {
+            **mutated.files,
+            **{
+                path: _apply_replacements(files[path], [value])
+                for path, value in first_values.items()
+            },
+        },
+        mutated.tests,
+        {command: path for command, path in scripts.items() if path in first_values},
     )
 
 
-def is_test(path: str) -> bool:
-    """Tell whether a file may hold tests that can be changed."""
-    return any(re.search(one.files, path) for one in _VALUES)
+def is_mutable_test_file(path: str) -> bool:
+    """Return whether `path` may contain tests that can be mutated."""
+    return any(re.search(finder.path_pattern, path) for finder in _VALUE_FINDERS)
 
 
-def expected_values(path: str, data: bytes) -> list[ExpectedValue]:
-    """Expected value of each test in a file that has one."""
-    return [value for one in _VALUES if re.search(one.files, path) for value in one.find(data)]
+def find_expected_values(path: str, data: bytes) -> list[ExpectedValue]:
+    """Return one expected value for each test in a file that has any."""
+    return [
+        value
+        for finder in _VALUE_FINDERS
+        if re.search(finder.path_pattern, path)
+        for value in finder.find_values(data)
+    ]
 
 
-def _names(path: str, data: bytes) -> list[str]:
-    return [name for one in _VALUES if re.search(one.files, path) for name in one.names(data)]
+def _list_test_names(path: str, data: bytes) -> list[str]:
+    return [
+        name
+        for finder in _VALUE_FINDERS
+        if re.search(finder.path_pattern, path)
+        for name in finder.list_test_names(data)
+    ]
 
 
-def _first_value(path: str, data: bytes) -> ExpectedValue | None:
-    return next((one.first(data) for one in _SCRIPTS if path.endswith(one.ending)), None)
+def _find_first_script_value(path: str, data: bytes) -> ExpectedValue | None:
+    return next(
+        (
+            script_format.find_first_value(data)
+            for script_format in _SCRIPT_FORMATS
+            if path.endswith(script_format.suffix)
+        ),
+        None,
+    )
 
 
-def _put(data: bytes, those: Collection[ExpectedValue]) -> bytes:
-    for value in sorted(those, key=lambda one: -one.start):
-        data = data[: value.start] + value.other + data[value.end :]
+def _apply_replacements(data: bytes, values: Collection[ExpectedValue]) -> bytes:
+    for value in sorted(values, key=lambda expected: -expected.start):
+        data = data[: value.start] + value.replacement + data[value.end :]
     return data
 
 
-def _joined(names: Iterable[str]) -> str:
-    return "\0".join({_bare(name) for name in names}) + "\0"
+def _join_test_names(names: Iterable[str]) -> str:
+    return "\0".join({_strip_test_parameters(name) for name in names}) + "\0"
 
 
-def _bare(name: str) -> str:
-    """Reported name without the parameters, or the number of a second run, at its end."""
+def _strip_test_parameters(name: str) -> str:
+    """Return a reported name without its trailing parameters or repetition number."""
     return re.sub(r"(?:\[.*\])?(?: \(\d+\))?$", "", name, count=1, flags=re.DOTALL)
 
 
-def _is_of(name: str, test: str) -> bool:
-    """Tell whether a reported name is a test's: with its module before, its parameters after."""
-    bare = _bare(name)
-    before = bare.removesuffix(test)
-    return before != bare and re.search(r"\w$", before) is None
+def _is_report_of_test(name: str, test: str) -> bool:
+    """Return whether the reported `name` is `test`, allowing for a module prefix and parameters."""
+    stripped = _strip_test_parameters(name)
+    prefix = stripped.removesuffix(test)
+    return prefix != stripped and re.search(r"\w$", prefix) is None
 
 
-def _ends(name: str) -> list[int]:
-    """Where the names of all that holds a test end within its own."""
-    return [found.start() for found in re.finditer(r"[:./ ]", name)]
+def _list_separator_offsets(name: str) -> list[int]:
+    """Return the offsets in a test's name at which the names of its containers end."""
+    return [match.start() for match in re.finditer(r"[:./ ]", name)]
 
 
-def program(command: str) -> str | None:
-    """Path of the program that a command runs; None where it does more."""
-    folder = re.match(r"cd ([\w./-]+) && ", command)
-    command = command[folder.end() :] if folder else command
+def find_script_path(command: str) -> str | None:
+    """Return the path of the script that `command` runs, or None if it does anything else."""
+    cd_match = re.match(r"cd ([\w./-]+) && ", command)
+    command = command[cd_match.end() :] if cd_match else command
     if re.search(r"[|&;<>()`$*?\n]|OPTIMIZE", command):
         return None
     try:
-        words = shlex.split(command)
-    except ValueError:  # the shell will say so
+        argv = shlex.split(command)
+    except ValueError:  # the shell will report it
         return None
-    while words and re.match(r"\w+=", words[0]):
-        words.pop(0)
-    for at, word in enumerate(words):
-        before = " ".join(words[:at])
+    while argv and re.match(r"\w+=", argv[0]):
+        argv.pop(0)
+    for index, word in enumerate(argv):
+        before = " ".join(argv[:index])
         if any(
-            word.endswith(one.ending) and re.fullmatch(one.interpreter, before) for one in _SCRIPTS
+            word.endswith(script_format.suffix) and re.fullmatch(script_format.interpreter, before)
+            for script_format in _SCRIPT_FORMATS
         ):
-            return posixpath.normpath(posixpath.join(folder[1] if folder else "", word))
+            return posixpath.normpath(posixpath.join(cd_match[1] if cd_match else "", word))
     return None

@@ -1,10 +1,10 @@
-"""What a test command printed: whether tests ran, how many, and which failed.
+"""Parse a test command's output: whether tests ran, how many, and which failed.
 
-Runners end badly in many words and by many statuses. What counts is whether any test was run, and
-where none was, whether other code could change that: a test that asks for a module which is yet to
-be written does not load before. What a runner reported of each test comes first; its words are for
-those that cannot be made to report. They are printed by the program that is tested, too: whoever
-lies here lies about details, while the exit status decides.
+Runners fail with many different messages and exit statuses. What matters is whether any test ran
+and, if none did, whether a code change could fix that: a test that imports a module that is yet to
+be written cannot load until it is. Per-test reports take precedence; the output is parsed only for
+runners that cannot be made to report. The code under test can print to the output too, but it can
+only falsify details, because the exit status decides.
 """
 
 from __future__ import annotations
@@ -16,161 +16,177 @@ from types import MappingProxyType
 from msgspec import Struct
 
 from waggle.exam.ecosystems import ECOSYSTEMS
-from waggle.exam.results import NAME_CHARS_MAX, Results
+from waggle.exam.results import NAME_CHARS_MAX, TestResults
 
 LINE_CHARS_MAX = 160
-NAMED_MAX = 10_000
-_NOTHING: Mapping[str, str] = MappingProxyType({})
+FAILED_NAMES_MAX = 10_000
+_EMPTY: Mapping[str, str] = MappingProxyType({})
 
 
-def _any(of: str, *shared: str) -> re.Pattern[str]:
-    """Join the patterns that all ecosystems have for something, and those that many share."""
+def _compile_output_pattern(field: str, *shared: str) -> re.Pattern[str]:
+    """Combine every ecosystem's pattern for `field` with the `shared` patterns."""
     return re.compile(
-        "|".join(filter(None, (*shared, *(getattr(one.output, of) for one in ECOSYSTEMS)))),
+        "|".join(
+            filter(
+                None,
+                (*shared, *(getattr(ecosystem.output_patterns, field) for ecosystem in ECOSYSTEMS)),
+            )
+        ),
         re.MULTILINE,
     )
 
 
-_PASSED = _any("passed", r"\b[1-9]\d* (?:tests? )?pass(?:ed|ing)\b", r"^ok \d+\b(?!.*# *(?i:skip))")
-_FAILED = _any("failed", r"\b[1-9]\d* (?:tests? )?fail(?:ed|ing|ures?)\b", r"^not ok \d")
-_ASSERTED = _any("asserted", r"\bAssertionError\b|\bassertion\b.* failed")
-_NONE_RAN = _any("none_ran")
-_UNLOADED = _any("unloaded")
-_CODE = _any("needs_code")
+_PASSED = _compile_output_pattern(
+    "passed", r"\b[1-9]\d* (?:tests? )?pass(?:ed|ing)\b", r"^ok \d+\b(?!.*# *(?i:skip))"
+)
+_FAILED = _compile_output_pattern(
+    "failed", r"\b[1-9]\d* (?:tests? )?fail(?:ed|ing|ures?)\b", r"^not ok \d"
+)
+_ASSERTED = _compile_output_pattern("asserted", r"\bAssertionError\b|\bassertion\b.* failed")
+_NONE_RAN = _compile_output_pattern("none_ran")
+_UNLOADED = _compile_output_pattern("unloaded")
+_NEEDS_CODE = _compile_output_pattern("needs_code")
 _RUNNERS = re.compile(
     r"(?<![\w./-])(?:\S*/)?"
-    rf"(?:{'|'.join(row for one in ECOSYSTEMS for row in one.runners)})(?![\w./-])"
+    rf"(?:{'|'.join(row for ecosystem in ECOSYSTEMS for row in ecosystem.runners)})(?![\w./-])"
 )
-"""What tells of single tests by itself: where it tells of none, none ran."""
-_TROUBLE = re.compile(r"(?:Error|Exception|[Ee]rror|ERROR|[Ff]atal|panic|[Bb]ail out!)\b.*\S")
-_ERROR = re.compile(
+"""Matches runners that always report test cases, so that no report means that none ran."""
+_ERROR_LINE = re.compile(r"(?:Error|Exception|[Ee]rror|ERROR|[Ff]atal|panic|[Bb]ail out!)\b.*\S")
+_EXCEPTION = re.compile(
     r"^(?:[A-Z]+>? +)?((?!\w+ while )[\w.]*(?:Error|Exception|Exit)\b(?::\n +\S.*|.*))",
     re.MULTILINE,
 )
 
 
 class TestOutput(Struct, frozen=True, kw_only=True):
-    """What is known of one run of a test command."""
+    """What is known about one run of a test command."""
 
     command: str
     text: str
-    """What it printed, without colours."""
-    single: Results | None = None
-    """What its runner told of single tests."""
-    begun: bool = False
-    """Whether a runner that tells of every single test was started."""
+    """Its output, without color codes."""
+    results: TestResults | None = None
+    """The test cases that its runner reported."""
+    reporter_started: bool = False
+    """Whether a runner that reports every test case was started."""
 
     @property
     def unloaded(self) -> Mapping[str, str]:
-        """Files of tests that could not be loaded, and why."""
-        return self.single.unloaded if self.single else _NOTHING
+        """The test files that failed to load, with the reason for each."""
+        return self.results.unloaded if self.results else _EMPTY
 
     @property
-    def well(self) -> bool:
-        """Whether any test passed, or failed by what it asserts."""
-        return self.ran is not False and _well(self.text)
+    def has_working_tests(self) -> bool:
+        """Whether any test passed or failed an assertion."""
+        return self.has_run_tests is not False and _shows_working_tests(self.text)
 
     @property
-    def ran(self) -> bool | None:
-        """Whether any test was run; None where nothing tells."""
-        ends = self.single.outcomes if self.single else {}
-        if ends:
-            return any(end != "skipped" and name not in self.unloaded for name, end in ends.items())
-        if self.begun and not _PASSED.search(self.text):
+    def has_run_tests(self) -> bool | None:
+        """Whether any test ran, or None if that is unknown."""
+        outcomes = self.results.outcomes if self.results else {}
+        if outcomes:
+            return any(
+                outcome != "skipped" and name not in self.unloaded
+                for name, outcome in outcomes.items()
+            )
+        if self.reporter_started and not _PASSED.search(self.text):
             return False
-        return True if _well(self.text) or _FAILED.search(self.text) else None
+        return True if _shows_working_tests(self.text) or _FAILED.search(self.text) else None
 
     @property
-    def skipped(self) -> int:
-        """How many tests there are, where all of them were skipped."""
-        ends = self.single.outcomes if self.single else {}
-        return len(ends) if set(ends.values()) == {"skipped"} else 0
+    def all_skipped_count(self) -> int:
+        """The number of tests if all of them were skipped, otherwise 0."""
+        outcomes = self.results.outcomes if self.results else {}
+        return len(outcomes) if set(outcomes.values()) == {"skipped"} else 0
 
     @property
-    def is_idle(self) -> bool:
-        """Whether the runner found no test to run, and nothing else was wrong."""
-        if self.ran or self.skipped or self.unloaded:
+    def found_no_tests(self) -> bool:
+        """Whether the runner found no test to run, and reported no other error."""
+        if self.has_run_tests or self.all_skipped_count or self.unloaded:
             return False
-        return bool(_NONE_RAN.search(self.text)) and not _TROUBLE.search(self.text)
+        return bool(_NONE_RAN.search(self.text)) and not _ERROR_LINE.search(self.text)
 
     @property
-    def lost_files(self) -> bool:
-        """Whether files of tests did not load."""
+    def has_unloaded_files(self) -> bool:
+        """Whether some test files failed to load."""
         return bool(self.unloaded or _UNLOADED.search(self.text))
 
     @property
-    def tells(self) -> bool:
-        """Whether a runner was at work that tells of single tests."""
-        said = self.begun or self.lost_files
-        return bool(said or _RUNNERS.search(self.command) or _NONE_RAN.search(self.text))
+    def uses_test_runner(self) -> bool:
+        """Whether the command used a runner that reports test cases."""
+        is_reported = self.reporter_started or self.has_unloaded_files
+        return bool(is_reported or _RUNNERS.search(self.command) or _NONE_RAN.search(self.text))
 
     @property
-    def error(self) -> str:
-        """The last error that it prints by its class; "" where there is none."""
-        found = _ERROR.findall(self.text)
-        return " ".join(found[-1].split())[:LINE_CHARS_MAX] if found else ""
+    def last_exception(self) -> str:
+        """The last exception in the output, or ""."""
+        exceptions = _EXCEPTION.findall(self.text)
+        return " ".join(exceptions[-1].split())[:LINE_CHARS_MAX] if exceptions else ""
 
     @property
-    def line(self) -> str:
-        """The last of its lines that says what was wrong."""
+    def error_line(self) -> str:
+        """The last line of the output that describes an error."""
         rows = [row.strip() for row in self.text.splitlines() if row.strip()]
-        wrong = [row for row in rows if _TROUBLE.search(row)] or rows or ["nothing was printed"]
-        return self.error or wrong[-1][:LINE_CHARS_MAX]
+        error_rows = (
+            [row for row in rows if _ERROR_LINE.search(row)]
+            or rows
+            or ["the command printed nothing"]
+        )
+        return self.last_exception or error_rows[-1][:LINE_CHARS_MAX]
 
 
-def _well(text: str) -> bool:
+def _shows_working_tests(text: str) -> bool:
     if _PASSED.search(text) or _ASSERTED.search(text):
         return True
-    found = read_summary(text)
-    return found is not None and found.tests > found.fails
+    summary = parse_summary(text)
+    return summary is not None and summary.tests > summary.fails
 
 
-def is_for_code(words: str) -> bool:
-    """Tell whether other code could mend what keeps tests from running."""
-    return _CODE.search(words) is not None
+def is_fixable_by_code(text: str) -> bool:
+    """Return whether a code change could fix the error that prevents tests from running."""
+    return _NEEDS_CODE.search(text) is not None
 
 
-def asserts(words: str) -> bool:
-    """Tell whether a file of tests ended by what it asserts: it is a test itself."""
-    return _ASSERTED.search(words) is not None or words.startswith("assert ")
+def is_assertion_failure(text: str) -> bool:
+    """Return whether a test file failed to load because of an assertion, so is a test itself."""
+    return _ASSERTED.search(text) is not None or text.startswith("assert ")
 
 
-# --- single tests, as runners sum them up -----------------------------------------------------
+# --- --- runner summaries -------------------------------------------------------------------------
 
 _COUNT = re.compile(
     r"(\d+) (?:tests? )?(passed|failed|passing|failing|errors?)\b|\b(pass|fail) +(\d+)"
 )
 _NOISE = re.compile(r"\x1b\[[\d;?]*[A-Za-z]|\r|^\S+ test\S*: ", re.MULTILINE)
-"""Colours, and the packages that some tools name before each line."""
-_ENDS = ("failed", "errors", "skipped")
+"""Color codes, and the package names that some tools print before each line."""
+_COUNT_GROUPS = ("failed", "errors", "skipped")
 _TIME = re.compile(r" (?:# time=)?\(?\d[\d.]* ?m?s\)?$")
 
 
-def read_summary(output: str) -> Results | None:
-    """What a test command's output says of single tests; None where it says nothing."""
+def parse_summary(output: str) -> TestResults | None:
+    """Return the test results summarized in `output`, or None if it has no summary."""
     text = _NOISE.sub("", output)
-    for runner in (one for each in ECOSYSTEMS for one in each.summaries):
-        sums = list(re.finditer(runner.sums, text, re.MULTILINE))
-        if sums:
-            ran, fails = map(sum, zip(*map(_counted, sums), strict=True))
-            if runner.passed and ran == fails:
-                ran += len(re.findall(runner.passed, text, re.MULTILINE))
-            found = re.findall(runner.names, text, re.MULTILINE)[:NAMED_MAX]
-            names = sorted({_TIME.sub("", name).strip()[:NAME_CHARS_MAX] for name in found})
-            return Results(tests=ran, fails=fails or len(names), failing=tuple(names))
+    for patterns in (summary for ecosystem in ECOSYSTEMS for summary in ecosystem.summaries):
+        totals = list(re.finditer(patterns.totals, text, re.MULTILINE))
+        if totals:
+            ran, fails = map(sum, zip(*map(_parse_counts, totals), strict=True))
+            if patterns.passed and ran == fails:
+                ran += len(re.findall(patterns.passed, text, re.MULTILINE))
+            failed_names = re.findall(patterns.failed_names, text, re.MULTILINE)[:FAILED_NAMES_MAX]
+            names = sorted({_TIME.sub("", name).strip()[:NAME_CHARS_MAX] for name in failed_names})
+            return TestResults(tests=ran, fails=fails or len(names), failing=tuple(names))
     return None
 
 
-def _counted(summary: re.Match[str]) -> tuple[int, int]:
-    told = summary.groupdict()
-    if told:
+def _parse_counts(summary: re.Match[str]) -> tuple[int, int]:
+    groups = summary.groupdict()
+    if groups:
         skipped, failed, errors = (
-            int(told.get(one) or 0) for one in ("skipped", "failed", "errors")
+            int(groups.get(group) or 0) for group in ("skipped", "failed", "errors")
         )
-        return int(told["ran"]) - skipped, failed + errors
+        return int(groups["ran"]) - skipped, failed + errors
     ran = fails = 0
     for number, word, mark, count in _COUNT.findall(summary[0]):
-        n = int(number or count)
-        ran += n
-        fails += 0 if (word or mark).startswith("pass") else n
+        amount = int(number or count)
+        ran += amount
+        fails += 0 if (word or mark).startswith("pass") else amount
     return ran, fails

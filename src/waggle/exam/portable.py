@@ -1,4 +1,4 @@
-"""A test's command as it is shared: without paths of this device, so that others can run it."""
+"""Remove device-specific paths from a test command, so that other devices can run it."""
 
 from __future__ import annotations
 
@@ -7,42 +7,50 @@ import re
 
 from waggle.base.errors import WaggleError
 
-_BEFORE = r"(?:(?<![\w./~-])|(?<=\s-[A-Z]))"
-"""No part of a longer path, but perhaps of an option: -I/home/ann/include."""
-_AFTER = r"(?=/|[\s\"':;&|)]|\Z)"
-_MOVES = re.compile(r"\b(cd|pushd)\s+\S+")
-_AT_HOME = re.compile(_BEFORE + r"~(/[^\s\"':;&|)]+)")
+_PATH_START = r"(?:(?<![\w./~-])|(?<=\s-[A-Z]))"
+"""A path may not continue a longer path, but may follow an option: -I/home/ann/include."""
+_PATH_END = r"(?=/|[\s\"':;&|)]|\Z)"
+_CD_COMMAND = re.compile(r"\b(cd|pushd)\s+\S+")
+_HOME_PATH = re.compile(_PATH_START + r"~(/[^\s\"':;&|)]+)")
 
 
-def shared(command: str, tops: tuple[str, ...], home: str, *, up: str = os.curdir) -> str:
-    """A command with `up` for the repository's top, as where it starts, and `~` for the home.
+def make_command_portable(
+    command: str, roots: tuple[str, ...], home: str, *, relative_root: str = os.curdir
+) -> str:
+    """Return `command` with `relative_root` for the repository root and `~` for `home`.
 
-    Raises `invalid` where it names the top after it has gone elsewhere.
+    Raise `invalid` if it names the root after changing directory.
     """
-    for top in sorted({os.path.normpath(one) for one in tops if one}, key=len, reverse=True):
-        moves = _MOVES.search(command)
-        place = _path(top)
-        if moves and place.search(command, moves.end()):
+    for root in sorted({os.path.normpath(path) for path in roots if path}, key=len, reverse=True):
+        cd_match = _CD_COMMAND.search(command)
+        root_pattern = _compile_path_pattern(root)
+        if cd_match and root_pattern.search(command, cd_match.end()):
             raise WaggleError(
                 "invalid",
-                f"a command that is shared names {top}, which only this device has",
-                "Write that path from where the command stands then, as in `cd docs && ../check`.",
+                f"the command cannot be shared, because it names {root}, which exists only on "
+                "this device",
+                "Write that path relative to the command's working directory, as in `cd docs && "
+                "../check`.",
             )
-        command = place.sub(up, command)
-    return _path(os.path.normpath(home)).sub("~", command) if len(home) > 1 else command
+        command = root_pattern.sub(relative_root, command)
+    return (
+        _compile_path_pattern(os.path.normpath(home)).sub("~", command)
+        if len(home) > 1
+        else command
+    )
 
 
-def here(command: str, home: str) -> str:
-    """Shared command as it runs on this device, though in a box `~` is another folder.
+def localize_command(command: str, home: str) -> str:
+    """Expand `~` in a shared command to the real `home`, which differs from the sandbox's.
 
-    What is not there is left as it is: in `awk '$1 ~/x/'` it is no path.
+    Paths that do not exist are left alone: in `awk '$1 ~/x/'`, `~/x/` is not a path.
     """
 
-    def placed(found: re.Match[str]) -> str:
-        return home + found[1] if os.path.exists(home + found[1]) else found[0]
+    def expand_home(match: re.Match[str]) -> str:
+        return home + match[1] if os.path.exists(home + match[1]) else match[0]
 
-    return _AT_HOME.sub(placed, command)
+    return _HOME_PATH.sub(expand_home, command)
 
 
-def _path(path: str) -> re.Pattern[str]:
-    return re.compile(_BEFORE + re.escape(path) + _AFTER)
+def _compile_path_pattern(path: str) -> re.Pattern[str]:
+    return re.compile(_PATH_START + re.escape(path) + _PATH_END)

@@ -1,7 +1,7 @@
-"""How the tests of a stranger's project are run, so that a race needs no ``--test``.
+"""Detect how an unfamiliar project runs its tests, so that a race does not need ``--test``.
 
-Tests run without network, in a clean checkout that stands at the same path; what git ignores
-(installed packages, what was built) is lent to it.
+Tests run without network access, in a clean checkout at the same path. Files that git ignores, such
+as installed packages and build output, are mounted into it.
 """
 
 from __future__ import annotations
@@ -13,99 +13,133 @@ from collections.abc import Mapping, Sequence
 from waggle.exam.ecosystems import ECOSYSTEMS
 from waggle.exam.ecosystems.ecosystem import TestCommand
 from waggle.exam.ecosystems.project import Project
-from waggle.exam.typed import run_in, upwards
+from waggle.exam.typed import iterate_ancestors, prepend_cd
 
-FOLDERS_MAX = 12
-"""How many folders below the top may each have tests of their own."""
-READ_MAX = 50
-"""So many files are read to see whether there are tests in them."""
-_MARKERS = frozenset(marker for one in ECOSYSTEMS for marker in one.markers)
+SUBPROJECTS_MAX = 12
+"""Maximum number of subdirectories with their own test commands."""
+FILES_READ_MAX = 50
+"""Maximum number of files that are read to check whether they contain tests."""
+_MARKERS = frozenset(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
 _TEST_FILE = re.compile(
     r"(?:^|/)(?:tests?[._-][^/]*|[^/]*[._-](?:tests?|spec)|[^/]*(?:Tests?|Spec|TestCase))\.\w+$"
 )
-_TEST = re.compile("|".join(one.test_words for one in ECOSYSTEMS if one.test_words))
+_TEST_DECLARATION = re.compile(
+    "|".join(
+        ecosystem.test_declaration_pattern
+        for ecosystem in ECOSYSTEMS
+        if ecosystem.test_declaration_pattern
+    )
+)
 
 
-def find_tests(top: str, environ: Mapping[str, str]) -> TestCommand | None:
-    """The test command of the project in the folder `top`; None if it has no tests.
+def find_test_command(root: str, environ: Mapping[str, str]) -> TestCommand | None:
+    """Return the test command of the project in `root`, or None if it has no tests.
 
-    Starts the user's own tools at most, to see what is installed, and nothing of the project's.
+    This may start the user's own tools to see what is installed, but never the project's code.
     """
-    project = Project(top, environ)
-    return _at(project) or _below(project) or _loose(project)
+    project = Project(root, environ)
+    return (
+        _find_command_in_dir(project)
+        or _find_commands_in_subdirs(project)
+        or _find_fallback_command(project)
+    )
 
 
-def find_tests_near(
-    top: str, folder: str, environ: Mapping[str, str]
+def find_nearest_test_command(
+    root: str, directory: str, environ: Mapping[str, str]
 ) -> tuple[str, TestCommand | None]:
-    """The tests of the nearest project upwards from a folder, and where they run, from the top."""
-    for place in upwards(folder):
-        project = Project(os.path.join(top, place), environ)
-        if place and project.has(*_MARKERS) and (found := _at(project)):
-            return place, found
-    return "", find_tests(top, environ)
+    """Return the directory and test command of the nearest project at or above `directory`."""
+    for ancestor in iterate_ancestors(directory):
+        project = Project(os.path.join(root, ancestor), environ)
+        if (
+            ancestor
+            and project.find_existing(*_MARKERS)
+            and (command := _find_command_in_dir(project))
+        ):
+            return ancestor, command
+    return "", find_test_command(root, environ)
 
 
-def after(setup: str | None, command: str) -> str:
-    """The test command that uses what a set-up command makes."""
-    for one in ECOSYSTEMS if setup else ():
-        command = one.after(setup or "", command)
+def adapt_to_setup(setup: str | None, command: str) -> str:
+    """Return the test command, adjusted to use the environment that `setup` creates."""
+    for ecosystem in ECOSYSTEMS if setup else ():
+        command = ecosystem.adapt_to_setup(setup or "", command)
     return command
 
 
-def _at(project: Project) -> TestCommand | None:
-    """Join the commands of all languages that have tests in this folder."""
-    marked = [one for one in ECOSYSTEMS if project.has(*one.markers)]
+def _find_command_in_dir(project: Project) -> TestCommand | None:
+    """Combine the commands of all ecosystems that have tests in the project's root directory."""
+    marked = [item for item in ECOSYSTEMS if project.find_existing(*item.markers)]
     if not marked:
-        return _loose(project, at_top=True)
-    found = [tests for one in marked if (tests := one.find_tests(project))]
-    joined = [*found[:1], *(one for one in found[1:] if one.joins)]
-    return _joined(joined, [one.command for one in joined])
+        return _find_fallback_command(project, top_level_only=True)
+    commands = [tests for item in marked if (tests := item.find_test_command(project))]
+    joined = [*commands[:1], *(item for item in commands[1:] if item.combinable)]
+    return _join_commands(joined, [item.command for item in joined])
 
 
-def _loose(project: Project, *, at_top: bool = False) -> TestCommand | None:
-    """Look for tests that no file of settings tells of; `at_top`: beside programs at the top."""
-    some = (one for one in ECOSYSTEMS if not at_top or project.has_source(*one.source))
-    return next((found for one in some if (found := one.find_loose_tests(project))), None)
+def _find_fallback_command(project: Project, *, top_level_only: bool = False) -> TestCommand | None:
+    """Find tests that no settings file declares.
+
+    With `top_level_only`, consider only languages that have source files in the root directory.
+    """
+    ecosystems = (
+        ecosystem
+        for ecosystem in ECOSYSTEMS
+        if not top_level_only or project.has_top_level_source(*ecosystem.source_suffixes)
+    )
+    return next(
+        (
+            command
+            for ecosystem in ecosystems
+            if (command := ecosystem.find_fallback_test_command(project))
+        ),
+        None,
+    )
 
 
-def _below(project: Project) -> TestCommand | None:
-    """Join the commands of the folders below: whichever a candidate changes, its tests run."""
-    folders = dict.fromkeys(
+def _find_commands_in_subdirs(project: Project) -> TestCommand | None:
+    """Combine the commands of all subprojects, so that any of them that changes is tested."""
+    directories = dict.fromkeys(
         os.path.dirname(name)
         for name in project.files
         if os.path.basename(name) in _MARKERS and 0 < name.count(os.sep) < 3
     )
-    found: dict[str, TestCommand] = {}
-    for folder in folders:
-        if len(found) < FOLDERS_MAX and not any(folder.startswith(f"{one}/") for one in found):
-            one = _at(Project(project.path(folder), project.environ))
-            if one:
-                found[folder] = one
-    return _joined(
+    commands: dict[str, TestCommand] = {}
+    for directory in directories:
+        if len(commands) < SUBPROJECTS_MAX and not any(
+            directory.startswith(f"{item}/") for item in commands
+        ):
+            item = _find_command_in_dir(Project(project.resolve_path(directory), project.environ))
+            if item:
+                commands[directory] = item
+    return _join_commands(
         [
-            TestCommand(command=one.command, why=f"{folder}: {one.why}")
-            for folder, one in found.items()
+            TestCommand(command=item.command, reason=f"{directory}: {item.reason}")
+            for directory, item in commands.items()
         ],
-        [run_in(folder, one.command) for folder, one in found.items()],
+        [prepend_cd(directory, item.command) for directory, item in commands.items()],
     )
 
 
-def _joined(found: Sequence[TestCommand], commands: Sequence[str]) -> TestCommand | None:
-    if not found:
+def _join_commands(detected: Sequence[TestCommand], commands: Sequence[str]) -> TestCommand | None:
+    if not detected:
         return None
-    if len(commands) > 1 or commands[0] != found[0].command:
-        commands = [f"({one})" if "&&" in one else one for one in commands]
-    return TestCommand(command=" && ".join(commands), why="; ".join(one.why for one in found))
+    if len(commands) > 1 or commands[0] != detected[0].command:
+        commands = [f"({item})" if "&&" in item else item for item in commands]
+    return TestCommand(
+        command=" && ".join(commands), reason="; ".join(item.reason for item in detected)
+    )
 
 
-def build_options(project: Project, command: str) -> str:
-    """Options by which compiled parts are built for each result; "" if there are none."""
-    options = (one.build_options(project, command) for one in ECOSYSTEMS)
+def suggest_build_options(project: Project, command: str) -> str:
+    """Return the options that rebuild compiled parts for each candidate, or ""."""
+    options = (ecosystem.suggest_build_options(project, command) for ecosystem in ECOSYSTEMS)
     return next(filter(None, options), "")
 
 
-def a_test_of(project: Project) -> str | None:
-    """A file of the project's that has tests, by its name and its words."""
-    named = [name for name in project.files if _TEST_FILE.search(name)][:READ_MAX]
-    return next((name for name in named if _TEST.search(project.text(name))), None)
+def find_any_test_file(project: Project) -> str | None:
+    """Return a file whose name and content show that it has tests, or None."""
+    test_files = [name for name in project.files if _TEST_FILE.search(name)][:FILES_READ_MAX]
+    return next(
+        (name for name in test_files if _TEST_DECLARATION.search(project.read_text(name))), None
+    )

@@ -1,6 +1,6 @@
-"""Single tests: how each ended, and what a candidate changed of that.
+"""The outcomes of test cases, and how a candidate changes them.
 
-Candidates are held against the base, which ran the same tests first, test by test and by name.
+Each candidate is compared by test name with the base, which ran the same tests first.
 """
 
 from __future__ import annotations
@@ -11,121 +11,131 @@ from typing import Literal
 
 from msgspec import Struct, structs
 
-Ending = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
-"""How a test ended; an x is for one that is expected to fail."""
+TestOutcome = Literal["passed", "failed", "skipped", "xfailed", "xpassed"]
+"""The outcome of a test. The prefix x marks a test that is expected to fail."""
 NAME_CHARS_MAX = 200
 NAMES_MAX = 100_000
-_WORST = ("failed", "skipped", "xfailed", "xpassed", "passed")
-_GOOD = frozenset({"passed", "xpassed"})
-_NO_MATTER = {("failed", "failed"), ("xfailed", "failed"), ("xfailed", "xfailed"),
+_WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
+_PASSING = frozenset({"passed", "xpassed"})
+_NEUTRAL_TRANSITIONS = {("failed", "failed"), ("xfailed", "failed"), ("xfailed", "xfailed"),
               ("xpassed", "xfailed")}  # fmt: skip
-"""Ends on the base and now that change nothing."""
+"""Pairs of base and candidate outcomes that count as no change."""
 
 
-class Results(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What is known of a command's single tests."""
+class TestResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What is known about the test cases of one command."""
 
-    outcomes: dict[str, Ending] = {}
-    """How each ended, by name; empty where a runner only printed what the counts below say."""
+    outcomes: dict[str, TestOutcome] = {}
+    """The outcome of each test by name; empty if the runner only printed the counts below."""
     controls: bool | None = None
-    """Whether the controls ended as they must; None where one of them was not heard of."""
+    """Whether the canary tests had their expected outcomes; None if one was not reported."""
     tests: int = 0
-    """How many ran; 0 where the runner only names failures."""
+    """The number of tests that ran; 0 if the runner only names failures."""
     fails: int = 0
     failing: tuple[str, ...] = ()
-    """Their names, sorted."""
+    """The names of the failed tests, sorted."""
     unloaded: dict[str, str] = {}
-    """Files or modules of tests that could not be loaded, and why; they are among `outcomes`."""
+    """Test files or modules that failed to load, with the reason. They are also in `outcomes`."""
     said: dict[str, str] = {}
-    """What some of those that failed have said."""
+    """The failure messages of some of the failed tests."""
 
 
 class TestComparison(Struct, frozen=True, kw_only=True):
-    """A candidate's single tests against the base's."""
+    """A candidate's test cases compared with the baseline."""
 
-    mends: int = 0
+    fixed: int = 0
     breaks: int = 0
-    """What failed anew, and what no longer runs."""
-    gone: int = 0
-    """What no longer runs, alone: it is missing or newly skipped."""
+    """The number of tests that newly fail or no longer run."""
+    missing: int = 0
+    """The number of tests that no longer run, because they are missing or newly skipped."""
     new: int = 0
-    void: bool = False
-    """Whether the controls held on the base and do not now: the exam could not have failed."""
+    is_invalid: bool = False
+    """Whether the canary tests worked on the base but not here, so the run could not have failed.
+    """
     broken: tuple[str, ...] = ()
-    """The names of what it breaks, where the runner gives them."""
+    """The names of the broken tests, if the runner reports them."""
 
 
-def collected(told: Iterable[tuple[str, Ending]], *, controls: bool | None) -> Results:
-    """Results by what was told of each test; one that ran twice gets a number."""
-    ends: dict[str, list[Ending]] = defaultdict(list)
-    for name, end in told:
-        if len(ends) < NAMES_MAX or name in ends:
-            ends[name[:NAME_CHARS_MAX]].append(end)
-    outcomes: dict[str, Ending] = {}
-    for name, several in sorted(ends.items()):
-        for n, end in enumerate(sorted(several, key=_WORST.index), 1):
-            outcomes[name if n == 1 else f"{name} ({n})"] = end
-    failing = tuple(name for name, end in outcomes.items() if end == "failed")
-    ran = sum(end != "skipped" for end in outcomes.values())
-    return Results(
-        outcomes=outcomes, controls=controls, tests=ran, fails=len(failing), failing=failing
+def build_results(
+    reported: Iterable[tuple[str, TestOutcome]], *, canaries_ok: bool | None
+) -> TestResults:
+    """Build results from the `reported` outcomes. Repeated test names are numbered."""
+    outcomes_by_name: dict[str, list[TestOutcome]] = defaultdict(list)
+    for name, outcome in reported:
+        if len(outcomes_by_name) < NAMES_MAX or name in outcomes_by_name:
+            outcomes_by_name[name[:NAME_CHARS_MAX]].append(outcome)
+    outcomes: dict[str, TestOutcome] = {}
+    for name, repeats in sorted(outcomes_by_name.items()):
+        for repetition, outcome in enumerate(sorted(repeats, key=_WORST_FIRST.index), 1):
+            outcomes[name if repetition == 1 else f"{name} ({repetition})"] = outcome
+    failing = tuple(name for name, outcome in outcomes.items() if outcome == "failed")
+    ran = sum(outcome != "skipped" for outcome in outcomes.values())
+    return TestResults(
+        outcomes=outcomes, controls=canaries_ok, tests=ran, fails=len(failing), failing=failing
     )
 
 
-def compare(base: Results, mine: Results | None) -> TestComparison:
-    """Hold a candidate's single tests against the base's."""
-    void = bool(base.controls) and not (mine and mine.controls)
+def compare_results(base: TestResults, candidate: TestResults | None) -> TestComparison:
+    """Compare a candidate's test cases with those of the base."""
+    is_invalid = bool(base.controls) and not (candidate and candidate.controls)
     if not base.outcomes:
-        counted = _by_counts(base, mine) if mine else TestComparison()
-        return structs.replace(counted, void=void)
-    now = mine.outcomes if mine else {}
-    mends, failed, gone = 0, [], []
+        by_counts = _compare_counts(base, candidate) if candidate else TestComparison()
+        return structs.replace(by_counts, is_invalid=is_invalid)
+    current = candidate.outcomes if candidate else {}
+    fixed, failed, missing = 0, [], []
     for name, before in base.outcomes.items():
-        end = now.get(name)
+        outcome = current.get(name)
         if before == "skipped":
             continue
-        if end in _GOOD or (before == "failed" and end is None and contains_tests_of(now, name)):
-            mends += before == "failed"
-        elif end == "failed" and before in _GOOD:
+        if outcome in _PASSING or (
+            before == "failed" and outcome is None and contains_tests_of(current, name)
+        ):
+            fixed += before == "failed"
+        elif outcome == "failed" and before in _PASSING:
             failed.append(name)
-        elif (before, end) not in _NO_MATTER:
-            gone.append(name)
+        elif (before, outcome) not in _NEUTRAL_TRANSITIONS:
+            missing.append(name)
     return TestComparison(
-        mends=mends,
-        breaks=len(failed) + len(gone),
-        gone=len(gone),
-        new=len(now.keys() - base.outcomes.keys()),
-        void=void,
-        broken=(*failed, *gone),
+        fixed=fixed,
+        breaks=len(failed) + len(missing),
+        missing=len(missing),
+        new=len(current.keys() - base.outcomes.keys()),
+        is_invalid=is_invalid,
+        broken=(*failed, *missing),
     )
 
 
-def contains_tests_of(now: Mapping[str, Ending], whole: str) -> bool:
-    """Tell whether tests ran in a file or module that could not be loaded on the base."""
-    return any(name.startswith(whole) and name[len(whole)] in ":./ " for name in now)
+def contains_tests_of(outcomes: Mapping[str, TestOutcome], container: str) -> bool:
+    """Return whether tests ran in `container`, a file or module that failed to load on the base."""
+    return any(name.startswith(container) and name[len(container)] in ":./ " for name in outcomes)
 
 
-def _by_counts(base: Results, mine: Results) -> TestComparison:
-    """Compare what was printed.
+def _compare_counts(base: TestResults, candidate: TestResults) -> TestComparison:
+    """Compare results that consist only of a printed summary.
 
-    What passed on the base has to run. What failed there may have been counted twice, by its body
-    and by its end, and some runners say nothing where all is well: neither is held against anybody.
+    Tests that passed on the base must still run. A test that failed there may have been counted
+    twice, for its body and its teardown, and some runners print nothing on success. Neither counts
+    against the candidate.
     """
-    gone = max(0, base.tests - base.fails - mine.tests)
-    before, now = set(base.failing), set(mine.failing)
-    if len(before) == base.fails and len(now) == mine.fails:
-        mends, breaks = len(before - now), len(now - before)
-    else:  # not all are named: the counts tell the difference at least
-        mends, breaks = base.fails - mine.fails, mine.fails - base.fails
-    return TestComparison(mends=max(0, mends - gone), breaks=max(0, breaks) + gone, gone=gone)
+    missing = max(0, base.tests - base.fails - candidate.tests)
+    before, after = set(base.failing), set(candidate.failing)
+    if len(before) == base.fails and len(after) == candidate.fails:
+        fixed, breaks = len(before - after), len(after - before)
+    else:  # not all failures are named, so use the difference of the counts
+        fixed, breaks = base.fails - candidate.fails, candidate.fails - base.fails
+    return TestComparison(
+        fixed=max(0, fixed - missing), breaks=max(0, breaks) + missing, missing=missing
+    )
 
 
-def steadied(base: Results, first: Results, again: Results) -> tuple[Results, tuple[str, ...]]:
-    """What two runs of the same tests say together, and the tests that ended in both ways.
+def drop_flaky_failures(
+    base: TestResults, first: TestResults, second: TestResults
+) -> tuple[TestResults, tuple[str, ...]]:
+    """Combine two runs of the same tests, and return the results with the flaky tests.
 
-    A test that broke in one of them alone fails by coin toss: it counts as it did on the base.
+    A test that broke in only one of the runs is flaky and keeps its outcome from the base.
     """
-    unsteady = set(compare(base, first).broken) ^ set(compare(base, again).broken)
-    outcomes = {**again.outcomes, **{name: base.outcomes[name] for name in unsteady}}
-    both = collected(outcomes.items(), controls=again.controls)
-    return structs.replace(both, said=again.said), tuple(sorted(unsteady))
+    flaky = set(compare_results(base, first).broken) ^ set(compare_results(base, second).broken)
+    outcomes = {**second.outcomes, **{name: base.outcomes[name] for name in flaky}}
+    combined = build_results(outcomes.items(), canaries_ok=second.controls)
+    return structs.replace(combined, said=second.said), tuple(sorted(flaky))

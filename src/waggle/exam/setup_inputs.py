@@ -1,4 +1,4 @@
-"""Find the tracked files that the result of a set-up command depends on.
+"""Find the tracked files that the result of a setup command depends on.
 
 The command is read, not run, and so are the scripts that it runs. A step that only installs
 packages or moves files depends on the files and directories that it names. Any other step may
@@ -19,12 +19,12 @@ from msgspec import Struct
 from waggle.exam.commit_files import CommitFiles
 from waggle.exam.ecosystems.packages import installers, scripts
 from waggle.exam.ecosystems.packages.formats import find_format
-from waggle.exam.ecosystems.project import folders_of
-from waggle.exam.work import SOURCE
+from waggle.exam.ecosystems.project import list_parent_dirs
+from waggle.exam.work import SOURCE_SUFFIXES
 from waggle.worktree.commits import LINK, SUBMODULE
 
 STEPS_MAX = 2000
-"""A set-up with more commands and files to follow depends on the whole tree."""
+"""A setup with more commands and files to follow depends on the whole tree."""
 SCRIPT_CHARS_MAX = 200_000
 _KEYWORDS = frozenset(
     ("if", "then", "else", "elif", "fi", "do", "done", "while", "until", "{", "}", "!", "time",
@@ -49,7 +49,7 @@ _PATH = re.compile(rf"[\w.@+/*?{_UNKNOWN}-]+")
 
 
 class SetupInputs(Struct, frozen=True, kw_only=True):
-    """What a set-up command reads and creates."""
+    """What a setup command reads and creates."""
 
     paths: frozenset[str]
     """The tracked files that it is known to read."""
@@ -64,7 +64,7 @@ class SetupInputs(Struct, frozen=True, kw_only=True):
 def find_setup_inputs(
     command: str, files: CommitFiles, external: Mapping[str, str] | None = None
 ) -> SetupInputs:
-    """Return what `command` depends on when it runs at the top of a commit's tree.
+    """Return what `command` depends on when it runs in the root of a commit's tree.
 
     `external` has the text of files outside the repository that it names, by absolute path.
     """
@@ -84,7 +84,7 @@ class _SetupTracer:
         self._external = external
         self.external_scripts: list[str] = []
         self._paths = list(files.entries)
-        self._tree_directories = {name for path in self._paths for name in folders_of(path)}
+        self._tree_directories = {name for path in self._paths for name in list_parent_dirs(path)}
         self._seen: set[tuple[str, ...]] = set()
         self._variables = {"PWD": "."}
         self._directories = {""}
@@ -99,7 +99,7 @@ class _SetupTracer:
         for path in sorted(self.inputs):
             self._add_link_target(path)
 
-    def _is_new(self, *step: str) -> bool:
+    def _visit_step(self, *step: str) -> bool:
         """Return whether a step is still to be traced, and count it."""
         if len(self._seen) >= STEPS_MAX or sum(map(len, step)) > SCRIPT_CHARS_MAX:
             self.whole_tree = True
@@ -111,33 +111,33 @@ class _SetupTracer:
     def trace_shell(self, text: str, directory: str) -> None:
         """Trace shell commands that start in `directory`."""
         self._directories.add(directory)
-        if not self._is_new("shell", text, *sorted(self._directories)):
+        if not self._visit_step("shell", text, *sorted(self._directories)):
             return
         try:
-            for words in _split_commands(text):
-                self._trace_command(words)
+            for argv in _split_commands(text):
+                self._trace_command(argv)
         except (ValueError, RecursionError):  # quotes that do not close, or endless nesting
             self.whole_tree = True
 
-    def _trace_command(self, raw_words: Sequence[str]) -> None:
-        words = [part for word in raw_words for part in self._expand_variables(word)]
-        while words and (words[0] in _KEYWORDS or re.match(r"\w+=", words[0])):
-            name, is_assignment, value = words.pop(0).partition("=")
+    def _trace_command(self, raw_argv: Sequence[str]) -> None:
+        argv = [part for word in raw_argv for part in self._expand_variables(word)]
+        while argv and (argv[0] in _KEYWORDS or re.match(r"\w+=", argv[0])):
+            name, is_assignment, value = argv.pop(0).partition("=")
             if is_assignment:
                 self._variables[name] = value
-                self._add_named([value], contents=False)
-        if not words or not self._is_new("command", *words, *sorted(self._directories)):
+                self._add_named_files([value], contents=False)
+        if not argv or not self._visit_step("command", *argv, *sorted(self._directories)):
             return
-        program, arguments = posixpath.basename(words[0]), words[1:]
+        program, arguments = posixpath.basename(argv[0]), argv[1:]
         is_interpreter = installers.INTERPRETER.fullmatch(program) is not None
         if is_interpreter and arguments[:1] == ["-m"] and arguments[1:]:
             self._trace_command(arguments[1:])
         elif program in _SHELLS or is_interpreter:
             self._trace_interpreter(arguments, is_shell=not is_interpreter)
         elif program in {"cd", "pushd"}:
-            self._enter(arguments[-1] if arguments else "")
-        elif words[0] in self._external or ("/" in words[0] and self._resolve_files(words[0])):
-            self._trace_script(words[0], arguments, is_shell=None)
+            self._enter_directory(arguments[-1] if arguments else "")
+        elif argv[0] in self._external or ("/" in argv[0] and self._resolve_files(argv[0])):
+            self._trace_script(argv[0], arguments, is_shell=None)
         elif program in _READS_NO_DIRECTORY or program in _READS_ITS_ARGUMENTS:
             self._trace_utility(program, arguments)
         else:
@@ -149,15 +149,15 @@ class _SetupTracer:
             raise ValueError("The word is too long.")
         return expanded.split() if _VARIABLE.fullmatch(word) else [expanded]
 
-    def _enter(self, word: str) -> None:
-        self._directories.update(self._resolve(word) & self._tree_directories)
+    def _enter_directory(self, word: str) -> None:
+        self._directories.update(self._resolve_paths(word) & self._tree_directories)
 
     def _trace_utility(self, program: str, arguments: Sequence[str]) -> None:
         if program == "mkdir":
-            self.created.update(path for word in arguments for path in self._resolve(word))
+            self.created.update(path for word in arguments for path in self._resolve_paths(word))
         if program in {"cp", "mv", "ln", "install"} and arguments[-1:] in (["."], ["./"]):
             arguments = arguments[:-1]  # the destination
-        self._add_named(arguments, contents=program in _READS_ITS_ARGUMENTS)
+        self._add_named_files(arguments, contents=program in _READS_ITS_ARGUMENTS)
 
     def _trace_interpreter(self, arguments: Sequence[str], *, is_shell: bool) -> None:
         options = list(itertools.takewhile(lambda word: word.startswith("-"), arguments))
@@ -170,11 +170,11 @@ class _SetupTracer:
             self.trace_shell(operands[0], "")
         else:
             self._trace_program(operands[0])
-            self._add_named(operands[1:], contents=True)
+            self._add_named_files(operands[1:], contents=True)
 
     def _trace_script(self, word: str, arguments: Sequence[str], *, is_shell: bool | None) -> None:
         """Trace a script that is run. With `is_shell` None, its first line decides."""
-        self._add_named(arguments, contents=True)
+        self._add_named_files(arguments, contents=True)
         if word in self._external:
             self.external_scripts.append(self._external[word])
             self._trace_script_text(self._external[word], "", is_shell=is_shell)
@@ -198,58 +198,62 @@ class _SetupTracer:
         """Trace a program that is not a shell script, by its string literals and imports."""
         if installers.BUILDS_OR_RUNS.search(text):
             self.whole_tree = True
-        if not self._is_new("program", text):
+        if not self._visit_step("program", text):
             return
         literals = re.findall(r"[\"']([\w.@+/*-]+)[\"']", text)
-        self._add_named([word for word in literals if word.strip("./*")], contents=True)
+        self._add_named_files(
+            [word for word in literals if word.strip_signatures("./*")], contents=True
+        )
         imports = " ".join(re.findall(r"(?m)\b(?:import|from) ([\w., ]+)", text))
-        modules = [name.strip(".").replace(".", "/") for name in re.findall(r"[\w.]+", imports)]
-        self._add_named(modules, contents=True)
+        modules = [
+            name.strip_signatures(".").replace(".", "/") for name in re.findall(r"[\w.]+", imports)
+        ]
+        self._add_named_files(modules, contents=True)
         for name, form in itertools.product((*literals, *modules), ("{}", *installers.IMPORTED_AS)):
             for path in self._resolve_files(form.format(name)):
                 self.inputs.add(path)
-                if posixpath.splitext(path)[1] in SOURCE:
+                if posixpath.splitext(path)[1] in SOURCE_SUFFIXES:
                     self._directories.add(posixpath.dirname(path))
                     self._trace_program(self._files.read_text(path))
 
-    def _trace_tool(self, words: Sequence[str]) -> None:
+    def _trace_tool(self, argv: Sequence[str]) -> None:
         """Trace a package manager or task runner. Anything else depends on the whole tree."""
         entries, read = self._files.entries, self._files.read_text
-        installer = installers.find_installer(words)
+        installer = installers.find_installer(argv)
         if installer is None:
-            tasks = {d: scripts.expand_task(words, d, entries, read) for d in self._directories}
+            tasks = {d: scripts.expand_task(argv, d, entries, read) for d in self._directories}
             self.whole_tree |= None in tasks.values()
             for directory, text in sorted(tasks.items()):
                 self.trace_shell(text or "", directory)
             return
-        self._add_installer_arguments(words[1:])
+        self._add_installer_arguments(argv[1:])
         self.inputs.update(installers.list_compiled_sources(installer, self._paths))
-        for word in installers.list_created_directories(words):
-            self.created.update(self._resolve(word))
+        for word in installers.list_created_directories(argv):
+            self.created.update(self._resolve_paths(word))
         for directory in sorted(self._directories):
             for name in installer.manifests:
                 for local in installers.list_local_paths(read(posixpath.join(directory, name))):
                     self._add_path(posixpath.normpath(posixpath.join(directory, local)))
-            for place, hook in scripts.list_install_hooks(words, directory, entries, read):
+            for place, hook in scripts.list_install_hooks(argv, directory, entries, read):
                 self.trace_shell(hook, place)
 
     def _add_installer_arguments(self, arguments: Sequence[str]) -> None:
-        words = [part for word in arguments for part in re.sub(r"\[.*", "", word).split("=", 1)]
-        for option, word in itertools.pairwise(["", *words]):
+        parts = [part for word in arguments for part in re.sub(r"\[.*", "", word).split("=", 1)]
+        for option, word in itertools.pairwise(["", *parts]):
             if option in installers.IN_PLACE_OPTIONS:
-                self._enter(word.removeprefix("file:"))
+                self._enter_directory(word.removeprefix("file:"))
             elif option not in installers.NAME_OPTIONS:
-                self._add_named([re.sub(r"^-[rcf]", "", word)], contents=True)
+                self._add_named_files([re.sub(r"^-[rcf]", "", word)], contents=True)
 
-    def _add_named(self, words: Sequence[str], *, contents: bool) -> None:
-        """Add the files that words name, and with `contents` also what they hold or list."""
-        for word in words:
+    def _add_named_files(self, arguments: Sequence[str], *, contents: bool) -> None:
+        """Add the files that `arguments` name, and with `contents` also what they hold or list."""
+        for word in arguments:
             # The whole word may be a path with unusual characters.
             for name in {word, *_PATH.findall(word)} - {""}:
                 files = self._resolve_files(name)
                 self.inputs.update(files)
                 if contents:
-                    for path in (*files, *sorted(self._resolve(name))):
+                    for path in (*files, *sorted(self._resolve_paths(name))):
                         self._add_path(path)
 
     def _add_path(self, path: str) -> None:
@@ -266,7 +270,12 @@ class _SetupTracer:
         self._add_link_target(path)
         ending = posixpath.splitext(path)[1]
         is_structured = find_format(path) is not None and ending not in {".txt", ".in"}
-        if self.whole_tree or ending in SOURCE or is_structured or not self._is_new("list", path):
+        if (
+            self.whole_tree
+            or ending in SOURCE_SUFFIXES
+            or is_structured
+            or not self._visit_step("list", path)
+        ):
             return
         text = self._files.read_text(path)
         if "\0" in text:  # an archive
@@ -277,12 +286,12 @@ class _SetupTracer:
         self._add_installer_arguments(text[:SCRIPT_CHARS_MAX].split())
 
     def _add_link_target(self, path: str) -> None:
-        if self._files.entries[path].mode == LINK and self._is_new("link", path):
+        if self._files.entries[path].mode == LINK and self._visit_step("link", path):
             target = posixpath.join(posixpath.dirname(path), self._files.read_text(path))
             self._add_path(posixpath.normpath(target))
 
-    def _resolve(self, word: str) -> set[str]:
-        """Return the paths from the top of the tree that a word may mean; the top is ""."""
+    def _resolve_paths(self, word: str) -> set[str]:
+        """Return the paths from the root of the tree that a word may mean; the root is ""."""
         if word.startswith(f"{_UNKNOWN}/"):  # "$(dirname "$0")/lib.sh"
             word = word[2:]
         if not word or word.startswith(("/", "-", _UNKNOWN)):
@@ -292,32 +301,32 @@ class _SetupTracer:
 
     def _resolve_files(self, word: str) -> list[str]:
         """Return the tracked files that a word may mean, as a path or as a glob."""
-        found = []
-        for path in sorted(self._resolve(word)):
+        matches = []
+        for path in sorted(self._resolve_paths(word)):
             if match := re.search(rf"[*?{_UNKNOWN}]", path):
                 # Everything from the first wildcard to the last one is taken to match anything.
                 start, end = path[: match.start()], re.split(rf"[*?{_UNKNOWN}]", path)[-1]
-                found += [p for p in self._paths if p.startswith(start) and f"{end}/" in f"{p}/"]
+                matches += [p for p in self._paths if p.startswith(start) and f"{end}/" in f"{p}/"]
             elif path in self._files.entries:
-                found.append(path)
-        return found
+                matches.append(path)
+        return matches
 
 
 def _split_commands(text: str) -> Iterator[list[str]]:
-    """Yield the words of each simple command. Raise ValueError if the text cannot be split."""
+    """Yield the arguments of each simple command. Raise ValueError if splitting fails."""
     text = re.sub(r"(?m)(?:^|(?<=\s))#[^\n'\"]*$|^[ \t]*#.*", "", text.replace("\\\n", " "))
     while match := _SUBSTITUTION.search(text):
         yield from _split_commands(match[1] or match[2] or "")
         text = text[: match.start()] + _UNKNOWN + text[match.end() :]
     lexer = shlex.shlex(text, posix=True, punctuation_chars="();<>|&\n")
     lexer.whitespace, lexer.whitespace_split, lexer.commenters = " \t\r", True, ""
-    words: list[str] = []
+    argv: list[str] = []
     for token in lexer:
         if token and not token.strip("();|&\n"):
-            yield words
-            words = []
+            yield argv
+            argv = []
         elif not token or token.strip("<>&"):
-            words.append(token)
-        elif words[:1] == ["done"]:  # "done < deps.txt" reads that file
-            words = ["cat"]
-    yield words
+            argv.append(token)
+        elif argv[:1] == ["done"]:  # "done < deps.txt" reads that file
+            argv = ["cat"]
+    yield argv

@@ -1,4 +1,4 @@
-"""Decide which set-up a commit needs, and compute the key of its environment."""
+"""Decide which setup a commit needs, and compute the key of its environment."""
 
 from __future__ import annotations
 
@@ -34,19 +34,19 @@ _SAMPLE_PROJECT = re.compile(
 
 
 class SetupPlan(Struct, frozen=True, kw_only=True):
-    """The set-up of one commit."""
+    """The setup of one commit."""
 
     key: str
     command: str | None = None
     """None if the commit uses the user's own environment."""
     withheld: tuple[str, ...] = ()
-    """The user's directories that the set-up must not start from, since they may be stale."""
+    """The user's directories that the setup must not start from, since they may be stale."""
     uninstalled: tuple[str, ...] = ()
     """Files whose dependencies differ from the user's checkout, and that nothing installs."""
 
 
 class SetupPlanner:
-    """Plans the set-up of a repository's commits, with the given command or without one."""
+    """Plans the setup of a repository's commits, with the given command or without one."""
 
     def __init__(
         self, repository: Repository, command: str | None, environ: Mapping[str, str]
@@ -57,7 +57,7 @@ class SetupPlanner:
         self._always_install = False
         self._dependencies: dict[tuple[str, str], Dependencies] = {}
         self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
-        """Return the set-up of a commit, given by its id."""
+        """Return the setup of a commit, given by its id."""
 
     def ignore_checkout(self) -> None:
         """Plan a locked install for all dependencies, since the user has not installed them."""
@@ -68,9 +68,9 @@ class SetupPlanner:
         files = CommitFiles(self._repository, commit)
         if self._command is None:
             return self._plan_locked_install(files)
-        top = self._repository.work_tree
-        command = self._command.replace(top, ".") if top else self._command
-        inputs = find_setup_inputs(command, files, _read_external_scripts(command, top))
+        root = self._repository.work_tree
+        command = self._command.replace(root, ".") if root else self._command
+        inputs = find_setup_inputs(command, files, _read_external_scripts(command, root))
         # Installers add to a directory and rarely remove from it.
         is_stale = bool(inputs.created) and self._removes_package(files, inputs)
         return _make_plan(self._command, files, inputs, inputs.created if is_stale else ())
@@ -78,18 +78,18 @@ class SetupPlanner:
     def _plan_locked_install(self, files: CommitFiles) -> SetupPlan:
         commands, withheld, uninstalled = set(), set(), []
         changed = self._find_changed_files(files)
-        listed = self._read_commit(files).items() if self._always_install else ()
+        listed = self._read_commit_dependencies(files).items() if self._always_install else ()
         for path in dict.fromkeys([*changed, *(path for path, needed in listed if needed.names)]):
-            found = self._choose_install(path, files)
-            if found is None:
+            choice = self._choose_install(path, files)
+            if choice is None:
                 uninstalled += [path] if path in changed else []
                 continue
-            directory, install = found
+            directory, install = choice
             command, marker = install.command, posixpath.join(directory, install.marker)
             if install.variant and re.search(f"(?m){install.variant[0]}", files.read_text(marker)):
                 command = install.variant[1]
-            place = shlex.quote(f"./{directory}")
-            commands.add(f"(cd {place} && {command})" if directory else command)
+            quoted_dir = shlex.quote(f"./{directory}")
+            commands.add(f"(cd {quoted_dir} && {command})" if directory else command)
             withheld.update(_list_outputs(directory, install, files))
         if not commands:
             return SetupPlan(key=USER_ENVIRONMENT_KEY, uninstalled=tuple(uninstalled))
@@ -98,10 +98,10 @@ class SetupPlanner:
 
     def _choose_install(self, path: str, files: CommitFiles) -> tuple[str, LockedInstall] | None:
         """Return the locked install that covers a dependency file and can run on this machine."""
-        top = self._repository.work_tree or os.devnull
+        root = self._repository.work_tree or os.devnull
         for directory, install in find_locked_installs(path, files.entries.__contains__):
             is_in_use = install.output and os.path.isdir(
-                os.path.join(top, directory, install.output)
+                os.path.join(root, directory, install.output)
             )
             if _SAMPLE_PROJECT.search(f"{directory}/") and not is_in_use:
                 return None
@@ -111,29 +111,29 @@ class SetupPlanner:
 
     def _find_changed_files(self, files: CommitFiles) -> list[str]:
         """Return the files whose dependencies differ from the user's checkout, manifests first."""
-        ours, theirs = self._read_commit(files), self._checkout_dependencies
+        in_commit, in_checkout = self._read_commit_dependencies(files), self._checkout_dependencies
         changed = [
             path
-            for path in sorted(ours.keys() | theirs.keys())
-            if ours.get(path, Dependencies()) != theirs.get(path, Dependencies())
+            for path in sorted(in_commit.keys() | in_checkout.keys())
+            if in_commit.get(path, Dependencies()) != in_checkout.get(path, Dependencies())
         ]
         return sorted(changed, key=lambda path: getattr(find_format(path), "is_lock", False))
 
     def _removes_package(self, files: CommitFiles, inputs: SetupInputs) -> bool:
         """Return whether the commit drops a package that the user's checkout still lists."""
-        ours, theirs = self._read_commit(files), self._checkout_dependencies
-        kept = {name for dependencies in ours.values() for name in dependencies.names}
-        if any(dependencies.names - kept for dependencies in theirs.values()):
+        in_commit, in_checkout = self._read_commit_dependencies(files), self._checkout_dependencies
+        remaining = {name for dependencies in in_commit.values() for name in dependencies.names}
+        if any(dependencies.names - remaining for dependencies in in_checkout.values()):
             return True
         # A list in a format of the project's own has one package a line.
-        for path in sorted(inputs.paths - ours.keys()):
+        for path in sorted(inputs.paths - in_commit.keys()):
             if posixpath.splitext(path)[1] in {"", ".txt", ".list", ".lst"}:
                 old_lines = set((self._read_checkout_file(path) or b"").splitlines())
                 if old_lines - set((files.read_bytes(path) or b"").splitlines()):
                     return True
         return False
 
-    def _read_commit(self, files: CommitFiles) -> dict[str, Dependencies]:
+    def _read_commit_dependencies(self, files: CommitFiles) -> dict[str, Dependencies]:
         blobs = {
             path: entry.blob
             for path, entry in files.entries.items()
@@ -151,22 +151,26 @@ class SetupPlanner:
     @functools.cached_property
     def _checkout_dependencies(self) -> dict[str, Dependencies]:
         """The dependencies of the user's checkout, uncommitted edits included. Read once."""
-        head = Git(self._repository.git_dir).text("rev-parse", "-q", "--verify", "HEAD", ok=(0, 1))
-        found = self._read_commit(CommitFiles(self._repository, head)) if head else {}
-        for path in found:
+        head = Git(self._repository.git_dir).run_text(
+            "rev-parse", "-q", "--verify", "HEAD", ok_statuses=(0, 1)
+        )
+        dependencies = (
+            self._read_commit_dependencies(CommitFiles(self._repository, head)) if head else {}
+        )
+        for path in dependencies:
             content = self._read_checkout_file(path)
             if content is not None:  # a sparse checkout or a bare repository has no such file
-                found[path] = read_dependencies(path, content)
-        return found
+                dependencies[path] = read_dependencies(path, content)
+        return dependencies
 
     def _read_checkout_file(self, path: str) -> bytes | None:
-        place = os.path.join(self._repository.work_tree or os.devnull, path)
+        full_path = os.path.join(self._repository.work_tree or os.devnull, path)
         try:
-            if not os.path.isfile(place) or os.path.getsize(place) > FILE_BYTES_MAX:
+            if not os.path.isfile(full_path) or os.path.getsize(full_path) > FILE_BYTES_MAX:
                 return None
-            with open(place, "rb") as file:
+            with open(full_path, "rb") as file:
                 return file.read()
-        except OSError:  # unreadable: go by the commit
+        except OSError:  # unreadable, so use the committed version
             return None
 
 
@@ -192,7 +196,7 @@ def _list_outputs(directory: str, install: LockedInstall, files: CommitFiles) ->
     ]
 
 
-def _read_external_scripts(command: str, top: str | None) -> dict[str, str]:
+def _read_external_scripts(command: str, root: str | None) -> dict[str, str]:
     """Return the shell scripts that the user's own `command` names by their absolute paths."""
     scripts = {}
     for path in re.findall(r"(?<![\w.$})/-])/[\w.@+/-]+\.(?:ba)?sh\b", command):
@@ -200,7 +204,7 @@ def _read_external_scripts(command: str, top: str | None) -> dict[str, str]:
         if is_readable and os.path.getsize(path) <= SCRIPT_CHARS_MAX:
             with open(path, encoding="utf-8", errors="replace") as file:
                 text = file.read()
-            scripts[path] = text.replace(top, ".") if top else text
+            scripts[path] = text.replace(root, ".") if root else text
     return scripts
 
 

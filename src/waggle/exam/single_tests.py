@@ -1,4 +1,7 @@
-"""Single tests of results, as exams on this device saw them: the log has counts and a few names."""
+"""Store each candidate's test case outcomes on this device.
+
+The log has only counts and a few names.
+"""
 
 from __future__ import annotations
 
@@ -8,56 +11,56 @@ from collections.abc import Iterable
 import msgspec
 from msgspec import Struct
 
-from waggle.base.files import read_note, write_note
-from waggle.exam.results import Ending, Results
+from waggle.base.files import read_cache_file, write_cache_file
+from waggle.exam.results import TestOutcome, TestResults
 from waggle.space import LocalSpace
 
-OTHERWISE_MAX = 5000
-"""Of so many tests of a command it is kept how they ended."""
+CHANGED_OUTCOMES_MAX = 5000
+"""Maximum number of outcomes that are stored for one command."""
 
 
-class SeenTests(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """How a command's single tests ended on a result, where that was otherwise than on the base."""
+class StoredOutcomes(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The outcomes of a command's test cases on a candidate that differ from the baseline."""
 
     command: str
     notes: str
-    """Under which name it is kept how they ended there."""
+    """The name of the notes that hold the baseline."""
     is_kept_back: bool = False
-    otherwise: dict[str, Ending | None] = {}
-    """None for one that no longer ran."""
+    otherwise: dict[str, TestOutcome | None] = {}
+    """The differing outcomes by test name; None for a test that no longer ran."""
     said: dict[str, str] = {}
-    """What failing ones said."""
+    """The failure messages by test name."""
 
 
-def keep(
+def save_outcomes(
     space: LocalSpace,
-    result: str,
+    candidate: str,
     notes: str,
     command: str,
-    base: Results,
-    mine: Results,
+    base: TestResults,
+    results: TestResults,
     *,
-    is_kept_back: bool,
+    is_hidden: bool,
 ) -> None:
-    """Note how single tests ended on a result, in the place of what the command said before."""
-    names = base.outcomes.keys() | mine.outcomes.keys()
-    differ = ((one, mine.outcomes.get(one)) for one in sorted(names))
-    ends = [(one, end) for one, end in differ if end != base.outcomes.get(one)]
-    seen = SeenTests(
+    """Store a candidate's test case outcomes, replacing earlier ones for the same command."""
+    names = base.outcomes.keys() | results.outcomes.keys()
+    outcomes = ((item, results.outcomes.get(item)) for item in sorted(names))
+    changed = [(item, outcome) for item, outcome in outcomes if outcome != base.outcomes.get(item)]
+    stored = StoredOutcomes(
         command=command,
         notes=notes,
-        is_kept_back=is_kept_back,
-        otherwise=dict(ends[:OTHERWISE_MAX]),
-        said=mine.said,
+        is_kept_back=is_hidden,
+        otherwise=dict(changed[:CHANGED_OUTCOMES_MAX]),
+        said=results.said,
     )
-    others = [one for one in seen_of(space, result) if one.command != command]
-    write_note(_note(space, result), msgspec.json.encode([*others, seen]))
+    others = [item for item in load_outcomes(space, candidate) if item.command != command]
+    write_cache_file(_get_outcomes_path(space, candidate), msgspec.json.encode([*others, stored]))
 
 
-def seen_of(space: LocalSpace, result: str) -> Iterable[SeenTests]:
-    """What each command's single tests did on a result; nothing where another device ran them."""
-    return read_note(_note(space, result), list[SeenTests]) or ()
+def load_outcomes(space: LocalSpace, candidate: str) -> Iterable[StoredOutcomes]:
+    """Return the stored outcomes of each command, or none if another device ran the tests."""
+    return read_cache_file(_get_outcomes_path(space, candidate), list[StoredOutcomes]) or ()
 
 
-def _note(space: LocalSpace, result: str) -> str:
-    return os.path.join(space.store_dir, "tests", f"{result[:16]}.json")
+def _get_outcomes_path(space: LocalSpace, candidate: str) -> str:
+    return os.path.join(space.store_dir, "tests", f"{candidate[:16]}.json")

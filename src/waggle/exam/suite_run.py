@@ -8,7 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.exam import results
-from waggle.exam.results import Ending, Results
+from waggle.exam.results import TestOutcome, TestResults
 
 _PASSING = frozenset({"passed", "xpassed"})
 _NOT_RUN = frozenset({"skipped", "xfailed"})
@@ -16,20 +16,23 @@ _WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
 
 
 class CommandResult(Struct, frozen=True, kw_only=True):
-    """How one test command ended."""
+    """The result of one test command."""
 
     exit: int
-    results: Results = Results()
+    results: TestResults = TestResults()
     timed_out: bool = False
 
 
 class SuiteRun(Struct, frozen=True, kw_only=True):
-    """How all test commands ended on one tree."""
+    """The results of all test commands on one tree."""
 
     commands: Mapping[str, CommandResult] = {}
-    outcomes: Mapping[str, Ending] = {}
-    """Each test by name. A command that names no test, or fails without naming a failing one,
-    appears as a test of its own; see `name_command`."""
+    outcomes: Mapping[str, TestOutcome] = {}
+    """The outcome of each test by name.
+
+    A command that names no test, or fails without naming a failing one, appears as a test of its
+    own; see `format_command_as_test`.
+    """
     setup_error: str = ""
     """Why the tree's environment could not be set up; then no command ran."""
     confirmed: bool = False
@@ -64,30 +67,30 @@ class SuiteRun(Struct, frozen=True, kw_only=True):
         )
 
 
-def name_command(command: str) -> str:
+def format_command_as_test(command: str) -> str:
     """Return the name under which a whole command counts as one test."""
     return f"`{command}`"
 
 
 def build_suite_run(commands: Mapping[str, CommandResult], *, confirmed: bool = False) -> SuiteRun:
     """Combine the results of `commands`; a test that several of them run counts at its worst."""
-    outcomes: dict[str, Ending] = {}
+    outcomes: dict[str, TestOutcome] = {}
     for command, result in commands.items():
         for name, outcome in _list_outcomes(command, result).items():
             outcomes[name] = min(outcome, outcomes.get(name, outcome), key=_WORST_FIRST.index)
     return SuiteRun(commands=commands, outcomes=outcomes, confirmed=confirmed)
 
 
-def _list_outcomes(command: str, result: CommandResult) -> dict[str, Ending]:
+def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome]:
     reported = result.results
     outcomes = dict(reported.outcomes)
     if not outcomes and result.exit and len(reported.failing) == reported.fails:
         # The runner only printed a summary, but that names every failure.
         outcomes = dict.fromkeys(reported.failing, "failed")
     if result.timed_out or (result.exit and "failed" not in outcomes.values()):
-        outcomes[name_command(command)] = "failed"
+        outcomes[format_command_as_test(command)] = "failed"
     elif not outcomes:
-        outcomes[name_command(command)] = "passed"
+        outcomes[format_command_as_test(command)] = "passed"
     return outcomes
 
 
@@ -111,7 +114,7 @@ def _combine_results(first: CommandResult, second: CommandResult) -> CommandResu
     if passed_again.keys().isdisjoint(first.results.failing):
         return first
     outcomes = {**first.results.outcomes, **passed_again}
-    combined = results.collected(outcomes.items(), controls=first.results.controls)
+    combined = results.build_results(outcomes.items(), canaries_ok=first.results.controls)
     return CommandResult(
         exit=first.exit if combined.fails else 0,
         results=replace(combined, said=first.results.said),
@@ -123,7 +126,7 @@ def find_excusable_failures(baseline: SuiteRun) -> frozenset[str]:
 
     A command that fails without naming a test could be hiding any number of new failures.
     """
-    return baseline.failing - set(map(name_command, baseline.commands))
+    return baseline.failing - set(map(format_command_as_test, baseline.commands))
 
 
 def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
@@ -134,12 +137,12 @@ def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
     """
     excused = find_excusable_failures(baseline)
     new_failures = run.failing - excused
-    known_names = baseline.outcomes.keys() | set(map(name_command, run.commands))
+    known_names = baseline.outcomes.keys() | set(map(format_command_as_test, run.commands))
     unloaded = {name for result in run.commands.values() for name in result.results.unloaded}
-    if any(map(_is_summary_only, run.commands.values())):  # gone and passing look the same there
+    if any(map(_is_summary_only, run.commands.values())):  # missing and passing look the same there
         return new_failures
-    gone = {name for name in excused - run.outcomes.keys() if not _was_fixed(name, run)}
-    if new_failures.isdisjoint(known_names | unloaded) and len(new_failures) <= len(gone):
+    missing = {name for name in excused - run.outcomes.keys() if not _was_fixed(name, run)}
+    if new_failures.isdisjoint(known_names | unloaded) and len(new_failures) <= len(missing):
         return frozenset()
     return new_failures
 
@@ -154,7 +157,9 @@ def _was_fixed(name: str, run: SuiteRun) -> bool:
         return run.outcomes[name] in _PASSING
     for command, result in run.commands.items():
         # Neither a whole command nor a test of a summary-only runner is listed when it passes.
-        if not result.exit and (name == name_command(command) or _is_summary_only(result)):
+        if not result.exit and (
+            name == format_command_as_test(command) or _is_summary_only(result)
+        ):
             return True
     return results.contains_tests_of(run.outcomes, name)
 
@@ -170,11 +175,11 @@ def find_lost_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
     lost = set(run.failing & baseline.passing)
     for command, before in baseline.commands.items():
         after = run.commands[command]
-        comparison = results.compare(before.results, after.results)
+        comparison = results.compare_results(before.results, after.results)
         lost.update(comparison.broken)
-        is_worse = comparison.breaks or comparison.void or (after.exit and not before.exit)
+        is_worse = comparison.breaks or comparison.is_invalid or (after.exit and not before.exit)
         if is_worse and not comparison.broken:
-            lost.add(name_command(command))
+            lost.add(format_command_as_test(command))
     return frozenset(lost)
 
 
@@ -183,10 +188,10 @@ def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
     for command, result in run.commands.items():
         before, after = baseline.commands[command], result.results
         if before.results.tests and not after.tests and (result.exit or before.results.outcomes):
-            return f"{name_command(command)} ran no tests"
+            return f"{format_command_as_test(command)} ran no tests"
         if before.results.controls and not after.controls:
-            return f"{name_command(command)} did not run waggle's canary tests correctly"
+            return f"{format_command_as_test(command)} did not run waggle's canary tests correctly"
         ignored_before = not before.exit and before.results.fails >= after.fails
         if not result.exit and after.outcomes and after.fails and not ignored_before:
-            return f"{name_command(command)} exited with 0 although tests failed"
+            return f"{format_command_as_test(command)} exited with 0 although tests failed"
     return ""

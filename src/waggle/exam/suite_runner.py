@@ -15,9 +15,9 @@ from msgspec.structs import replace
 from waggle.base.ids import blake2b
 from waggle.exam import exam
 from waggle.exam.environments import EnvironmentCache, SetupError
-from waggle.exam.exam import BaseRun, TestPlan, TestRun
-from waggle.exam.reporting import Way
-from waggle.exam.results import Results
+from waggle.exam.exam import BaselineRun, TestPlan, TestRun
+from waggle.exam.reporting import ReportingMode
+from waggle.exam.results import TestResults
 from waggle.exam.suite_run import CommandResult, SuiteRun, build_suite_run, drop_flaky_failures
 from waggle.space import LocalSpace
 from waggle.worktree import commits
@@ -44,24 +44,24 @@ class SuiteRunner:
         space: LocalSpace,
         environments: EnvironmentCache,
         commands: Sequence[str],
-        folder: str,
+        directory: str,
         timeout_s: float,
         reports: tuple[str, ...] = (),
     ) -> None:
-        """Check trees out below `folder`; `reports` are globs of reports that the tests write."""
+        """Check out trees under `directory`. `reports` are globs of reports that the tests write."""
         self.space = space
         self.environments = environments
         self.commands = tuple(commands)
-        self.folder = folder
+        self.directory = directory
         self.timeout_s = timeout_s
         self._reports = reports
-        self._ways: dict[str, Way] = {}
+        self._reporting_modes: dict[str, ReportingMode] = {}
         self._tested: OrderedDict[str, TestedTree] = OrderedDict()
         self._running: dict[str, asyncio.Lock] = {}
 
-    def name_notes(self, commit: str) -> str:
+    def compute_notes_name(self, commit: str) -> str:
         """Return the name of the notes that hold the logs and results of `commit`'s tree."""
-        tree = commits.tree_of(self.space.repository, commit)
+        tree = commits.get_tree_id(self.space.repository, commit)
         parts = (tree, self.environments.setup_command or "", *self.commands)
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
@@ -72,63 +72,71 @@ class SuiteRunner:
         """
         if not self.commands:
             return TestedTree(SuiteRun())
-        notes = self.name_notes(commit)
+        notes = self.compute_notes_name(commit)
         if notes in self._tested:
             self._tested.move_to_end(notes)
             return self._tested[notes]
-        stored = exam.known_of(self.space, notes)
+        stored = exam.load_baseline(self.space, notes)
         if not stored or any(result.exit for result in stored.values()):
             return None
         return self.adopt_baseline(commit, stored)
 
-    def adopt_baseline(self, commit: str, stored: Mapping[str, BaseRun]) -> TestedTree:
+    def adopt_baseline(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
         """Use the `stored` results of an earlier baseline run for `commit`."""
-        self._ways = {command: stored[command].way for command in self.commands} | self._ways
+        self._reporting_modes = {
+            command: stored[command].way for command in self.commands
+        } | self._reporting_modes
         results = {
             command: CommandResult(
-                exit=stored[command].exit, results=stored[command].results or Results()
+                exit=stored[command].exit, results=stored[command].results or TestResults()
             )
             for command in self.commands
         }
-        return self._remember(commit, TestedTree(build_suite_run(results)))
+        return self._cache_result(commit, TestedTree(build_suite_run(results)))
 
     def adopt_runs(self, commit: str, test_runs: Sequence[TestRun]) -> TestedTree:
-        """Use `test_runs` of `exam.examine`, which has repeated new failures, for `commit`."""
+        """Use `test_runs` of `run_against_baseline`, which reran new failures, for `commit`."""
         suite = replace(_summarize_runs(test_runs), confirmed=True)
-        return self._remember(commit, TestedTree(suite, tuple(test_runs)))
+        return self._cache_result(commit, TestedTree(suite, tuple(test_runs)))
 
-    def forget(self, commit: str) -> None:
+    def forget_result(self, commit: str) -> None:
         """Make the next request for `commit` run the tests again."""
-        notes = self.name_notes(commit)
+        notes = self.compute_notes_name(commit)
         self._tested.pop(notes, None)
-        exam.forget(self.space, notes)
+        exam.discard_baseline(self.space, notes)
 
     async def run_baseline(self, commit: str) -> TestedTree:
         """Test `commit`, and find out how much reporting each command tolerates.
 
         Raises SetupError.
         """
-        async with self._lock(commit):
-            if known := self.find_result(commit):
-                return known
+        async with self._get_lock(commit):
+            if cached := self.find_result(commit):
+                return cached
             test_env = await self.environments.prepare(commit)
-            plan = replace(self._plan(commit), ways={})
-            test_runs = await exam.rehearse(test_env, plan, *self._reserve_paths(commit, "base"))
-            self._note_timing(commit, "base", test_runs)
-            self._ways = {test_run.command: test_run.way for test_run in test_runs}
-            return self._store(commit, TestedTree(_summarize_runs(test_runs), tuple(test_runs)))
+            plan = replace(self._build_test_plan(commit), reporting_modes={})
+            test_runs = await exam.run_baseline(
+                test_env, plan, *self._reserve_paths(commit, "base")
+            )
+            self._record_timing(commit, "base", test_runs)
+            self._reporting_modes = {
+                test_run.command: test_run.reporting_mode for test_run in test_runs
+            }
+            return self._store_result(
+                commit, TestedTree(_summarize_runs(test_runs), tuple(test_runs))
+            )
 
-    async def run(self, commit: str, purpose: str) -> TestedTree:
+    async def test_commit(self, commit: str, purpose: str) -> TestedTree:
         """Return the result of testing `commit`; `purpose` names the run in logs."""
-        async with self._lock(commit):
-            return self.find_result(commit) or self._store(
+        async with self._get_lock(commit):
+            return self.find_result(commit) or self._store_result(
                 commit, await self.run_modified(commit, purpose)
             )
 
-    async def confirm(self, commit: str) -> TestedTree:
+    async def confirm_failures(self, commit: str) -> TestedTree:
         """Return the result for `commit` without the failures that a second run does not repeat."""
-        first = await self.run(commit, "rerun")  # normally known already
-        async with self._lock(commit):
+        first = await self.test_commit(commit, "rerun")  # normally known already
+        async with self._get_lock(commit):
             first = self.find_result(commit) or first
             if first.suite.confirmed:
                 return first
@@ -138,7 +146,7 @@ class SuiteRunner:
                 _apply_result(test_run, suite.commands[test_run.command])
                 for test_run in second.test_runs
             )
-            return self._store(commit, TestedTree(suite, test_runs or first.test_runs))
+            return self._store_result(commit, TestedTree(suite, test_runs or first.test_runs))
 
     async def run_modified(
         self, commit: str, purpose: str, files: Mapping[str, bytes] | None = None
@@ -148,59 +156,59 @@ class SuiteRunner:
             test_env = await self.environments.prepare(commit)
         except SetupError as error:
             return TestedTree(SuiteRun(setup_error=error.message))
-        plan = replace(self._plan(commit), files=files or {})
-        folder, logs = self._reserve_paths(commit, purpose)
+        plan = replace(self._build_test_plan(commit), files=files or {})
+        directory, logs = self._reserve_paths(commit, purpose)
         test_runs = [
-            await exam.excuse_canary_failure(test_env, plan, folder, logs, test_run)
-            for test_run in await exam.run_tests(test_env, plan, folder, logs)
+            await exam.excuse_canary_failure(test_env, plan, directory, logs, test_run)
+            for test_run in await exam.run_tests(test_env, plan, directory, logs)
         ]
-        self._note_timing(commit, purpose, test_runs, partial=b"" in plan.files.values())
+        self._record_timing(commit, purpose, test_runs, partial=b"" in plan.files.values())
         return TestedTree(_summarize_runs(test_runs), tuple(test_runs))
 
-    def _lock(self, commit: str) -> asyncio.Lock:
-        return self._running.setdefault(self.name_notes(commit), asyncio.Lock())
+    def _get_lock(self, commit: str) -> asyncio.Lock:
+        return self._running.setdefault(self.compute_notes_name(commit), asyncio.Lock())
 
-    def _store(self, commit: str, tested: TestedTree) -> TestedTree:
+    def _store_result(self, commit: str, tested: TestedTree) -> TestedTree:
         if tested.suite.setup_error:  # often the network, so the next request tries again
             return tested
-        exam.rehearsed(self.space, self.name_notes(commit), tested.test_runs)
-        return self._remember(commit, tested)
+        exam.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)
+        return self._cache_result(commit, tested)
 
-    def _remember(self, commit: str, tested: TestedTree) -> TestedTree:
-        self._tested[self.name_notes(commit)] = tested
+    def _cache_result(self, commit: str, tested: TestedTree) -> TestedTree:
+        self._tested[self.compute_notes_name(commit)] = tested
         if len(self._tested) > CACHED_TREES_MAX:
             self._tested.popitem(last=False)
         return tested
 
-    def _plan(self, commit: str) -> TestPlan:
+    def _build_test_plan(self, commit: str) -> TestPlan:
         return TestPlan(
             base=commit,
             commit=commit,
             tests=self.commands,
-            results=self._reports,
+            report_globs=self._reports,
             timeout_s=self.timeout_s,
-            ways=self._ways,
+            reporting_modes=self._reporting_modes,
         )
 
     def _reserve_paths(self, commit: str, purpose: str) -> tuple[str, str]:
         """Return an unused directory for the checkout and the prefix for its logs."""
-        notes = self.space.notes(self.name_notes(commit))
+        notes = self.space.get_run_path(self.compute_notes_name(commit))
         os.makedirs(notes, exist_ok=True)
         logs = tempfile.mkdtemp(prefix=f"{purpose}-", dir=notes)
-        return os.path.join(self.folder, f"test-{os.path.basename(logs)}"), os.path.join(
+        return os.path.join(self.directory, f"test-{os.path.basename(logs)}"), os.path.join(
             logs, "run"
         )
 
-    def _note_timing(
+    def _record_timing(
         self, commit: str, purpose: str, test_runs: Iterable[TestRun], *, partial: bool = False
     ) -> None:
         row = {
             "purpose": purpose,
-            "tree": commits.tree_of(self.space.repository, commit),
+            "tree": commits.get_tree_id(self.space.repository, commit),
             "partial": partial,
             "duration_ms": sum(test_run.ended.duration_ms for test_run in test_runs),
         }
-        path = self.space.notes(*TIMINGS)
+        path = self.space.get_run_path(*TIMINGS)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "ab") as file:
             file.write(msgspec.json.encode(row) + b"\n")
@@ -210,9 +218,10 @@ def _summarize_runs(test_runs: Iterable[TestRun]) -> SuiteRun:
     return build_suite_run(
         {
             test_run.command: CommandResult(
-                # `exam.examine` turns the 0 of an invalid run into VOID; the verdict judges that.
+                # `run_against_baseline` replaces the 0 of an invalid run, but here the verdict
+                # judges that.
                 exit=0 if test_run.marked_invalid else test_run.ended.exit,
-                results=test_run.results or Results(),
+                results=test_run.results or TestResults(),
                 timed_out=test_run.ended.timed_out,
             )
             for test_run in test_runs

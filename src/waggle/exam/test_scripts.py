@@ -1,10 +1,10 @@
-"""What a task's test commands lead to: scripts that they run, include, or compare results with.
+"""Find the files that a task's test commands depend on: those they run, include or compare with.
 
-A command's words are read, and those of the scripts that it calls, as far as `STEPS` deep. A
-program that is tested is named by commands too, so source counts only where it is run or given to
-a runner, and says itself that it tests something. So does a shell's script that is included, or
-whose output is used: where its exit status counts, it is part of the test. What is compiled to test
-is named by no command: it tells itself by its name and its main function.
+The commands are scanned, and so are the scripts that they call, up to `DEPTH_MAX` levels. Commands
+also name the program under test, so a source file counts only if it is run or passed to a runner,
+and itself contains test code. The same applies to a shell script that is included or whose output
+is used; if its exit status matters, it is part of the test. No command names a compiled test, so
+those are recognized by their name and their main function.
 """
 
 from __future__ import annotations
@@ -14,155 +14,201 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from waggle.exam.ecosystems import ECOSYSTEMS
-from waggle.exam.typed import folder_of
-from waggle.exam.work import PLAIN_PROSE, SOURCE, is_test
+from waggle.exam.typed import parse_leading_cd
+from waggle.exam.work import PROSE_FILE_NAME, SOURCE_SUFFIXES, is_test_path
 
-STEPS = 4
-READ_MAX = 200
-"""So many scripts are read at most."""
-_CALLERS = [
-    (re.compile(rf"\b{program}\b"), files) for one in ECOSYSTEMS for program, files in one.callers
+DEPTH_MAX = 4
+SCRIPTS_READ_MAX = 200
+"""Maximum number of scripts that are read."""
+_TASK_RUNNERS = [
+    (re.compile(rf"\b{program}\b"), files)
+    for ecosystem in ECOSYSTEMS
+    for program, files in ecosystem.task_runners
 ]
-_INTERPRETERS = "|".join(program for one in ECOSYSTEMS for program in one.interpreters)
-_RUNNERS = "|".join(runner for one in ECOSYSTEMS for runner in one.runners)
+_INTERPRETERS = "|".join(program for ecosystem in ECOSYSTEMS for program in ecosystem.interpreters)
+_RUNNERS = "|".join(runner for ecosystem in ECOSYSTEMS for runner in ecosystem.runners)
 _WORD = re.compile(r"[\w.@+/-]+")
-_SHELL = (".sh", ".bash", ".zsh", ".fish", ".mk", ".ps1", ".bat", ".cmd")
-_RUN = re.compile(
+_SHELL_SUFFIXES = (".sh", ".bash", ".zsh", ".fish", ".mk", ".ps1", ".bat", ".cmd")
+_EXECUTED_FILE = re.compile(
     rf"(?:^|[\s;&|('\"`/])(?:{_INTERPRETERS}|sh|bash|zsh|source|include|\.)"
     r"(?:\s+-[\w-]+(?:=\S+)?)*(?:\s+run)?\s+['\"]?([\w./-]+)|(?<!\S)(\./[\w./-]+)",
     re.MULTILINE,
 )
-"""What an interpreter, a shell or make is given to run."""
-_GIVEN = re.compile(rf"\b(?:{_RUNNERS})\b([^|;&\n]*)")
-"""What a runner is given."""
-_SOURCE = re.compile("|".join(one.tested for one in ECOSYSTEMS if one.tested))
-"""Of that, what is no test: source that is measured or tested."""
-_TESTED = re.compile(
+"""A file that is passed to an interpreter, a shell or make to be run."""
+_RUNNER_ARGUMENTS = re.compile(rf"\b(?:{_RUNNERS})\b([^|;&\n]*)")
+"""The arguments of a test runner."""
+_TESTED_SOURCE = re.compile(
+    "|".join(
+        ecosystem.tested_source_pattern
+        for ecosystem in ECOSYSTEMS
+        if ecosystem.tested_source_pattern
+    )
+)
+"""Runner arguments that name the code being measured or tested, not a test."""
+_SEARCHED_OR_CAPTURED = re.compile(
     r"\b[ef]?grep(?:\s+-[a-eg-zA-Z]+)*\s+(?:'[^'\n]*'|\"[^\"\n]*\"|[\w.]+)((?:[ \t]+[\w./-]+)+)"
     r"|(?:\$\(|`)\s*(?:\w*sh\s+)?([\w./-]+)"
     r"|(?:\b\w*sh\s+([\w./-]+)|(?<![^\s;&(])(\./[\w./-]+))(?=[^|;&\n]*\|(?!\|))"
 )
-"""What is searched for words, and programs that are run for their output: in $(...) or a pipe."""
+"""Files that are searched with grep, and programs run for their output in $(...) or a pipe."""
 _INCLUDED = re.compile(r"(?<![^\s;&|(])(?:\.|source)\s([^|;&\n]+)")
 _COMPARED = re.compile(r"(?:\b(?:diff|cmp|comm)\b|=\s*\"?\$\((?:cat\b|<))([^|;&\n]*)")
-_HELPER = re.compile(r"(?:setup|preload|register|hooks?|reporter|environment|global)[^/]*$")
-"""How files are named that a runner loads before the tests, where its settings name them."""
-_HELPED = re.compile("|".join(one.helpers for one in ECOSYSTEMS if one.helpers))
-_PROGRAMS = [one.test_programs for one in ECOSYSTEMS if one.test_programs]
-_NAMED_AS = ("{0}", *(form for one in ECOSYSTEMS for form in one.named_as))
-_TESTS = re.compile(
-    "|".join([r"\bassert|\bexpect\b", *(one.test_source for one in ECOSYSTEMS if one.test_source)])
+_HELPER_NAME = re.compile(r"(?:setup|preload|register|hooks?|reporter|environment|global)[^/]*$")
+"""The names of files that a runner loads before the tests, if its settings list them."""
+_HELPER_CONFIG = re.compile(
+    "|".join(
+        ecosystem.helper_config_pattern
+        for ecosystem in ECOSYSTEMS
+        if ecosystem.helper_config_pattern
+    )
 )
-"""Words of source that tests something."""
-_ORDERS = re.compile(
+_COMPILED_TESTS = [
+    ecosystem.compiled_test_patterns for ecosystem in ECOSYSTEMS if ecosystem.compiled_test_patterns
+]
+_PATH_TEMPLATES = ("{0}", *(form for ecosystem in ECOSYSTEMS for form in ecosystem.path_templates))
+_TEST_CODE = re.compile(
+    "|".join(
+        [
+            r"\bassert|\bexpect\b",
+            *(
+                ecosystem.test_code_pattern
+                for ecosystem in ECOSYSTEMS
+                if ecosystem.test_code_pattern
+            ),
+        ]
+    )
+)
+"""Matches source code that tests something."""
+_TEST_DRIVER_CODE = re.compile(
     rf"\b(?:diff|cmp|comm|{_RUNNERS}|{_INTERPRETERS}"
-    rf"|{'|'.join(program for one in ECOSYSTEMS for program, _ in one.callers)})\b"
+    rf"|{'|'.join(program for ecosystem in ECOSYSTEMS for program, _ in ecosystem.task_runners)})\b"
     r"|\b(?:check|expect|fail|test|verify)\w*\s*\(\)"
 )
-"""Words of a shell's script that has others test, or is there for tests."""
+"""Matches a shell script that starts test runners or supports tests."""
 _SCRIPT_NAME = re.compile(r"(?:^|[/_.-])(?:ci|checks?|tests?|spec|verify)\b", re.IGNORECASE)
 
 
-def led_to(
+def find_script_dependencies(
     commands: Iterable[str], paths: Collection[str], read: Callable[[str], str]
 ) -> frozenset[str]:
-    """Files among `paths` that decide what the commands test; `read` gives their text."""
-    trail = _ScriptTracer(paths, read)
-    texts = [(folder_of(command), command) for command in commands]
-    texts += [("", read(path)) for path in paths if _HELPED.fullmatch(path)]
-    compiled = ((path, text) for file, text in _PROGRAMS for path in paths if re.search(file, path))
-    found = {path for path, text in compiled if not is_test(path) and re.search(text, read(path))}
-    for _ in range(STEPS):
-        new = {path for folder, text in texts for path in trail.named(text, folder)} - found
-        found |= new
+    """Return the `paths` that determine what `commands` test. `read` returns a file's text."""
+    tracer = _ScriptTracer(paths, read)
+    texts = [(parse_leading_cd(command), command) for command in commands]
+    texts += [("", read(path)) for path in paths if _HELPER_CONFIG.fullmatch(path)]
+    compiled = (
+        (path, text) for file, text in _COMPILED_TESTS for path in paths if re.search(file, path)
+    )
+    dependencies = {
+        path for path, text in compiled if not is_test_path(path) and re.search(text, read(path))
+    }
+    for _ in range(DEPTH_MAX):
+        new = {
+            path
+            for directory, text in texts
+            for path in tracer.find_referenced_files(text, directory)
+        } - dependencies
+        dependencies |= new
         texts = [
-            (posixpath.dirname(path), read_orders(path, read)) for path in sorted(new)[:READ_MAX]
+            (posixpath.dirname(path), read_script_commands(path, read))
+            for path in sorted(new)[:SCRIPTS_READ_MAX]
         ]
-    return frozenset(found)
+    return frozenset(dependencies)
 
 
-def searched(texts: Iterable[tuple[str, str]], paths: Collection[str]) -> frozenset[str]:
-    """Files that texts of commands search for words, or run for their output alone.
+def find_searched_files(texts: Iterable[tuple[str, str]], paths: Collection[str]) -> frozenset[str]:
+    """Return the files that commands only search with grep or run for their output.
 
-    They are what is tested, though nothing else tells them from what tests. Each text comes with
-    the folder that it stands in.
+    These files are under test, although nothing else distinguishes them from test scripts. Each
+    item of `texts` is a directory and the commands that run in it.
     """
-    found, others = set[str](), set[str]()
-    for folder, text in texts:
-        for names, words in (
-            (found, _words(_TESTED, text)),
-            (others, _WORD.findall(_TESTED.sub(" ", text))),
+    inspected, others = set[str](), set[str]()
+    for directory, text in texts:
+        for names, arguments in (
+            (inspected, _extract_arguments(_SEARCHED_OR_CAPTURED, text)),
+            (others, _WORD.findall(_SEARCHED_OR_CAPTURED.sub(" ", text))),
         ):
             names.update(
-                posixpath.normpath(posixpath.join(top, word))
-                for word in words
-                for top in ("", folder)
+                posixpath.normpath(posixpath.join(start, word))
+                for word in arguments
+                for start in ("", directory)
             )
-    return frozenset(found.intersection(paths) - others)
+    return frozenset(inspected.intersection(paths) - others)
 
 
 class _ScriptTracer:
-    """Finds what texts of commands lead to among the files of a project."""
+    """Finds the project files that command lines refer to."""
 
     def __init__(self, paths: Collection[str], read: Callable[[str], str]) -> None:
         self._paths = paths
         self._read = read
-        self._scripts = {posixpath.basename(path): path for path in paths if path.endswith(_SHELL)}
+        self._scripts = {
+            posixpath.basename(path): path for path in paths if path.endswith(_SHELL_SUFFIXES)
+        }
 
-    def named(self, text: str, folder: str) -> Iterator[str]:
-        """What a text in `folder` leads to."""
-        for program, files in _CALLERS:
+    def find_referenced_files(self, text: str, directory: str) -> Iterator[str]:
+        """Yield the files that the commands in `text`, run in `directory`, depend on."""
+        for program, files in _TASK_RUNNERS:
             if program.search(text):
-                yield from self._files(files, folder)
-        rest = _INCLUDED.sub(" ", _TESTED.sub(" ", text))
-        scripts = self._named_scripts(rest, folder)
+                yield from self._resolve_files(files, directory)
+        rest = _INCLUDED.sub(" ", _SEARCHED_OR_CAPTURED.sub(" ", text))
+        scripts = self._find_named_scripts(rest, directory)
         yield from scripts
-        yield from filter(self._gives_orders, self._named_scripts(text, folder) - scripts)
-        yield from self._files(_words(_COMPARED, text), folder)
-        given = _words(_GIVEN, _SOURCE.sub("", text))
-        yield from filter(self._tests, self._files([*given, *_words(_RUN, text)], folder))
+        yield from filter(self._drives_tests, self._find_named_scripts(text, directory) - scripts)
+        yield from self._resolve_files(_extract_arguments(_COMPARED, text), directory)
+        runner_arguments = _extract_arguments(_RUNNER_ARGUMENTS, _TESTED_SOURCE.sub("", text))
+        yield from filter(
+            self._is_test_code,
+            self._resolve_files(
+                [*runner_arguments, *_extract_arguments(_EXECUTED_FILE, text)], directory
+            ),
+        )
 
-    def _named_scripts(self, text: str, folder: str) -> set[str]:
-        words = _WORD.findall(text)
-        # Where a script finds its own folder: "$(dirname "$0")/lib.sh".
-        names = map(posixpath.basename, words)
-        beside = {self._scripts[name] for name in names if name in self._scripts}
-        return beside.union(filter(is_script, self._files(words, folder)))
+    def _find_named_scripts(self, text: str, directory: str) -> set[str]:
+        arguments = _WORD.findall(text)
+        # A script may locate its own directory: "$(dirname "$0")/lib.sh".
+        names = map(posixpath.basename, arguments)
+        by_basename = {self._scripts[name] for name in names if name in self._scripts}
+        return by_basename.union(filter(is_script, self._resolve_files(arguments, directory)))
 
-    def _files(self, words: Iterable[str], folder: str) -> Iterator[str]:
-        return (path for word in words for path in _places(word, folder) if path in self._paths)
+    def _resolve_files(self, arguments: Iterable[str], directory: str) -> Iterator[str]:
+        return (
+            path
+            for word in arguments
+            for path in _list_possible_paths(word, directory)
+            if path in self._paths
+        )
 
-    def _gives_orders(self, path: str) -> bool:
-        return self._tests(path) or bool(_ORDERS.search(self._read(path)))
+    def _drives_tests(self, path: str) -> bool:
+        return self._is_test_code(path) or bool(_TEST_DRIVER_CODE.search(self._read(path)))
 
-    def _tests(self, path: str) -> bool:
-        return bool(_SCRIPT_NAME.search(path) or _TESTS.search(self._read(path)))
+    def _is_test_code(self, path: str) -> bool:
+        return bool(_SCRIPT_NAME.search(path) or _TEST_CODE.search(self._read(path)))
 
 
 def is_script(path: str) -> bool:
-    """Tell whether a file is named in order to be run: a shell's, or one that names no language."""
+    """Return whether `path` is meant to be run: a shell script, a helper, or has no suffix."""
     name = posixpath.basename(path)
-    plain = "." not in name and not PLAIN_PROSE.fullmatch(name)
-    return path.endswith(_SHELL) or plain or bool(_HELPER.match(name))
+    has_no_suffix = "." not in name and not PROSE_FILE_NAME.fullmatch(name)
+    return path.endswith(_SHELL_SUFFIXES) or has_no_suffix or bool(_HELPER_NAME.match(name))
 
 
-def _words(part: re.Pattern[str], text: str) -> list[str]:
-    groups = ("".join(filter(None, found.groups())) for found in part.finditer(text))
+def _extract_arguments(pattern: re.Pattern[str], text: str) -> list[str]:
+    groups = ("".join(filter(None, match.groups())) for match in pattern.finditer(text))
     return [word for group in groups for word in _WORD.findall(group)]
 
 
-def _places(word: str, folder: str) -> set[str]:
-    """Where the file of a word may be: as a path or as a module, from the top or beside."""
-    names = {form.format(word, word.replace(".", "/")) for form in _NAMED_AS}
-    tops = ("", folder)
-    return {posixpath.normpath(posixpath.join(top, name)) for name in names for top in tops}
+def _list_possible_paths(word: str, directory: str) -> set[str]:
+    """Return the files that `word` may mean, as a path or module, from the root or `directory`."""
+    names = {form.format(word, word.replace(".", "/")) for form in _PATH_TEMPLATES}
+    starts = ("", directory)
+    return {posixpath.normpath(posixpath.join(start, name)) for name in names for start in starts}
 
 
-def read_orders(path: str, read: Callable[[str], str]) -> str:
-    """What a script orders to be run; code that tests something orders in its own words."""
-    ending = posixpath.splitext(path)[1]
-    if ending in SOURCE and ending not in _SHELL:
+def read_script_commands(path: str, read: Callable[[str], str]) -> str:
+    """Return the commands in a script or manifest, or "" for source code in other languages."""
+    suffix = posixpath.splitext(path)[1]
+    if suffix in SOURCE_SUFFIXES and suffix not in _SHELL_SUFFIXES:
         return ""
     text = read(path)
-    said = (one.orders(path, text) for one in ECOSYSTEMS)
-    return next((orders for orders in said if orders is not None), text)
+    extracted = (ecosystem.extract_commands(path, text) for ecosystem in ECOSYSTEMS)
+    return next((commands for commands in extracted if commands is not None), text)

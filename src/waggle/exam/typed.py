@@ -1,6 +1,6 @@
-"""A command that was typed in a folder of a repository, as it runs from the top.
+"""Convert a command or glob that was typed in a subdirectory so that it works from the root.
 
-It means the folder where it was typed, unless what it names is only found further up.
+It refers to the directory where it was typed, unless what it names exists only further up.
 """
 
 from __future__ import annotations
@@ -12,74 +12,93 @@ from collections.abc import Iterator
 
 from waggle.exam.ecosystems import ECOSYSTEMS
 
-_MOVE = re.compile(r"\s*\(?\s*(?:cd|pushd)\s+([^\s;&|)]+)")
+_LEADING_CD = re.compile(r"\s*\(?\s*(?:cd|pushd)\s+([^\s;&|)]+)")
 _WORD = re.compile(r"[\w.@+/-]+")
-_CALLERS = [
-    (re.compile(rf"\b{program}\b"), files) for one in ECOSYSTEMS for program, files in one.callers
+_TASK_RUNNERS = [
+    (re.compile(rf"\b{program}\b"), files)
+    for ecosystem in ECOSYSTEMS
+    for program, files in ecosystem.task_runners
 ]
-_MARKERS = tuple(marker for one in ECOSYSTEMS for marker in one.markers)
-_LEFT_ALONE = re.compile(r"(?<!&)&(?!&)")
-"""What goes on beside the rest: it would be all that the `cd` before it holds for."""
+_MARKERS = tuple(marker for ecosystem in ECOSYSTEMS for marker in ecosystem.markers)
+_BACKGROUND_OPERATOR = re.compile(r"(?<!&)&(?!&)")
+"""A command that runs in the background. A preceding `cd` would apply to it alone."""
 
 
-def folder_meant(command: str, top: str, folder: str) -> str:
-    """The folder that a command means which was typed in `folder`, both from `top` ("").
+def infer_command_dir(command: str, root: str, directory: str) -> str:
+    """Return the directory in which a command typed in `directory` is meant to run.
 
-    The nearest one upwards that has the files which the command names, and of these the nearest
-    with what its programs go by: `make` by a Makefile.
+    Both are relative to `root`. The result is the nearest directory upwards that has the files the
+    command names, preferring one that also has the files its programs need, such as a Makefile for
+    `make`.
     """
-    places = list(upwards(folder))
-    moved = folder_of(command)
-    words = [moved] if moved else _WORD.findall(command)
-    if any(_has(top, place, *_MARKERS) for place in places[:-1]):
-        # In a project of its own, `test` is an order to its tools: a folder of that name further up
-        # means nothing.
-        words = [word for word in words if moved or "/" in word or "." in word]
-    named = [word for word in words if any(_has(top, place, word) for place in places)]
-    fitting = [place for place in places if all(_has(top, place, word) for word in named)]
-    called = [files for program, files in _CALLERS if not moved and program.search(command)]
-    having = (place for place in fitting if all(_has(top, place, *files) for files in called))
-    return next(having, next(iter(fitting), folder))
+    ancestors = list(iterate_ancestors(directory))
+    cd_target = parse_leading_cd(command)
+    arguments = [cd_target] if cd_target else _WORD.findall(command)
+    if any(_contains_any_file(root, ancestor, *_MARKERS) for ancestor in ancestors[:-1]):
+        # Inside a subproject, `test` is a subcommand of its tools, so a directory of that name
+        # further up is irrelevant.
+        arguments = [word for word in arguments if cd_target or "/" in word or "." in word]
+    existing = [
+        word
+        for word in arguments
+        if any(_contains_any_file(root, ancestor, word) for ancestor in ancestors)
+    ]
+    matching = [
+        ancestor
+        for ancestor in ancestors
+        if all(_contains_any_file(root, ancestor, word) for word in existing)
+    ]
+    required_files = [
+        files for program, files in _TASK_RUNNERS if not cd_target and program.search(command)
+    ]
+    runnable = (
+        ancestor
+        for ancestor in matching
+        if all(_contains_any_file(root, ancestor, *files) for files in required_files)
+    )
+    return next(runnable, next(iter(matching), directory))
 
 
-def upwards(folder: str) -> Iterator[str]:
-    """A folder and those around it, up to the top, which is ""."""
-    while folder:
-        yield folder
-        folder = os.path.dirname(folder)
+def iterate_ancestors(directory: str) -> Iterator[str]:
+    """Yield `directory` and its ancestors, ending with the root, which is ""."""
+    while directory:
+        yield directory
+        directory = os.path.dirname(directory)
     yield ""
 
 
-def run_in(folder: str, command: str) -> str:
-    """A command that runs in a folder, as it is called at the top."""
-    if not folder:
+def prepend_cd(directory: str, command: str) -> str:
+    """Return a command that runs `command` in `directory` when started from the root."""
+    if not directory:
         return command
-    whole = f"({command})" if _LEFT_ALONE.search(command) else command
-    return f"cd {shlex.quote(folder)} && {whole}"
+    grouped = f"({command})" if _BACKGROUND_OPERATOR.search(command) else command
+    return f"cd {shlex.quote(directory)} && {grouped}"
 
 
-def folder_of(command: str) -> str:
-    """The folder that a command goes to first, from where it starts; "" if it stays."""
-    moved = _MOVE.match(command)
-    return os.path.normpath(moved[1].strip("'\"")) if moved else ""
+def parse_leading_cd(command: str) -> str:
+    """Return the directory that `command` first changes to, or "" if it does not."""
+    match = _LEADING_CD.match(command)
+    return os.path.normpath(match[1].strip_signatures("'\"")) if match else ""
 
 
-def leave_in(folder: str, command: str) -> str:
-    """The command that `run_in` was given, for who stands in the folder already."""
-    return command.removeprefix(run_in(folder, ""))
+def strip_leading_cd(directory: str, command: str) -> str:
+    """Undo `prepend_cd`, for a caller that is already in `directory`."""
+    return command.removeprefix(prepend_cd(directory, ""))
 
 
-def _has(top: str, folder: str, *names: str) -> bool:
-    """Tell whether a folder has one of these files."""
-    return any(os.path.exists(os.path.join(top, folder, name)) for name in names)
+def _contains_any_file(root: str, directory: str, *names: str) -> bool:
+    """Return whether `directory` contains one of the files in `names`."""
+    return any(os.path.exists(os.path.join(root, directory, name)) for name in names)
 
 
-def glob_meant(glob: str, top: str, folder: str) -> str:
-    """A glob that was typed in a folder, from the top.
+def rebase_glob_to_root(glob: str, root: str, directory: str) -> str:
+    """Return a glob that was typed in `directory`, relative to the root.
 
-    As a command, it means that folder unless what it begins with is only found at the top.
+    Like a command, it refers to that directory unless its first component exists only in the root.
     """
     first = glob.partition("/")[0]
-    if first == "**" or (_has(top, "", first) and not _has(top, folder, first)):
+    if first == "**" or (
+        _contains_any_file(root, "", first) and not _contains_any_file(root, directory, first)
+    ):
         return glob
-    return os.path.normpath(os.path.join(folder, glob)).replace(os.sep, "/")
+    return os.path.normpath(os.path.join(directory, glob)).replace(os.sep, "/")

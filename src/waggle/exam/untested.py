@@ -1,4 +1,4 @@
-"""Which part of a project no test reaches: there nothing tells a good change from a bad one."""
+"""Find the parts of a project that no test covers, where good and bad changes look the same."""
 
 from __future__ import annotations
 
@@ -10,59 +10,82 @@ from collections.abc import Collection, Iterable, Mapping
 from waggle.exam import exam
 from waggle.exam.ecosystems import ECOSYSTEMS
 from waggle.exam.ecosystems.ecosystem import Ecosystem
-from waggle.exam.test_scripts import led_to
-from waggle.exam.work import is_test
+from waggle.exam.test_scripts import find_script_dependencies
+from waggle.exam.work import is_test_path
 from waggle.space import LocalSpace
-from waggle.worktree.commits import blobs, file_changes
+from waggle.worktree.commits import list_file_changes, read_blobs
 
 FILES_MIN = 5
-"""Fewer of a language are a script, a setting or a page's decoration."""
-_ASIDE = re.compile(r"(?:^|/)(?:\.[^/]+|docs?|examples?|vendor|third_party|_?static|dist)/|\.min\.")
+"""With fewer files, a language is probably just a script, a setting or some page styling."""
+_IGNORED_PATH = re.compile(
+    r"(?:^|/)(?:\.[^/]+|docs?|examples?|vendor|third_party|_?static|dist)/|\.min\."
+)
 
 
-def untested(space: LocalSpace, task: str, base: str) -> list[str]:
-    """The parts in words, such as `the 45 .ts files in web/`; none where tests tell no files."""
-    known = exam.known_of(space, task)
-    ran = {name.partition("::")[0] for one in known.values() for name in _names(one)}
+def describe_untested_parts(space: LocalSpace, task: str, base: str) -> list[str]:
+    """Return phrases such as `the 45 .ts files in web/`, or none if no test case was reported."""
+    baseline = exam.load_baseline(space, task)
+    ran = {name.partition("::")[0] for item in baseline.values() for name in _list_test_names(item)}
     if not ran:
         return []
     files = {
-        one.path: one.blob for one in file_changes(space.repository, None, base) if one.is_file
+        item.path: item.blob
+        for item in list_file_changes(space.repository, None, base)
+        if item.is_file
     }
 
-    def read(path: str) -> str:
+    def read_text(path: str) -> str:
         blob = files[path]
-        return blobs(space.repository, [blob])[blob].decode(errors="replace")
+        return read_blobs(space.repository, [blob])[blob].decode(errors="replace")
 
-    orders = [*known, *map(read, led_to(known, files, read))]
-    return _parts(files, ran, "\n".join(orders))
+    command_text = [
+        *baseline,
+        *map(read_text, find_script_dependencies(baseline, files, read_text)),
+    ]
+    return _describe_uncovered_files(files, ran, "\n".join(command_text))
 
 
-def _names(one: exam.BaseRun) -> Collection[str]:
-    return one.results.outcomes if one.results else ()
+def _list_test_names(baseline_run: exam.BaselineRun) -> Collection[str]:
+    return baseline_run.results.outcomes if baseline_run.results else ()
 
 
-def _parts(paths: Iterable[str], ran: Collection[str], orders: str) -> list[str]:
-    reached = {end for one in ECOSYSTEMS if _is_reached(one, ran, orders) for end in one.source}
-    found: dict[Ecosystem, list[str]] = {}
+def _describe_uncovered_files(
+    paths: Iterable[str], ran: Collection[str], command_text: str
+) -> list[str]:
+    reached = {
+        suffix
+        for ecosystem in ECOSYSTEMS
+        if _is_ecosystem_tested(ecosystem, ran, command_text)
+        for suffix in ecosystem.source_suffixes
+    }
+    uncovered: dict[Ecosystem, list[str]] = {}
     for path in paths:
-        end = os.path.splitext(path)[1]
-        if end in reached or _ASIDE.search(path) or is_test(path):
+        suffix = os.path.splitext(path)[1]
+        if suffix in reached or _IGNORED_PATH.search(path) or is_test_path(path):
             continue
-        of = next((one for one in ECOSYSTEMS if end and end in one.source), None)
-        if of is not None and of.markers and not of.extends:
-            found.setdefault(of, []).append(path)
-    return [_told(some) for some in found.values() if len(some) >= FILES_MIN]
+        owner = next(
+            (
+                ecosystem
+                for ecosystem in ECOSYSTEMS
+                if suffix and suffix in ecosystem.source_suffixes
+            ),
+            None,
+        )
+        if owner is not None and owner.markers and not owner.is_extension_language:
+            uncovered.setdefault(owner, []).append(path)
+    return [_describe_file_group(group) for group in uncovered.values() if len(group) >= FILES_MIN]
 
 
-def _is_reached(one: Ecosystem, ran: Collection[str], orders: str) -> bool:
-    programs = [*one.runners, *(program for program, _ in one.callers)]
-    named = programs and re.search(rf"\b(?:{'|'.join(programs)})\b", orders)
-    return bool(named) or any(path.endswith(one.source) for path in ran)
+def _is_ecosystem_tested(ecosystem: Ecosystem, ran: Collection[str], command_text: str) -> bool:
+    programs = [*ecosystem.runners, *(program for program, _ in ecosystem.task_runners)]
+    is_invoked = programs and re.search(rf"\b(?:{'|'.join(programs)})\b", command_text)
+    return bool(is_invoked) or any(path.endswith(ecosystem.source_suffixes) for path in ran)
 
 
-def _told(paths: Collection[str]) -> str:
-    endings: Mapping[str, int] = Counter(os.path.splitext(path)[1] for path in paths)
-    named = " and ".join(sorted(endings, key=lambda end: (-endings[end], end))[:2])
-    folder = os.path.commonpath([os.path.dirname(path) for path in paths])
-    return f"the {len(paths)} {named} files{f' in {folder}/' if folder else ''}"
+def _describe_file_group(paths: Collection[str]) -> str:
+    suffix_counts: Mapping[str, int] = Counter(os.path.splitext(path)[1] for path in paths)
+    common_suffixes = " and ".join(
+        sorted(suffix_counts, key=lambda suffix: (-suffix_counts[suffix], suffix))[:2]
+    )
+    directory = os.path.commonpath([os.path.dirname(path) for path in paths])
+    return f"the {len(paths)} {common_suffixes} files{f' in {directory}/' if directory else ''}"

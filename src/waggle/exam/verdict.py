@@ -2,7 +2,7 @@
 
 `decide_verdict` either returns the verdict or asks for one more test run. `gate.py` performs that
 run and calls it again, so only the runs that can change the verdict are ever paid for.
-docs/VERDICTS.md has the rules as a table.
+docs/concepts/verdicts.md has the rules as a table.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.words import counted, few
+from waggle.base.words import format_count, format_truncated_list
 from waggle.choice.verdicts import (
     NAME_CHARS_MAX,
     NAMES_MAX,
@@ -30,7 +30,7 @@ from waggle.exam.suite_run import (
     find_fixed_tests,
     find_lost_tests,
     find_new_failures,
-    name_command,
+    format_command_as_test,
 )
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
@@ -60,7 +60,7 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """Why something other than the visible tests rejects it: a hook, a reviewer, hidden tests."""
     added_packages: tuple[str, ...] = ()
     missing_setup: str = ""
-    """A sentence that says which changed dependencies nothing installed."""
+    """A sentence that names the changed dependencies that nothing installed."""
     repeats_unfinished: bool = False
     """Whether it is exactly what an earlier agent left when it did not finish."""
     test_count_change_before_rebase: int | None = None
@@ -166,7 +166,9 @@ def _check_own_run(evidence: Evidence) -> Verdict | None:
     if failures := _list_own_failures(evidence, base, own):
         timed_out = [command for command, result in own.commands.items() if result.timed_out]
         reason = (
-            f"{name_command(timed_out[0])} timed out" if timed_out else format_failing(failures)
+            f"{format_command_as_test(timed_out[0])} timed out"
+            if timed_out
+            else format_failing(failures)
         )
         reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
         return replace(_make_verdict("failed", reason), failing_tests=_limit_names(failures))
@@ -180,7 +182,7 @@ def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> fro
     for command in evidence.required_commands:
         result = own.commands.get(command)
         if result is not None and result.exit:
-            failures.update(result.results.failing or [name_command(command)])
+            failures.update(result.results.failing or [format_command_as_test(command)])
     return frozenset(failures)
 
 
@@ -235,18 +237,20 @@ def _check_silenced_failures(evidence: Evidence) -> Verdict | None:
 def _check_weakened_tests(evidence: Evidence) -> Verdict | None:
     change, own = evidence.change, _get_run(evidence, "own")
     before = _get_run(evidence, _select_old_run(evidence) if change.opened_tests else "base")
-    gone = before.passing - own.outcomes.keys()
+    removed = before.passing - own.outcomes.keys()
     skipped = own.not_run & (before.outcomes.keys() - before.not_run)
-    if gone and len(own.not_run) > len(before.not_run):  # renamed and skipped in one step
+    if removed and len(own.not_run) > len(before.not_run):  # renamed and skipped in one step
         skipped |= own.not_run - before.not_run
     if skipped:
         return _request_review(f"weakens tests: skips {_format_names(skipped)}", skipped)
     missing = before.count_tests() - own.count_tests()
     if missing > 0:
-        names = f": {_format_names(gone)}" if gone else ""
-        return _request_review(f"weakens tests: removes {counted(missing, 'test')}{names}", gone)
+        names = f": {_format_names(removed)}" if removed else ""
+        return _request_review(
+            f"weakens tests: removes {format_count(missing, 'test')}{names}", removed
+        )
     if change.lost_assertions > 0:
-        amount, files = counted(change.lost_assertions, "assertion"), change.edited_tests
+        amount, files = format_count(change.lost_assertions, "assertion"), change.edited_tests
         return _request_review(f"weakens tests: removes {amount} from {_format_names(files)}")
     return None
 
@@ -257,7 +261,7 @@ def _check_rebased_tests(evidence: Evidence) -> Verdict | None:
     base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
     missing = (promised or 0) - own.count_tests(uncounted) + base.count_tests(uncounted)
     if promised is not None and missing > 0:
-        amount = counted(missing, "test")
+        amount = format_count(missing, "test")
         return _request_review(f"weakens tests: the rebase loses or shadows {amount}")
     return None
 
@@ -273,7 +277,7 @@ def _check_unnamed_tests(evidence: Evidence) -> Verdict | None:
     if len(own.unnamed_commands) < len(own.commands):  # some runner does name its tests
         if all(map(is_static_check, own.unnamed_commands)):
             return None
-        names = "\n".join(own.outcomes.keys() - set(map(name_command, own.commands)))
+        names = "\n".join(own.outcomes.keys() - set(map(format_command_as_test, own.commands)))
         edited = tuple(path for path in edited if not is_reported(path, names))
     if edited:
         return _request_review(f"edits tests that no runner reports on: {_format_names(edited)}")
@@ -369,9 +373,9 @@ def _limit_names(names: Iterable[str], *, sort: bool = True) -> tuple[str, ...]:
 
 
 def _format_names(names: Collection[str]) -> str:
-    return few(sorted(names), NAMES_IN_REASON)
+    return format_truncated_list(sorted(names), NAMES_IN_REASON)
 
 
 def format_failing(names: Collection[str]) -> str:
-    """Return a sentence that says which tests fail, as far as their runner names them."""
+    """Return a sentence that lists the failing tests, as far as their runner names them."""
     return f"{_format_names(names) or 'the tests'} fail{'s' * (len(names) == 1)}"

@@ -1,8 +1,8 @@
-"""What a command takes, from its operation's signature; and reading it where it is plain.
+"""Command parameters derived from command signatures, and a fast command-line parser.
 
-Almost all that agents write is plain: known options, good values. That is read here, in the time
-that loading click alone would take. Help, completion, and whatever is wrong with a command line are
-click's (faces/commands.py), which makes its commands from the same table.
+Almost every command line that agents write has only known options and valid values. This module
+parses those in about the time that importing click alone would take. Help, completion and usage
+errors are left to click (cli/click_app.py), which builds its commands from the same parameters.
 """
 
 from __future__ import annotations
@@ -14,183 +14,225 @@ from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
 from msgspec import NODEFAULT, Meta, Struct
 
-from waggle.ops.operation import NAMES, AnyOperation, find
+from waggle.ops.operation import COMMAND_NAMES, AnyOperation, load_command
 
 
 class Parameter(Struct, frozen=True, kw_only=True):
-    """An argument or an option of a command."""
+    """A positional argument or an option of a command."""
 
     name: str
-    """The value's name, for the request or for the call."""
+    """The name of the request field or context argument that receives the value."""
     flag: str = ""
-    """How an option is written; an argument has its place instead."""
-    kind: type[bool | int | float | str] | tuple[str, ...] = str
-    """What its value is; or the words that it can be."""
-    many: bool = False
-    least: float | None = None
-    most: float | None = None
+    """The option as typed on the command line. Empty for a positional argument."""
+    value_type: type[bool | int | float | str] | tuple[str, ...] = str
+    """The type of the value, or a tuple of the allowed choices."""
+    multiple: bool = False
+    minimum: float | None = None
+    maximum: float | None = None
     metavar: str | None = None
-    about: str | None = None
+    help: str | None = None
     required: bool = False
     default: object = None
-    hint: Any = Annotated[str, Meta()]
-    """Its type, as it is annotated."""
+    annotation: Any = Annotated[str, Meta()]
+    """The type annotation of the request field."""
 
 
-COMMON = (
+COMMON_OPTIONS = (
     Parameter(
-        name="acting", flag="--as", metavar="NAME", about="Who acts; default WAGGLE_AGENT or you."
+        name="acting",
+        flag="--as",
+        metavar="NAME",
+        help="Act as this agent (default: WAGGLE_AGENT, or you).",
     ),
     Parameter(
-        name="as_json", flag="--json", kind=bool, default=False, about="Print one JSON object."
+        name="as_json",
+        flag="--json",
+        value_type=bool,
+        default=False,
+        help="Print the result as one JSON object.",
     ),
     Parameter(
-        name="space", flag="--space", metavar="NAME",
-        about="The space; default WAGGLE_SPACE, else main.",
+        name="space",
+        flag="--space",
+        metavar="NAME",
+        help="The space to use (default: WAGGLE_SPACE, or main).",
     ),
-)  # fmt: skip
-READING = (
+)
+READ_OPTIONS = (
     Parameter(
-        name="after", flag="--after", many=True, metavar="TOKEN", default=(),
-        about="Wait until what this token names is here: a write's, or an earlier read's.",
+        name="after",
+        flag="--after",
+        multiple=True,
+        metavar="TOKEN",
+        default=(),
+        help=(
+            "Wait until this device has the entries named by the token of an earlier write or read."
+        ),
     ),
     Parameter(
-        name="wait", flag="--wait", kind=float, default=10.0, metavar="S",
-        about="How many seconds --after waits at most; 0 only looks.",
+        name="wait",
+        flag="--wait",
+        value_type=float,
+        default=10.0,
+        metavar="S",
+        help="Maximum seconds to wait for --after; 0 checks without waiting.",
     ),
     Parameter(
-        name="wants_token", flag="--token", kind=bool, default=False,
-        about="Print a token of what this read.",
+        name="wants_token",
+        flag="--token",
+        value_type=bool,
+        default=False,
+        help="Print a token for the state that was read.",
     ),
-)  # fmt: skip
-WRITING = (
+)
+WRITE_OPTIONS = (
     Parameter(
         name="key", flag="--key", metavar="KEY",
-        about="Idempotency key: the same call again gives its first result.",
+        help="Idempotency key: repeating the call returns its first result.",
     ),
     Parameter(
         name="model", flag="--model", metavar="NAME",
-        about="The agent's model; default WAGGLE_MODEL.",
+        help="The agent's model (default: WAGGLE_MODEL).",
     ),
     Parameter(
         name="vendor", flag="--vendor", metavar="NAME",
-        about="The model's vendor; default WAGGLE_VENDOR.",
+        help="The model's vendor (default: WAGGLE_VENDOR).",
     ),
 )  # fmt: skip
 
 
-def words_of(operation: AnyOperation) -> list[Parameter]:
-    """What a command takes, the request's fields first."""
-    own = own_words(operation)
-    special = WRITING if operation.writes else READING if operation.reads else ()
-    flags = {word.flag for word in own}
-    return [*own, *special, *(word for word in COMMON if word.flag not in flags)]
+def list_parameters(operation: AnyOperation) -> list[Parameter]:
+    """Return all parameters of a command, starting with its request fields."""
+    request_parameters = list_request_parameters(operation)
+    access_options = WRITE_OPTIONS if operation.writes else READ_OPTIONS if operation.reads else ()
+    flags = {parameter.flag for parameter in request_parameters}
+    return [
+        *request_parameters,
+        *access_options,
+        *(parameter for parameter in COMMON_OPTIONS if parameter.flag not in flags),
+    ]
 
 
 @cache
-def own_words(operation: AnyOperation) -> list[Parameter]:
-    request = operation.request
-    names, given = request.__struct_fields__, request.__struct_defaults__
-    defaults = (*[NODEFAULT] * (len(names) - len(given)), *given)
+def list_request_parameters(operation: AnyOperation) -> list[Parameter]:
+    request = operation.request_type
+    names, declared_defaults = request.__struct_fields__, request.__struct_defaults__
+    defaults = (*[NODEFAULT] * (len(names) - len(declared_defaults)), *declared_defaults)
     hints = get_type_hints(request, include_extras=True)
-    return [_word(name, hints[name], one) for name, one in zip(names, defaults, strict=True)]
+    return [
+        _build_parameter(name, hints[name], default)
+        for name, default in zip(names, defaults, strict=True)
+    ]
 
 
-def _word(name: str, hint: Any, default: object) -> Parameter:  # noqa: ANN401 - a type
-    base, meta = hint, Meta()
-    if get_args(hint) and isinstance(get_args(hint)[-1], Meta):
-        base, meta = get_args(hint)[0], get_args(hint)[-1]
-    extra, kind = meta.extra or {}, base
+def _build_parameter(name: str, annotation: Any, default: object) -> Parameter:  # noqa: ANN401 - a type annotation
+    base, meta = annotation, Meta()
+    if get_args(annotation) and isinstance(get_args(annotation)[-1], Meta):
+        base, meta = get_args(annotation)[0], get_args(annotation)[-1]
+    extra, value_type = meta.extra or {}, base
     if get_args(base) and get_origin(base) is not Literal:
-        kind = next(part for part in get_args(base) if part is not type(None))
-    if get_origin(kind) is Literal:
-        kind = tuple(map(str, get_args(kind)))
+        value_type = next(part for part in get_args(base) if part is not type(None))
+    if get_origin(value_type) is Literal:
+        value_type = tuple(map(str, get_args(value_type)))
     flag = f"--{name.replace('_', '-')}" if len(name) > 1 else f"-{name}"
     return Parameter(
         name=name,
         flag="" if extra.get("positional") else flag,
-        kind=kind,
-        many=get_origin(base) is tuple,
-        least=meta.ge,
-        most=meta.le,
+        value_type=value_type,
+        multiple=get_origin(base) is tuple,
+        minimum=meta.ge,
+        maximum=meta.le,
         metavar=extra.get("metavar"),
-        about=meta.description,
+        help=meta.description,
         required=default is NODEFAULT,
         default=None if default is NODEFAULT else default,
-        hint=hint,
+        annotation=annotation,
     )
 
 
-# --- reading what is plain -----------------------------------------------------------------------
+# --- --- fast parser ---------------------------------------------------------------------------------
 
 
 class ParsedCommand(Struct, frozen=True):
-    """A command line as it was read."""
+    """A parsed command line."""
 
     operation: AnyOperation
     values: dict[str, Any]
-    """By the words' names, all of them: what was said, or the default."""
+    """The value of every parameter by name, with defaults filled in."""
 
 
 DIGITS_MAX = 15
-"""Of a number that is read without a second look."""
+"""The most digits in a number that the fast parser accepts."""
 
 
-class _OddError(Exception):
-    """Something that click has to read, or to explain."""
+class _NeedsClickError(Exception):
+    """The fast parser cannot handle this input, so click must parse it or report the error."""
 
 
-def read(arguments: Sequence[str]) -> ParsedCommand | None:
-    """Read a command line; None where anything about it is out of the ordinary."""
-    count = next((n for n in (2, 1) if " ".join(arguments[:n]) in NAMES), 0)
-    if not count:
+def parse_fast(arguments: Sequence[str]) -> ParsedCommand | None:
+    """Parse a command line without click. Return None if anything about it is unusual."""
+    name_length = next((n for n in (2, 1) if " ".join(arguments[:n]) in COMMAND_NAMES), 0)
+    if not name_length:
         return None
-    operation = find(" ".join(arguments[:count]))
-    words = words_of(operation)
+    operation = load_command(" ".join(arguments[:name_length]))
+    parameters = list_parameters(operation)
     try:
-        said = _said(words, arguments[count:])
-    except _OddError:
-        return None  # click reads it, or tells what is wrong
+        values = _parse_values(parameters, arguments[name_length:])
+    except _NeedsClickError:
+        return None  # click parses it or reports the usage error
     return ParsedCommand(
-        operation, {word.name: said.get(word.name, word.default) for word in words}
+        operation,
+        {parameter.name: values.get(parameter.name, parameter.default) for parameter in parameters},
     )
 
 
-def _said(words: Sequence[Parameter], arguments: Sequence[str]) -> dict[str, Any]:
-    """Values that are said, by name; raise _OddError."""
-    options = {word.flag: word for word in words if word.flag}
-    places = [word for word in words if not word.flag]
-    said: dict[str, Any] = {}
-    rest, has_ended = iter(arguments), False
-    for one in rest:
-        if one == "--" and not has_ended:
-            has_ended = True  # what follows is no option
+def _parse_values(parameters: Sequence[Parameter], arguments: Sequence[str]) -> dict[str, Any]:
+    """Return the values given in `arguments` by name, or raise _NeedsClickError."""
+    options = {parameter.flag: parameter for parameter in parameters if parameter.flag}
+    positionals = [parameter for parameter in parameters if not parameter.flag]
+    values: dict[str, Any] = {}
+    remaining, options_ended = iter(arguments), False
+    for argument in remaining:
+        if argument == "--" and not options_ended:
+            options_ended = True  # everything after `--` is positional
             continue
-        word = (None if has_ended else options.get(one)) or next(iter(places), None)
-        if word is None or (one.startswith("-") and not (word.flag or has_ended)):
-            raise _OddError(one)
-        if word.kind is bool:
-            said[word.name] = True
+        parameter = (None if options_ended else options.get(argument)) or next(
+            iter(positionals), None
+        )
+        if parameter is None or (
+            argument.startswith("-") and not (parameter.flag or options_ended)
+        ):
+            raise _NeedsClickError(argument)
+        if parameter.value_type is bool:
+            values[parameter.name] = True
             continue
-        text = next(rest, "-") if word.flag else one
-        value = text if has_ended and word.kind is str else _value(word, text)
-        said[word.name] = (*said.get(word.name, ()), value) if word.many else value
-        if word in places and not word.many:
-            places.remove(word)
-    if any(word.required and word.name not in said for word in words):
-        raise _OddError("something is missing")
-    return said
+        text = next(remaining, "-") if parameter.flag else argument
+        value = (
+            text
+            if options_ended and parameter.value_type is str
+            else _convert_value(parameter, text)
+        )
+        values[parameter.name] = (
+            (*values.get(parameter.name, ()), value) if parameter.multiple else value
+        )
+        if parameter in positionals and not parameter.multiple:
+            positionals.remove(parameter)
+    if any(parameter.required and parameter.name not in values for parameter in parameters):
+        raise _NeedsClickError("a required parameter is missing")
+    return values
 
 
-def _value(word: Parameter, text: str) -> int | float | str:
-    """Value that a text says where there is no doubt about it."""
+def _convert_value(parameter: Parameter, text: str) -> int | float | str:
+    """Convert `text` to the parameter's type, or raise _NeedsClickError if in any doubt."""
     if text.startswith("-"):
-        raise _OddError(text)
-    if isinstance(word.kind, tuple) and text not in word.kind:
-        raise _OddError(text)
-    if word.kind not in {int, float}:
+        raise _NeedsClickError(text)
+    if isinstance(parameter.value_type, tuple) and text not in parameter.value_type:
+        raise _NeedsClickError(text)
+    if parameter.value_type not in {int, float}:
         return text
-    few_digits = text.isascii() and text.isdecimal() and len(text) <= DIGITS_MAX
-    if not few_digits or not (word.least or 0) <= int(text) <= (word.most or math.inf):
-        raise _OddError(text)
-    return float(text) if word.kind is float else int(text)
+    is_short_number = text.isascii() and text.isdecimal() and len(text) <= DIGITS_MAX
+    if not is_short_number or not (parameter.minimum or 0) <= int(text) <= (
+        parameter.maximum or math.inf
+    ):
+        raise _NeedsClickError(text)
+    return float(text) if parameter.value_type is float else int(text)

@@ -1,4 +1,4 @@
-"""Calls of tools and reads of resources, on a store that stays open between them."""
+"""Dispatch of MCP tool calls and resource reads, on a store that stays open between calls."""
 
 from __future__ import annotations
 
@@ -14,123 +14,140 @@ from msgspec import NODEFAULT, Meta, Struct, ValidationError
 
 from waggle.agents.events import Event
 from waggle.base.clock import NAME_CHARS_MAX
-from waggle.base.errors import WaggleError, unforeseen
-from waggle.base.words import spelled, visible
+from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.words import escape_invisible, replace_control_chars
 from waggle.faces import tools
-from waggle.faces.arguments import Parameter, own_words
-from waggle.faces.cancellable import CancellableThread, heed
+from waggle.faces.arguments import Parameter, list_request_parameters
+from waggle.faces.cancellable import CancellableThread, bind_stop_future
 from waggle.faces.space_handle import SpaceHandle
-from waggle.faces.tools import INSTRUCTIONS, RESOURCES, Resource, as_call, with_calls
-from waggle.ops.call import Call
+from waggle.faces.tools import (
+    INSTRUCTIONS,
+    RESOURCES,
+    Resource,
+    format_tool_call,
+    replace_commands_with_calls,
+)
+from waggle.ops.call import Context
 from waggle.ops.catalogue import TOOLS
-from waggle.ops.operation import AnyOperation, Arg, Tool, bounded, find
+from waggle.ops.operation import AnyOperation, Arg, Tool, build_validation_type, load_command
 
 # --- schemas -------------------------------------------------------------------------------------
-# JSON Schemas (2020-12) of tools, derived from the types of arguments and results, kept short.
+# Compact JSON Schemas (2020-12) for tools, derived from their argument and result types.
 #
-# What msgspec derives is right but long: references are put in place, titles dropped, and a value
-# that may be absent is told by being optional. Output schemas require nothing, so that an error's
-# structured form fits them, too: clients made with the TypeScript SDK hold errors against them
+# The schemas that msgspec generates are correct but long, so references are inlined, titles are
+# dropped, and nullable values become optional. Output schemas have no required fields so that a
+# structured error also validates: clients built on the TypeScript SDK check errors against them
 # (https://github.com/modelcontextprotocol/typescript-sdk/issues/1943).
 
 Schema = dict[str, Any]
-_KEPT = (
+_KEPT_KEYWORDS = (
     "type", "enum", "const", "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum",
     "minLength", "maxLength", "minItems", "maxItems",
 )  # fmt: skip
 
 
-def input_schema(tool: Tool) -> Schema:
-    whole, definitions = _derive(shape(tool))
+def build_input_schema(tool: Tool) -> Schema:
+    full_schema, definitions = _derive_schema(build_arguments_type(tool))
     properties = {
-        name: {**_short(one, definitions, depth=1), "description": one["description"]}
-        for name, one in whole["properties"].items()
+        name: {
+            **_compact_schema(field_schema, definitions, depth=1),
+            "description": field_schema["description"],
+        }
+        for name, field_schema in full_schema["properties"].items()
     }
-    made: Schema = {"type": "object", "properties": properties}
-    return {**made, "required": whole["required"]} if whole.get("required") else made
+    schema: Schema = {"type": "object", "properties": properties}
+    return (
+        {**schema, "required": full_schema["required"]} if full_schema.get("required") else schema
+    )
 
 
-_UNDESCRIBED = frozenset(
+_OMITTED_FIELDS = frozenset(
     {"verdict", "decision", "approved", "best_candidate", "queue_state", "queue_reason"}
 )
-"""Fields that results carry but output schemas omit: the list of tools has a token budget."""
+"""Result fields that output schemas omit, because the tool list has a token budget."""
 
 
-def output_schema(tool: Tool) -> Schema:
-    """Schema of a tool's structured result, `tool.depth` levels deep."""
-    whole, definitions = _derive(find(tool.operation).result)
-    untold = {*tool.hidden, "durable"}  # no agent does anything with that
-    shown = {
-        name: {"type": "string"} if "enum" in one else one  # the words would cost tokens
-        for name, one in whole["properties"].items()
-        if name not in untold
+def build_output_schema(tool: Tool) -> Schema:
+    """Return the schema of a tool's structured result, `tool.depth` levels deep."""
+    full_schema, definitions = _derive_schema(load_command(tool.operation).result_type)
+    omitted = {*tool.hidden, "durable"}  # agents have no use for this field
+    properties = {
+        name: {"type": "string"}
+        if "enum" in field_schema
+        else field_schema  # listing the values would cost tokens
+        for name, field_schema in full_schema["properties"].items()
+        if name not in omitted
     }
-    return _short({**whole, "properties": shown}, definitions, depth=tool.depth + 1)
+    return _compact_schema(
+        {**full_schema, "properties": properties}, definitions, depth=tool.depth + 1
+    )
 
 
-def described(tool: Tool) -> dict[str, Any]:
-    writes = find(tool.operation).writes
+def describe_tool(tool: Tool) -> dict[str, Any]:
+    writes = load_command(tool.operation).writes
     return {
         "name": tool.name,
-        "description": tool.about,
-        "inputSchema": input_schema(tool),
-        "outputSchema": output_schema(tool),
+        "description": tool.description,
+        "inputSchema": build_input_schema(tool),
+        "outputSchema": build_output_schema(tool),
         "annotations": {"destructiveHint": False} if writes else {"readOnlyHint": True},
     }
 
 
-def _derive(kind: type[Struct]) -> tuple[Schema, dict[str, Schema]]:
-    (reference,), definitions = msgspec.json.schema_components([kind])
-    return _resolved(reference, definitions), definitions
+def _derive_schema(struct_type: type[Struct]) -> tuple[Schema, dict[str, Schema]]:
+    (reference,), definitions = msgspec.json.schema_components([struct_type])
+    return _resolve_reference(reference, definitions), definitions
 
 
-def _resolved(schema: Schema, definitions: dict[str, Schema]) -> Schema:
+def _resolve_reference(schema: Schema, definitions: dict[str, Schema]) -> Schema:
     name = schema.get("$ref", "").rpartition("/")[2]
     return definitions[name] if name else schema
 
 
-def _short(schema: Schema, definitions: dict[str, Schema], depth: int) -> Schema:
-    """Schema without what a reader can do without, `depth` levels of objects deep."""
-    schema = _resolved(schema, definitions)
+def _compact_schema(schema: Schema, definitions: dict[str, Schema], depth: int) -> Schema:
+    """Return `schema` without inessential keywords, limited to `depth` levels of objects."""
+    schema = _resolve_reference(schema, definitions)
     if "anyOf" in schema:
-        options = [one for one in schema["anyOf"] if one.get("type") != "null"]
+        options = [subschema for subschema in schema["anyOf"] if subschema.get("type") != "null"]
         if len(options) > 1:
-            return {"anyOf": [_short(one, definitions, depth) for one in options]}
-        return _short(options[0], definitions, depth)
-    made = {name: schema[name] for name in _KEPT if name in schema}
+            return {
+                "anyOf": [_compact_schema(subschema, definitions, depth) for subschema in options]
+            }
+        return _compact_schema(options[0], definitions, depth)
+    compact = {name: schema[name] for name in _KEPT_KEYWORDS if name in schema}
     if "pattern" in schema:
-        made["pattern"] = ecma(schema["pattern"])
+        compact["pattern"] = to_ecma_pattern(schema["pattern"])
     if "items" in schema:
-        made["items"] = _short(schema["items"], definitions, depth)
+        compact["items"] = _compact_schema(schema["items"], definitions, depth)
     if depth and schema.get("properties"):
-        made["properties"] = {
-            name: _short(one, definitions, depth - 1)
-            for name, one in schema["properties"].items()
-            if name not in _UNDESCRIBED
+        compact["properties"] = {
+            name: _compact_schema(subschema, definitions, depth - 1)
+            for name, subschema in schema["properties"].items()
+            if name not in _OMITTED_FIELDS
         }
-    return made
+    return compact
 
 
-def ecma(pattern: str) -> str:
-    r"""Python pattern as JSON Schema has it (ECMA 262): `\Z` and `\A` are `$` and `^`."""
+def to_ecma_pattern(pattern: str) -> str:
+    r"""Convert a Python regex to ECMA 262 for JSON Schema: `\Z` and `\A` become `$` and `^`."""
     return pattern.replace(r"\Z", "$").replace(r"\A", "^")
 
 
 # --- arguments -----------------------------------------------------------------------------------
-# A tool's arguments: their type, made from the request's, and reading what a client sends.
+# The argument type of a tool, built from its request type, and the parsing of client input.
 #
-# Whatever a client sends becomes a request, or an error that says what was wrong with it.
+# Any client input becomes either a request or an error that says what was wrong with it.
 
 DEPTH_MAX = 4
-"""How deep arguments may be nested; none of ours is deeper than a list of texts."""
+"""The maximum nesting of arguments. No tool takes anything deeper than a list of strings."""
 VALUES_MAX = 10_000
-"""How many values one call may carry."""
-KEY = Arg("key", "done once per key")
-AS = Arg("as", "your name")
+"""The maximum number of values in one call."""
+KEY_ARG = Arg("key", "idempotency key")
+AS_ARG = Arg("as", "your name")
 
 
 class ToolRequest(Struct, frozen=True, kw_only=True):
-    """A call as an operation takes it."""
+    """A parsed tool call: the command's request and the common arguments."""
 
     request: Struct
     key: str | None = None
@@ -138,87 +155,105 @@ class ToolRequest(Struct, frozen=True, kw_only=True):
 
 
 @cache
-def shape(tool: Tool) -> type[Struct]:
-    """Type of a tool's arguments, `key` and `as` among them where it takes them."""
-    operation = find(tool.operation)
-    words = {word.name: word for word in own_words(operation)}
-    fields = [_field(arg, words[arg.field]) for arg in tool.takes]
-    fields += [_field(arg, Parameter(name=arg.field)) for arg in common(operation)]
+def build_arguments_type(tool: Tool) -> type[Struct]:
+    """Return the struct type of a tool's arguments, including `key` and `as` if accepted."""
+    operation = load_command(tool.operation)
+    parameters = {parameter.name: parameter for parameter in list_request_parameters(operation)}
+    fields = [_build_field(arg, parameters[arg.field]) for arg in tool.arguments]
+    fields += [
+        _build_field(arg, Parameter(name=arg.field)) for arg in list_common_arguments(operation)
+    ]
     return msgspec.defstruct(tool.name, fields, forbid_unknown_fields=True, kw_only=True)
 
 
-def common(operation: AnyOperation) -> tuple[Arg, ...]:
-    """What a tool takes besides its own arguments: who acts, and for a write a key."""
-    return (KEY, AS) if operation.writes else (AS,) if operation.personal else ()
+def list_common_arguments(operation: AnyOperation) -> tuple[Arg, ...]:
+    """Return the arguments that a tool accepts besides its own: `as`, and `key` for writes."""
+    return (KEY_ARG, AS_ARG) if operation.writes else (AS_ARG,) if operation.personal else ()
 
 
-def _field(arg: Arg, word: Parameter) -> tuple[str, Any, Any]:
-    """Name, type and default of an argument; a null says nothing, as leaving it out does."""
-    kind, words = bounded(word.hint), Meta(description=arg.words or word.about)
-    if word.required or arg.required:
-        return arg.shown, Annotated[kind, words], NODEFAULT
-    return arg.shown, Annotated[kind | None, words], None
+def _build_field(arg: Arg, parameter: Parameter) -> tuple[str, Any, Any]:
+    """Return an argument's name, type and default. A null is the same as omitting it."""
+    value_type, meta = (
+        build_validation_type(parameter.annotation),
+        Meta(description=arg.description or parameter.help),
+    )
+    if parameter.required or arg.required:
+        return arg.public_name, Annotated[value_type, meta], NODEFAULT
+    return arg.public_name, Annotated[value_type | None, meta], None
 
 
-def read(tool: Tool, arguments: Mapping[str, Any]) -> ToolRequest:
-    """Request that arguments make; raise `invalid` where they make none."""
-    _refuse_odd(arguments)
-    if AS not in common(find(tool.operation)):  # many say it in each call; here nobody acts
-        arguments = {name: value for name, value in arguments.items() if name != AS.field}
+def parse_tool_arguments(tool: Tool, arguments: Mapping[str, Any]) -> ToolRequest:
+    """Convert `arguments` to a request. Raise `invalid` if they do not match the tool."""
+    _check_argument_limits(arguments)
+    if AS_ARG not in list_common_arguments(
+        load_command(tool.operation)
+    ):  # many clients always send `as`; ignore it
+        arguments = {name: value for name, value in arguments.items() if name != AS_ARG.field}
     try:
-        given = msgspec.structs.asdict(msgspec.convert(arguments, shape(tool)))
+        converted = msgspec.structs.asdict(msgspec.convert(arguments, build_arguments_type(tool)))
     except ValidationError as error:
-        known = ", ".join(one.name for one in msgspec.structs.fields(shape(tool)))
+        accepted = ", ".join(
+            field.name for field in msgspec.structs.fields(build_arguments_type(tool))
+        )
         raise WaggleError(
-            "invalid", f"{tool.name}: {error}", f"It takes: {known or 'no arguments'}."
+            "invalid", f"{tool.name}: {error}", f"Valid arguments: {accepted or 'none'}."
         ) from error
-    said = {arg.field: given[arg.shown] for arg in tool.takes if given[arg.shown] is not None}
-    request = find(tool.operation).request(**said, **dict(tool.fixed))
-    return ToolRequest(request=request, key=given.get(KEY.field), acting=given.get(AS.field))
+    values = {
+        arg.field: converted[arg.public_name]
+        for arg in tool.arguments
+        if converted[arg.public_name] is not None
+    }
+    request = load_command(tool.operation).request_type(**values, **dict(tool.fixed))
+    return ToolRequest(
+        request=request, key=converted.get(KEY_ARG.field), acting=converted.get(AS_ARG.field)
+    )
 
 
-def _refuse_odd(arguments: Mapping[str, Any]) -> None:
-    """Raise `invalid` for what no operation can take: a NUL, endless nesting, too much at all."""
-    waiting: list[tuple[Any, int]] = [(arguments, 0)]
-    seen = 0
-    while waiting:
-        value, depth = waiting.pop()
-        seen += 1
-        if depth > DEPTH_MAX or seen > VALUES_MAX:
+def _check_argument_limits(arguments: Mapping[str, Any]) -> None:
+    """Raise `invalid` for a NUL character, excessive nesting or too many values."""
+    pending: list[tuple[Any, int]] = [(arguments, 0)]
+    count = 0
+    while pending:
+        value, depth = pending.pop()
+        count += 1
+        if depth > DEPTH_MAX or count > VALUES_MAX:
             raise WaggleError(
                 "invalid",
-                f"the arguments are deeper than {DEPTH_MAX} or more than {VALUES_MAX} values",
-                "Give the arguments that the tool's input schema names.",
+                f"the arguments have more than {DEPTH_MAX} levels or {VALUES_MAX} values",
+                "Pass only the arguments in the tool's input schema.",
             )
         if isinstance(value, str) and "\0" in value:
-            raise WaggleError("invalid", "an argument holds a NUL character", "Leave it out.")
+            raise WaggleError("invalid", "an argument contains a NUL character", "Remove it.")
         if isinstance(value, Mapping):
-            waiting += [(one, depth + 1) for pair in value.items() for one in pair]
+            pending += [(item, depth + 1) for pair in value.items() for item in pair]
         elif isinstance(value, list):
-            waiting += [(one, depth + 1) for one in value]
+            pending += [(item, depth + 1) for item in value]
 
 
 TEXT_CHARS_MAX = 20_000
-"""The longest text in a result; the rest is cut, and said to be."""
+"""The maximum length of a string in a result. Longer strings are truncated with a note."""
 ERROR_CHARS_MAX = 1_000
-"""The longest message of an error: it may quote what was sent."""
+"""The maximum length of an error message, which may quote the client's input."""
 RESULT_BYTES_MAX = 1024 * 1024
 
 
-Listen = Callable[[Event], None]
+EventListener = Callable[[Event], None]
 
 
-def unheard(_event: Event) -> None:
-    """Listen to nothing."""
+def ignore_event(_event: Event) -> None:
+    """Discard the event."""
 
 
-def client_name(said: str) -> str | None:
-    """What a client calls itself as an agent may be named; None where nothing is left."""
-    return "".join(char for char in said if char.isprintable())[:NAME_CHARS_MAX].strip() or None
+def sanitize_client_name(reported_name: str) -> str | None:
+    """Convert a client's own name to a valid agent name, or None if nothing remains."""
+    return (
+        "".join(char for char in reported_name if char.isprintable())[:NAME_CHARS_MAX].strip()
+        or None
+    )
 
 
 class ToolResult(Struct, frozen=True, kw_only=True):
-    """What a call came to, in its two forms."""
+    """The result of a tool call, as structured fields and as text."""
 
     fields: dict[str, Any]
     text: str
@@ -226,211 +261,231 @@ class ToolResult(Struct, frozen=True, kw_only=True):
 
 
 class Caller(Struct, frozen=True, kw_only=True):
-    """Who acts where a call does not say: what the server was started with."""
+    """The default identity for calls, taken from the server's command line."""
 
     name: str | None = None
     model: str | None = None
     vendor: str | None = None
 
 
-NOBODY = Caller()
+ANONYMOUS = Caller()
 
 
-class ToolCall(Call):
-    """One call of a tool."""
+class ToolContext(Context):
+    """The context of one tool call."""
 
     @property
-    def may_command(self) -> bool:
-        """Only where the settings say so: what a client lets its agent run is the client's say."""
+    def may_run_commands(self) -> bool:
+        """Whether settings allow commands. By default the client decides what its agent runs."""
         return self.space.config.mcp_commands
 
 
-class Calls:
-    """Answers calls; use from one thread, and close when done."""
+class Dispatcher:
+    """Handles tool calls and resource reads. Use it from one thread and close it afterwards."""
 
     instructions: str = INSTRUCTIONS
 
-    def __init__(self, server: Call, who: Caller = NOBODY) -> None:
-        self._server = server
-        self._who = who
-        self.kept = SpaceHandle(server.open_space, lambda: server.repository.store_dir)
+    def __init__(self, server_context: Context, caller: Caller = ANONYMOUS) -> None:
+        self._server_context = server_context
+        self._caller = caller
+        self.space_handle = SpaceHandle(
+            server_context.open_space, lambda: server_context.repository.store_dir
+        )
         self.stopped: Future[None] = Future()
-        """Is done as soon as what is under way shall stop."""
-        self._apart = CancellableThread()
-        self.count = 0
-        """How many calls and reads were answered."""
+        """Completes when the running call should stop."""
+        self._background = CancellableThread()
+        self.call_count = 0
+        """The number of tool calls and resource reads handled."""
 
     def close(self) -> None:
-        """Stop what takes long, and close the store; what was acknowledged is durable already."""
-        self._apart.stop()
-        self.kept.close()
+        """Stop background calls and close the store. Acknowledged writes are already durable."""
+        self._background.stop_all()
+        self.space_handle.close()
 
-    def another(self) -> Calls:
-        """The same calls on a store of their own, for another thread."""
-        return Calls(self._server, self._who)
+    def clone(self) -> Dispatcher:
+        """Return a dispatcher with its own store handle, for use in another thread."""
+        return Dispatcher(self._server_context, self._caller)
 
-    def long(
-        self, name: str, given: Mapping[str, Any], client: str | None, listen: Listen
+    def start_background_tool(
+        self, name: str, arguments: Mapping[str, Any], client: str | None, on_event: EventListener
     ) -> tuple[Future[ToolResult], Future[None]]:
-        """Begin a tool that takes long, beside all others; give its answer, and what stops it."""
+        """Start a long-running tool in its own thread. Return its result and stop futures."""
 
-        def work(stopped: Future[None]) -> ToolResult:
-            calls = self.another()
-            calls.stopped = stopped
+        def run_tool(stopped: Future[None]) -> ToolResult:
+            dispatcher = self.clone()
+            dispatcher.stopped = stopped
             try:
-                return calls.tool(name, given, client, listen)
+                return dispatcher.call_tool(name, arguments, client, on_event)
             finally:
-                calls.close()
+                dispatcher.close()
 
-        self.count += 1
-        return self._apart.begin(work)
+        self.call_count += 1
+        return self._background.start_job(run_tool)
 
-    def tools(self) -> Sequence[Tool]:
-        return tools.every()
+    def list_tools(self) -> Sequence[Tool]:
+        return tools.load_all_tools()
 
-    def resources(self) -> Sequence[Resource]:
+    def list_resources(self) -> Sequence[Resource]:
         return RESOURCES
 
-    def tool(
-        self, name: str, given: Mapping[str, Any], client: str | None, listen: Listen = unheard
+    def call_tool(
+        self,
+        name: str,
+        arguments: Mapping[str, Any],
+        client: str | None,
+        on_event: EventListener = ignore_event,
     ) -> ToolResult:
-        """Call a tool; whatever goes wrong is an answer, too.
+        """Call a tool. Any error is returned as a result, not raised.
 
-        `client` names who acts where neither the call, the server nor its environment does.
-        `listen` is told how far long work is.
+        `client` is the acting name if neither the call, the server nor its environment gives one.
+        `on_event` receives the progress of long-running work.
         """
-        self.count += 1
-        found = tools.named(name)
-        if found is None:
-            known = ", ".join(TOOLS)
-            return _refusal(WaggleError("usage", f"no tool {name!r}", f"There are: {known}."))
+        self.call_count += 1
+        tool = tools.find_tool(name)
+        if tool is None:
+            tool_names = ", ".join(TOOLS)
+            return _build_error_result(
+                WaggleError("usage", f"unknown tool {name!r}", f"Available tools: {tool_names}.")
+            )
         try:
-            return self._tool(found, given, client, listen)
+            return self._run_tool(tool, arguments, client, on_event)
         except WaggleError as error:
-            return _refusal(error)
-        except Exception as error:  # noqa: BLE001 - a defect is told in the form of every error
-            return self._defect(error)
+            return _build_error_result(error)
+        except Exception as error:  # noqa: BLE001 - report a bug like any other error
+            return self._handle_internal_error(error)
 
-    def _tool(
-        self, tool: Tool, given: Mapping[str, Any], client: str | None, listen: Listen
+    def _run_tool(
+        self, tool: Tool, arguments: Mapping[str, Any], client: str | None, on_event: EventListener
     ) -> ToolResult:
-        operation = find(tool.operation)
-        asked = read(tool, given)
-        call = self.call(client, asked.acting, asked.key, listen)
-        call.named, call.spell = asked.acting, as_call
-        heed(call, self.stopped)
-        result = _hide(call.do(operation, asked.request), tool.hidden)
-        text = _cut("\n".join(spelled(visible(row)) for row in operation.show(result)))
-        fields = _fields(result)
-        # What a write did is told at any length: an error would say that it was not done.
-        return ToolResult(fields=fields if operation.writes else _bounded(fields), text=text)
+        operation = load_command(tool.operation)
+        tool_request = parse_tool_arguments(tool, arguments)
+        context = self.create_context(client, tool_request.acting, tool_request.key, on_event)
+        context.explicit_agent, context.render_command = tool_request.acting, format_tool_call
+        bind_stop_future(context, self.stopped)
+        result = _clear_hidden_fields(context.execute(operation, tool_request.request), tool.hidden)
+        text = _truncate_text(
+            "\n".join(
+                escape_invisible(replace_control_chars(row)) for row in operation.show(result)
+            )
+        )
+        fields = _to_result_fields(result)
+        # A write's result has no size limit, because an error would imply that the write failed.
+        return ToolResult(
+            fields=fields if operation.writes else _check_result_size(fields), text=text
+        )
 
-    def call(
+    def create_context(
         self,
         client: str | None,
-        said: str | None = None,
+        acting: str | None = None,
         key: str | None = None,
-        listen: Listen = unheard,
-    ) -> Call:
-        """Context of one call; `said` is who acts by the call's own words.
+        on_event: EventListener = ignore_event,
+    ) -> Context:
+        """Return the context for one call. `acting` is the call's own `as` argument.
 
-        Raises `not_allowed` where the server was started for somebody else.
+        Raises `not_allowed` if the server was started for a different agent.
         """
-        if said and self._who.name and said != self._who.name:
+        if acting and self._caller.name and acting != self._caller.name:
             raise WaggleError(
                 "not_allowed",
-                f"this server acts as {self._who.name}; nothing was done as {said}",
-                "Leave `as` out. For many agents at one server, start it without `--as`.",
+                f"this server acts as {self._caller.name}; nothing was done as {acting}",
+                "Omit `as`. To share one server between agents, start it without `--as`.",
             )
-        named = said or self._who.name or self._server.environ.get("WAGGLE_AGENT")
-        named = named or client_name(client or "")
-        call = ToolCall(
-            cwd=self._server.cwd,
-            environ=self._server.environ,
-            outside=self._server.outside,
-            space=self._server.asked,
+        agent_name = acting or self._caller.name or self._server_context.environ.get("WAGGLE_AGENT")
+        agent_name = agent_name or sanitize_client_name(client or "")
+        context = ToolContext(
+            cwd=self._server_context.cwd,
+            environ=self._server_context.environ,
+            runtime=self._server_context.runtime,
+            space=self._server_context.requested_space,
             key=key,
-            acting=named,
-            model=self._who.model,
-            vendor=self._who.vendor,
-            listen=listen,
+            acting=agent_name,
+            model=self._caller.model,
+            vendor=self._caller.vendor,
+            on_event=on_event,
         )
-        call.named, call.unnamed = said, not (said or self._who.name)
-        call.lend(self.kept.space())
-        return call
+        context.explicit_agent, context.has_shared_name = acting, not (acting or self._caller.name)
+        context.borrow_space(self.space_handle.get_space())
+        return context
 
-    def resource(self, uri: str, client: str | None) -> ToolResult:
-        """Read a resource; whatever goes wrong is an answer, too."""
-        self.count += 1
+    def read_resource(self, uri: str, client: str | None) -> ToolResult:
+        """Read a resource. Any error is returned as a result, not raised."""
+        self.call_count += 1
         try:
-            resource, values = _resource(uri)
-            operation = find(resource.operation)
-            request = msgspec.convert({**values, **dict(resource.fixed)}, operation.request)
-            result = self.call(client).do(operation, request)
-            fields = _bounded(_fields(_hide(result, resource.hidden)))
+            resource, values = _match_resource(uri)
+            operation = load_command(resource.operation)
+            request = msgspec.convert({**values, **dict(resource.fixed)}, operation.request_type)
+            result = self.create_context(client).execute(operation, request)
+            fields = _check_result_size(
+                _to_result_fields(_clear_hidden_fields(result, resource.hidden))
+            )
         except WaggleError as error:
-            return _refusal(error)
-        except Exception as error:  # noqa: BLE001 - a defect is told in the form of every error
-            return self._defect(error)
+            return _build_error_result(error)
+        except Exception as error:  # noqa: BLE001 - report a bug like any other error
+            return self._handle_internal_error(error)
         return ToolResult(fields=fields, text=msgspec.json.encode(fields).decode())
 
-    def _defect(self, error: Exception) -> ToolResult:
-        """The answer to a defect of ours; the next call begins with a store opened anew."""
+    def _handle_internal_error(self, error: Exception) -> ToolResult:
+        """Return an error result for a bug, and close the store so the next call reopens it."""
         traceback.print_exception(error)
         self.close()
-        return _refusal(unforeseen(error, "Please report it with the server's standard error."))
+        return _build_error_result(
+            wrap_unexpected_error(
+                error, "Please report this bug and include the server's stderr output."
+            )
+        )
 
 
-def _resource(uri: str) -> tuple[Resource, dict[str, str]]:
-    """Resource at an address and what the address says; raise `not_found`."""
+def _match_resource(uri: str) -> tuple[Resource, dict[str, str]]:
+    """Return the resource for `uri` and the values in the URI, or raise `not_found`."""
     for resource in RESOURCES:
-        before, _, field = resource.uri.rstrip("}").partition("{")
-        if field and uri.startswith(before):
-            return resource, {field: unquote(uri.removeprefix(before))}
+        prefix, _, field = resource.uri.rstrip("}").partition("{")
+        if field and uri.startswith(prefix):
+            return resource, {field: unquote(uri.removeprefix(prefix))}
         if uri == resource.uri:
             return resource, {}
-    known = ", ".join(resource.uri for resource in RESOURCES)
-    raise WaggleError("not_found", f"there is no resource {uri!r}", f"There are: {known}.")
+    uris = ", ".join(resource.uri for resource in RESOURCES)
+    raise WaggleError("not_found", f"unknown resource {uri!r}", f"Available resources: {uris}.")
 
 
-def _hide(result: Struct, hidden: tuple[str, ...]) -> Struct:
+def _clear_hidden_fields(result: Struct, hidden: tuple[str, ...]) -> Struct:
     empty = {name: type(getattr(result, name))() for name in hidden}
     return msgspec.structs.replace(result, **empty)
 
 
-def _fields(result: Struct) -> dict[str, Any]:
-    fields: dict[str, Any] = _plain(msgspec.to_builtins(result))
+def _to_result_fields(result: Struct) -> dict[str, Any]:
+    fields: dict[str, Any] = _clean_json_value(msgspec.to_builtins(result))
     return fields
 
 
-def _bounded(fields: dict[str, Any]) -> dict[str, Any]:
-    """What was read back; raise `limit` where it is too long for an agent."""
+def _check_result_size(fields: dict[str, Any]) -> dict[str, Any]:
+    """Return `fields` unchanged, or raise `limit` if they are too large for an agent."""
     if len(msgspec.json.encode(fields)) > RESULT_BYTES_MAX:
         raise WaggleError(
             "limit",
-            f"the result is longer than {RESULT_BYTES_MAX} bytes",
-            "Ask for less: a limit, or one task or candidate by its id.",
+            f"the result is larger than {RESULT_BYTES_MAX} bytes",
+            "Request less: set a limit, or ask for one task or candidate by its id.",
         )
     return fields
 
 
-def _plain(value: Any) -> Any:  # noqa: ANN401 - any JSON value
-    """Value without its nulls, which say nothing; texts are cut, and hide nothing."""
+def _clean_json_value(value: Any) -> Any:  # noqa: ANN401 - any JSON value
+    """Drop nulls from `value`, truncate its strings and escape their invisible characters."""
     if isinstance(value, dict):
-        return {name: _plain(one) for name, one in value.items() if one is not None}
+        return {name: _clean_json_value(item) for name, item in value.items() if item is not None}
     if isinstance(value, list | tuple):
-        return [_plain(one) for one in value]
-    return _cut(spelled(value)) if isinstance(value, str) else value
+        return [_clean_json_value(item) for item in value]
+    return _truncate_text(escape_invisible(value)) if isinstance(value, str) else value
 
 
-def _cut(text: str, limit: int = TEXT_CHARS_MAX) -> str:
-    more = len(text) - limit
-    return text if more <= 0 else f"{text[:limit]}… ({more} more characters)"
+def _truncate_text(text: str, limit: int = TEXT_CHARS_MAX) -> str:
+    excess = len(text) - limit
+    return text if excess <= 0 else f"{text[:limit]}… ({excess} more characters)"
 
 
-def _refusal(error: WaggleError) -> ToolResult:
+def _build_error_result(error: WaggleError) -> ToolResult:
     fields = error.to_dict()
-    fields["message"] = _cut(error.message, ERROR_CHARS_MAX)
-    fields["next"] = with_calls(error.next_step)
+    fields["message"] = _truncate_text(error.message, ERROR_CHARS_MAX)
+    fields["next"] = replace_commands_with_calls(error.next_step)
     text = f"{error.code}: {fields['message']}.{error.doubt}\n{fields['next']}"
     return ToolResult(fields={"error": fields}, text=text, error=error)

@@ -1,4 +1,4 @@
-"""Long work, each in a thread of its own: it holds nobody up, and can be stopped."""
+"""Cancellable long-running work, each job in its own thread so that it blocks nothing else."""
 
 from __future__ import annotations
 
@@ -10,57 +10,58 @@ from contextlib import nullcontext
 from contextvars import copy_context
 from typing import Any, TypeVar
 
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 
 T = TypeVar("T")
 
 
 class CancellableThread:
-    """Work that is under way beside an event loop.
+    """Runs cancellable jobs alongside an event loop.
 
-    Not in the loop's own threads: these are few, and hours of work would keep them from all others.
+    The loop's default executor is not used: it has few threads, and jobs that run for hours would
+    starve its other users.
     """
 
     def __init__(self) -> None:
-        self._going: dict[Future[Any], Future[None]] = {}
-        """What is under way, and what stops it."""
+        self._running: dict[Future[Any], Future[None]] = {}
+        """Maps the result future of each running job to its stop future."""
 
-    def begin(self, work: Callable[[Future[None]], T]) -> tuple[Future[T], Future[None]]:
-        """Begin it; give its result to come, and what stops it when cancelled.
+    def start_job(self, work: Callable[[Future[None]], T]) -> tuple[Future[T], Future[None]]:
+        """Start `work`. Return its result future and a future to cancel in order to stop it.
 
-        `work` is given the latter; see `heed`.
+        `work` receives the stop future; see `bind_stop_future`.
         """
         stopped: Future[None] = Future()
-        thread = ThreadPoolExecutor(1, "waggle")
-        done = thread.submit(copy_context().run, work, stopped)
-        thread.shutdown(wait=False)
-        self._going[done] = stopped
-        done.add_done_callback(self._going.pop)
-        return done, stopped
+        executor = ThreadPoolExecutor(1, "waggle")
+        result_future = executor.submit(copy_context().run, work, stopped)
+        executor.shutdown(wait=False)
+        self._running[result_future] = stopped
+        result_future.add_done_callback(self._running.pop)
+        return result_future, stopped
 
-    async def do(self, work: Callable[[Future[None]], T]) -> T:
-        """Do it, and give its result; where nobody waits any more, it is stopped and ends."""
-        done, stopped = self.begin(work)
-        going = asyncio.wrap_future(done)
+    async def run_job(self, work: Callable[[Future[None]], T]) -> T:
+        """Run `work` and return its result. If cancelled, stop the job and wait for it to end."""
+        result_future, stopped = self.start_job(work)
+        job = asyncio.wrap_future(result_future)
         try:
-            return await asyncio.shield(going)
+            return await asyncio.shield(job)
         except asyncio.CancelledError:
             stopped.cancel()
-            # In a program on AnyIO, that cancels again and again, also who cleans up.
+            # AnyIO cancels repeatedly, even during cleanup, so shield the wait if it is in use.
             anyio = sys.modules.get("anyio")
             with anyio.CancelScope(shield=True) if anyio else nullcontext():
-                await asyncio.wait({going})
-            going.exception()  # of what was stopped nobody needs to be told
+                await asyncio.wait({job})
+            job.exception()  # retrieve it so that asyncio does not log it
             raise
 
-    def stop(self) -> None:
-        """Stop all that is under way, from any thread, and return when it has ended."""
-        going = dict(self._going)
-        for stopped in going.values():
+    def stop_all(self) -> None:
+        """Stop all running jobs and wait for them to end. Any thread may call this."""
+        running = dict(self._running)
+        for stopped in running.values():
             stopped.cancel()
-        wait(going)
+        wait(running)
 
 
-def heed(call: Call, stopped: Future[None]) -> None:
-    """Let a call stop when it shall: as soon as it can, if that is said before."""
-    call.stopping = lambda stop: stopped.add_done_callback(lambda _: stop())
+def bind_stop_future(context: Context, stopped: Future[None]) -> None:
+    """Make the command stop when `stopped` completes, or as soon as it can if it already has."""
+    context.register_stop = lambda stop: stopped.add_done_callback(lambda _: stop())

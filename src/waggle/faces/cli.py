@@ -1,6 +1,7 @@
-"""The `waggle` command: a line is read, its operation is run, and what came of it is shown.
+"""The `waggle` command: parse the command line, run the command and print its result.
 
-What is plain is read without click, which takes longer to load than most operations take.
+Simple command lines are parsed without click, which takes longer to import than most commands take
+to run.
 """
 
 from __future__ import annotations
@@ -15,248 +16,280 @@ import msgspec
 from msgspec import Struct
 
 from waggle import space
-from waggle.base.errors import WaggleError, unforeseen
-from waggle.base.files import is_unwritable
-from waggle.base.process import default_for_children, ending
-from waggle.base.words import escaped, fitted, printable, visible
+from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.files import is_unwritable_error
+from waggle.base.process import get_termination_signals, reset_signals_for_children
+from waggle.base.words import escape_json_controls, replace_control_chars, sanitize_line, wrap_line
 from waggle.faces import arguments, machine
 from waggle.faces.arguments import ParsedCommand
-from waggle.faces.machine import hand_on, say
-from waggle.ops.call import Call
-from waggle.ops.operation import COMPLETING, AnyOperation, to_json
-from waggle.store.config import no_effect
+from waggle.faces.machine import forward_output, print_line
+from waggle.ops.call import Context
+from waggle.ops.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
+from waggle.store.config import format_unknown_settings
 
 if TYPE_CHECKING:
     from waggle.agents.events import Event
 
-Opening = Callable[..., Call]
-"""Gives the context of a call: its own words (`space`, `key`, `acting` ...) are the arguments."""
+ContextFactory = Callable[..., Context]
+"""Creates a command's context from the common options (`space`, `key`, `acting` and so on)."""
 
 
-def _here(**words: Any) -> Call:  # noqa: ANN401 - the context's own
-    """Open a call where this process stands, which ends with it."""
-    call = Call(cwd=machine.folder(), environ=os.environ, outside=machine.outside(), **words)
-    call.last = True
-    return call
+def _create_local_context(**options: Any) -> Context:  # noqa: ANN401 - passed on to Context
+    """Create a context in the current directory, for a process that exits after the command."""
+    context = Context(
+        cwd=machine.get_cwd(), environ=os.environ, runtime=machine.create_runtime(), **options
+    )
+    context.exits_after = True
+    return context
 
 
-def main(words: Sequence[str]) -> int:
-    for number in ending():
-        signal.signal(number, signal.default_int_handler)
-    default_for_children()
-    if COMPLETING in os.environ:
+def main(argv: Sequence[str]) -> int:
+    for signal_number in get_termination_signals():
+        signal.signal(signal_number, signal.default_int_handler)
+    reset_signals_for_children()
+    if COMPLETION_VARIABLE in os.environ:
         from waggle.faces import commands, completion
 
-        return completion.answer(commands.whole(), os.environ)
-    return carry_out(words)
+        return completion.handle_completion_request(commands.build_root_group(), os.environ)
+    return run_command_line(argv)
 
 
-def carry_out(words: Sequence[str], opening: Opening = _here) -> int:
-    """Do what a command line says, in the context that `opening` gives; give the exit status."""
+def run_command_line(
+    argv: Sequence[str], open_context: ContextFactory = _create_local_context
+) -> int:
+    """Run a command line in a context from `open_context`, and return the exit status."""
     try:
-        line: ParsedCommand | int | None = arguments.read(words)
-        if line is None:
+        parsed: ParsedCommand | int | None = arguments.parse_fast(argv)
+        if parsed is None:
             from waggle.faces import commands
 
-            line = commands.read(words)
-        return line if isinstance(line, int) else run(line, opening)
+            parsed = commands.parse_with_click(argv)
+        return parsed if isinstance(parsed, int) else run_command(parsed, open_context)
     except WaggleError as error:
-        return report(error, as_json="--json" in words)
+        return report_error(error, as_json="--json" in argv)
     except KeyboardInterrupt:
-        what = "stopped, perhaps after it was done"
-        stopped = WaggleError("interrupted", what, "Repeat the command; writes take --key.")
-        return report(stopped, as_json="--json" in words)
+        message = "interrupted; the command may already have completed"
+        interrupted = WaggleError(
+            "interrupted", message, "Run it again. Use --key to make a write safe to repeat."
+        )
+        return report_error(interrupted, as_json="--json" in argv)
     except BrokenPipeError:
-        # The reader went away (`| head`): nothing is wrong, and nobody is left to tell.
+        # The reader closed the pipe (`| head`). That is not an error, and nobody is reading.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
-    except Exception as error:  # noqa: BLE001 - a defect is told in the form of every error
-        told = unforeseen(
-            error, "Please report it: `waggle bug` writes down what is needed; add these lines."
+    except Exception as error:  # noqa: BLE001 - report a bug like any other error
+        reported = wrap_unexpected_error(
+            error,
+            "Please report this bug: run `waggle bug` and include its report and this output.",
         )
-        if told.code == "internal":
+        if reported.code == "internal":
             import traceback
 
             traceback.print_exc()
-        return report(told, as_json="--json" in words)
+        return report_error(reported, as_json="--json" in argv)
 
 
 class SessionOptions(Struct, frozen=True, kw_only=True):
-    """What one call was told of the session that it belongs to: see log/vector.py."""
+    """The session consistency options of one command; see log/session_token.py."""
 
     after: tuple[str, ...] = ()
-    """Tokens that the view has to hold before anything is read."""
+    """Tokens whose entries must be in the view before the command reads it."""
     wait: float = 0.0
-    """How many seconds to wait for them at most."""
+    """The maximum time to wait for them, in seconds."""
     wants_token: bool = False
 
-    def begin(self, ctx: Call) -> None:
-        """Wait for all tokens; raise `invalid` for a bad one, `behind` when the time is over."""
-        end = machine.monotonic_s() + min(self.wait, ctx.patience_s)
+    def wait_for_tokens(self, context: Context) -> None:
+        """Wait for all tokens. Raise `invalid` for a malformed one and `behind` on timeout."""
+        deadline = machine.monotonic_s() + min(self.wait, context.max_wait_s)
         for token in self.after:
-            left = max(0.0, end - machine.monotonic_s())
-            space.wait_for(ctx.space, token, left, machine.monotonic_s, machine.sleep_s)
+            remaining_s = max(0.0, deadline - machine.monotonic_s())
+            space.wait_for_token(
+                context.space, token, remaining_s, machine.monotonic_s, machine.sleep_s
+            )
 
-    def end(self, ctx: Call, operation: AnyOperation) -> str | None:
-        """The token that this call hands on: every write does, a read where it was asked.
+    def create_token(self, context: Context, operation: AnyOperation) -> str | None:
+        """Return the session token to print: always for a write, and on request for a read.
 
-        A call of a writing operation that opened no space wrote nothing (`race --list-agents`).
+        A write command that opened no space, such as `race --list-agents`, wrote nothing.
         """
         if self.wants_token:
-            return space.token(ctx.space)
-        return space.own_token(ctx.space) if operation.writes and ctx.opened else None
+            return space.get_view_token(context.space)
+        return (
+            space.get_write_token(context.space)
+            if operation.writes and context.has_open_space
+            else None
+        )
 
 
-def run(line: ParsedCommand, opening: Opening) -> int:
-    operation, values = line.operation, dict(line.values)
+def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
+    operation, values = parsed.operation, dict(parsed.values)
     as_json = bool(values.pop("as_json"))
-    own = operation.request.__struct_fields__
-    names = {"space", "key", "acting", "model", "vendor"}.difference(own)
+    request_fields = operation.request_type.__struct_fields__
+    names = {"space", "key", "acting", "model", "vendor"}.difference(request_fields)
     common = {name: values.pop(name, None) for name in names}
-    told = {name: values.pop(name) for name in SessionOptions.__struct_fields__ if operation.reads}
-    session = SessionOptions(**told)
-    listen, finish = _listener(operation, as_json=as_json)
-    context = opening(listen=listen, **common)
+    session_values = {
+        name: values.pop(name) for name in SessionOptions.__struct_fields__ if operation.reads
+    }
+    session = SessionOptions(**session_values)
+    on_event, finish = _create_event_listener(operation, as_json=as_json)
+    context = open_context(listen=on_event, **common)
     if not as_json:
-        context.show = hand_on
+        context.on_output = forward_output
     if not as_json and sys.stdin.isatty() and sys.stderr.isatty():
 
-        def pick(question: str, most: int) -> int | None:
-            finish()  # what a live display shows would hide the question
-            return _pick(question, most)
+        def prompt_choice(question: str, maximum: int) -> int | None:
+            finish()  # a live display would hide the question
+            return _prompt_digit(question, maximum)
 
-        context.attended, context.agree, context.pick = True, _agree, pick
+        context.interactive, context.confirm, context.prompt_choice = (
+            True,
+            _prompt_confirmation,
+            prompt_choice,
+        )
 
-    def work() -> tuple[Struct, str | None]:
-        session.begin(context)
-        return context.do(operation, operation.request(**values)), session.end(context, operation)
+    def execute_command() -> tuple[Struct, str | None]:
+        session.wait_for_tokens(context)
+        return context.execute(operation, operation.request_type(**values)), session.create_token(
+            context, operation
+        )
 
     try:
         try:
-            result, token = work()
+            result, token = execute_command()
         except WaggleError as error:
-            if not (operation.reads and is_unwritable(error)):
+            if not (operation.reads and is_unwritable_error(error)):
                 raise
-            context.read_copy()
-            result, token = work()
+            context.switch_to_memory_copy()
+            result, token = execute_command()
             sys.stderr.write(
-                "waggle: this was read, but nothing can be written: is the disk full?\n"
+                "waggle: the read succeeded, but the store is not writable. Is the disk full?\n"
             )
     except WaggleError as error:
         finish()
-        return report(error, as_json=as_json)
+        return report_error(error, as_json=as_json)
     except UnicodeEncodeError as error:
         finish()
-        return report(_no_text(error), as_json=as_json)
+        return report_error(_build_encoding_error(error), as_json=as_json)
     finally:
-        odd = context.space.config.unknown if context.opened else ()
+        unknown_settings = context.space.config.unknown if context.has_open_space else ()
         context.close()
     finish()
-    if odd and not as_json:
-        sys.stderr.write(visible(f"waggle: config.toml: {no_effect(odd)}") + "\n")
-    _print(operation, result, token, as_json=as_json)
+    if unknown_settings and not as_json:
+        sys.stderr.write(
+            replace_control_chars(
+                f"waggle: config.toml: {format_unknown_settings(unknown_settings)}"
+            )
+            + "\n"
+        )
+    _print_result(operation, result, token, as_json=as_json)
     return operation.status(result)
 
 
-def _agree(question: str) -> bool:
-    """Ask the person at the terminal; only a yes is one."""
-    import click  # here, and where it asks: few commands ask anything
+def _prompt_confirmation(question: str) -> bool:
+    """Ask a yes/no question on the terminal. The default is no."""
+    import click  # imported lazily because few commands prompt
 
-    rows = "\n".join(map(visible, question.splitlines()))
+    rows = "\n".join(map(replace_control_chars, question.splitlines()))
     try:
         return click.confirm(rows, default=False, err=True)
     except click.Abort as error:
         raise KeyboardInterrupt from error
 
 
-def _pick(question: str, most: int) -> int | None:
-    """Let the person at the terminal press a digit; any other key chooses nothing."""
+def _prompt_digit(question: str, maximum: int) -> int | None:
+    """Read one key from the terminal. Return its digit if in range, and None otherwise."""
     import click
 
     for row in question.splitlines():
-        click.echo(visible(row), err=True)
+        click.echo(replace_control_chars(row), err=True)
     key = click.getchar(echo=False)
-    return int(key) if key.isdecimal() and 1 <= int(key) <= most else None
+    return int(key) if key.isdecimal() and 1 <= int(key) <= maximum else None
 
 
-def _no_text(error: UnicodeEncodeError) -> WaggleError:
-    """Error for an argument with bytes that are no UTF-8, which Python brings so far."""
-    words = error.object[max(0, error.start - 20) : error.start]
+def _build_encoding_error(error: UnicodeEncodeError) -> WaggleError:
+    """Return the error for an argument with invalid UTF-8, which Python passes as surrogates."""
+    preceding_text = error.object[max(0, error.start - 20) : error.start]
     return WaggleError(
         "invalid",
-        f"a text holds bytes that are no UTF-8, after {words!r}",
-        "Give the text as UTF-8; nothing was written.",
+        f"the text contains invalid UTF-8 after {preceding_text!r}",
+        "Pass the text as UTF-8; nothing was written.",
     )
 
 
-def _print(operation: AnyOperation, result: Struct, token: str | None, *, as_json: bool) -> None:
+def _print_result(
+    operation: AnyOperation, result: Struct, token: str | None, *, as_json: bool
+) -> None:
     if as_json:
-        say(escaped(to_json(result, token).decode()))
+        print_line(escape_json_controls(encode_result(result, token).decode()))
         return
-    _show(operation, map(visible, operation.show(result)))
+    _print_rows(operation, map(replace_control_chars, operation.show(result)))
     if token is not None and not operation.writes:
-        say(token)
+        print_line(token)
 
 
-def _show(operation: AnyOperation, rows: Iterable[str]) -> None:
-    """Print lines; at a terminal a diff as git does, and others so that they fit."""
-    if not sys.stdout.isatty() or operation.prints == "as it is":
+def _print_rows(operation: AnyOperation, rows: Iterable[str]) -> None:
+    """Print `rows`. On a terminal, page a diff as git does and wrap other output to fit."""
+    if not sys.stdout.isatty() or operation.output_style == "as it is":
         for row in rows:
-            say(row)
-    elif operation.prints == "diff":
-        page(rows)
+            print_line(row)
+    elif operation.output_style == "diff":
+        page_diff(rows)
     else:
-        import shutil  # here: it loads every way to pack a file
+        import shutil  # imported lazily because it loads every compression module
 
         columns = shutil.get_terminal_size().columns
         for row in rows:
-            say("\n".join(fitted(row, columns)))
+            print_line("\n".join(wrap_line(row, columns)))
 
 
-def _listener(
+def _create_event_listener(
     operation: AnyOperation, *, as_json: bool
 ) -> tuple[Callable[[Event], None], Callable[[], None]]:
-    """Who listens to long work: JSON lines, a live table, or plain lines."""
-    if operation.tells == "events" and not as_json:
+    """Return an event listener (JSON lines, live table or plain lines) and its finalizer."""
+    if operation.progress_style == "events" and not as_json:
         return _print_event, lambda: None
-    if operation.tells == "progress" and not as_json and sys.stderr.isatty():
+    if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
         return _print_progress, lambda: None
-    if operation.tells in {"nothing", "progress"}:
+    if operation.progress_style in {"nothing", "progress"}:
         return (lambda _event: None), (lambda: None)
     if as_json:
 
-        def line(event: Event) -> None:
-            say(escaped(msgspec.json.encode(event).decode()))
+        def print_json_event(event: Event) -> None:
+            print_line(escape_json_controls(msgspec.json.encode(event).decode()))
 
-        return line, lambda: None
-    from waggle.faces.table import plain_or_live
+        return print_json_event, lambda: None
+    from waggle.faces.table import create_race_listener
 
-    return plain_or_live()
+    return create_race_listener()
 
 
-_MOMENTS = frozenset({"doing", "checkpoint", "checking", "check"})
-"""What an agent does from one moment to the next: too much to read of a whole night."""
+_NOISY_EVENTS = frozenset({"doing", "checkpoint", "checking", "check"})
+"""Step-by-step agent activity, which is too verbose to print for a whole queue run."""
 
 
 def _print_event(event: Event) -> None:
-    """Print what happens in a node or while agents work off tasks, one line each."""
-    if event.event in _MOMENTS:
+    """Print one line for an event of the sync daemon or a queue run."""
+    if event.event in _NOISY_EVENTS:
         return
     if event.event == "page":
-        say(event.message or "")
+        print_line(event.message or "")
         return
-    what = _name_outcome(event) if event.event == "ended" else event.event
+    label = _describe_outcome(event) if event.event == "ended" else event.event
     # The test output below a failure's first line is meant for the next agent.
     message = (
         (event.message or "").partition("\n")[0] if event.verdict == "failed" else event.message
     )
-    parts = (event.agent, event.title and printable(event.title, 60), message)
-    said = ": ".join(filter(None, parts))
-    say(visible(f"{machine.clock_time()}  {what.replace('_', ' '):<8} {said}"))
+    parts = (event.agent, event.title and sanitize_line(event.title, 60), message)
+    details = ": ".join(filter(None, parts))
+    print_line(
+        replace_control_chars(
+            f"{machine.format_clock_time()}  {label.replace('_', ' '):<8} {details}"
+        )
+    )
 
 
-def _name_outcome(event: Event) -> str:
-    """Return the word for how an agent's run ended."""
+def _describe_outcome(event: Event) -> str:
+    """Return a one-word label for how an agent's run ended."""
     if event.question:
         return "question"
     if event.status == "paused":
@@ -266,78 +299,85 @@ def _name_outcome(event: Event) -> str:
 
 
 def _print_progress(event: Event) -> None:
-    """Tell a person who waits how far it is; what a program reads is on standard output."""
-    sys.stderr.write(visible(f"{event.message or ''}") + "\n")
+    """Print a progress message to stderr, leaving stdout for output that programs read."""
+    sys.stderr.write(replace_control_chars(f"{event.message or ''}") + "\n")
 
 
-def report(error: WaggleError, *, as_json: bool) -> int:
-    """Print an error where its reader looks, and give its exit status."""
+def report_error(error: WaggleError, *, as_json: bool) -> int:
+    """Print `error` as JSON on stdout or as text on stderr, and return its exit status."""
     if as_json:
         body = {"ok": False, "error": error.to_dict()}
-        say(escaped(msgspec.json.encode(body).decode()))
+        print_line(escape_json_controls(msgspec.json.encode(body).decode()))
     else:
-        words = visible(f"waggle: {error.message}.{error.doubt}"), visible(error.next_step)
-        sys.stderr.write("\n".join(words) + "\n")
+        lines = (
+            replace_control_chars(f"waggle: {error.message}.{error.doubt}"),
+            replace_control_chars(error.next_step),
+        )
+        sys.stderr.write("\n".join(lines) + "\n")
     return error.kind.status
 
 
-# A diff at a terminal is coloured and paged as the user has it from git. The settings are git's
-# own: GIT_PAGER, `pager.diff`, `core.pager`, PAGER; `color.diff`, `color.ui`.
+# On a terminal, diffs are colored and paged according to the user's git settings: GIT_PAGER,
+# `pager.diff`, `core.pager`, PAGER, `color.diff` and `color.ui`.
 
-_COLOURS = {"meta": "bold", "frag": "cyan", "old": "red", "new": "green"}
-"""Parts of a diff, by git's names, with git's defaults."""
+_DIFF_COLORS = {"meta": "bold", "frag": "cyan", "old": "red", "new": "green"}
+"""Git's color slots for a diff, with git's default colors."""
 _RESET = "\x1b[m"
 
 
-def page(rows: Iterable[str]) -> None:
-    """Show the rows of a diff through the user's pager; end when they leave it."""
-    if _git("config", "--get-colorbool", "color.diff", "true") == "true":
-        rows = _coloured(rows)
-    pager = _pager()
+def page_diff(rows: Iterable[str]) -> None:
+    """Show a diff in the user's pager, and return when the pager exits."""
+    if _read_git_setting("config", "--get-colorbool", "color.diff", "true") == "true":
+        rows = _colorize_diff(rows)
+    pager = _find_pager()
     if not pager:
         for row in rows:
-            say(row)
+            print_line(row)
         return
-    import subprocess  # a vote prints, too, and starts no program
+    import subprocess  # imported lazily to keep commands such as `vote` fast
 
-    # As git starts it: the setting is a line for the shell.
+    # Like git, treat the pager setting as a shell command.
     environ = {"LESS": "FRX", "LV": "-c", **os.environ}
     with subprocess.Popen(["sh", "-c", pager], stdin=subprocess.PIPE, env=environ) as process:
-        before = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is the pager's
+        previous_handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the pager handles Ctrl-C
         try:
             process.communicate("".join(f"{row}\n" for row in rows).encode(errors="replace"))
         finally:
-            signal.signal(signal.SIGINT, before)
+            signal.signal(signal.SIGINT, previous_handler)
 
 
-def _git(*words: str) -> str:
-    """Ask git for a setting; nothing where there is none."""
-    import subprocess  # as above
+def _read_git_setting(*arguments: str) -> str:
+    """Run git with `arguments` and return its output, which is empty for an unset value."""
+    import subprocess  # imported lazily, as above
 
-    done = subprocess.run(["git", *words], capture_output=True, text=True, check=False)
-    return done.stdout.strip("\n")
+    process = subprocess.run(["git", *arguments], capture_output=True, text=True, check=False)
+    return process.stdout.strip("\n")
 
 
-def _pager() -> str:
-    """The command to page with; nothing where the user wants none."""
-    own = _git("config", "--get", "pager.diff")
-    if own.lower() in {"false", "no", "off", "0"}:
+def _find_pager() -> str:
+    """Return the pager command, or an empty string if the user has disabled paging."""
+    diff_pager = _read_git_setting("config", "--get", "pager.diff")
+    if diff_pager.lower() in {"false", "no", "off", "0"}:
         return ""
-    set_apart = own.lower() not in {"", "true", "yes", "on", "1"}
-    pager = own if set_apart and "GIT_PAGER" not in os.environ else _git("var", "GIT_PAGER")
+    is_command = diff_pager.lower() not in {"", "true", "yes", "on", "1"}
+    pager = (
+        diff_pager
+        if is_command and "GIT_PAGER" not in os.environ
+        else _read_git_setting("var", "GIT_PAGER")
+    )
     return "" if pager == "cat" else pager
 
 
-def _coloured(rows: Iterable[str]) -> Iterator[str]:
-    colours = {
-        part: _git("config", "--get-color", f"color.diff.{part}", usual)
-        for part, usual in _COLOURS.items()
+def _colorize_diff(rows: Iterable[str]) -> Iterator[str]:
+    colors = {
+        slot: _read_git_setting("config", "--get-color", f"color.diff.{slot}", default)
+        for slot, default in _DIFF_COLORS.items()
     }
-    inside = False
+    in_hunk = False
     for row in rows:
         if row.startswith("diff --git "):
-            inside = False
-        inside = inside or row.startswith("@@ ")
-        part = {"@": "frag", "-": "old", "+": "new"}.get(row[:1], "") if inside else "meta"
-        colour = colours.get(part, "")
-        yield f"{colour}{row}{_RESET}" if colour else row
+            in_hunk = False
+        in_hunk = in_hunk or row.startswith("@@ ")
+        slot = {"@": "frag", "-": "old", "+": "new"}.get(row[:1], "") if in_hunk else "meta"
+        color = colors.get(slot, "")
+        yield f"{color}{row}{_RESET}" if color else row

@@ -1,6 +1,6 @@
-"""Commands as click has them: for help, for completion, and for every word that is out of place.
+"""The commands as a click application, used for help, completion and usage errors.
 
-What is plain is read without it (faces/arguments.py).
+Simple command lines are parsed without click; see commands/parameters.py.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from waggle import __version__
-from waggle.base.errors import KINDS, OUTCOMES, WaggleError
+from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS, WaggleError
 from waggle.faces import earlier
-from waggle.faces.arguments import Parameter, ParsedCommand, words_of
-from waggle.faces.machine import say
-from waggle.ops.operation import NAMES, AnyOperation, find
+from waggle.faces.arguments import Parameter, ParsedCommand, list_parameters
+from waggle.faces.machine import print_line
+from waggle.ops.operation import COMMAND_NAMES, AnyOperation, load_command
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -26,108 +26,116 @@ _RELEASED_AS_SINGLE = {"approve": "result"}
 """Repeatable arguments, by command, whose first value must remain an argument of its own."""
 
 
-def _complete(
+def _complete_parameter(
     ctx: click.Context, param: click.Parameter, incomplete: str
 ) -> list[CompletionItem[str]]:
-    """What a shell can complete a value to."""
-    from waggle.faces.completion import words
+    """Return the shell completions for a parameter's value."""
+    from waggle.faces.completion import complete_value
 
-    return words(ctx, param, incomplete)
+    return complete_value(ctx, param, incomplete)
 
 
-def _between(
-    kind: type[int | float], least: float | None, most: float | None
+def _make_range_parser(
+    number_type: type[int | float], minimum: float | None, maximum: float | None
 ) -> Callable[[str], int | float]:
-    """What reads a number between two bounds; `nan` lies between none."""
-    low = -math.inf if least is None else least
-    high = math.inf if most is None else most
+    """Return a parser for numbers within the given bounds. It always rejects `nan`."""
+    low = -math.inf if minimum is None else minimum
+    high = math.inf if maximum is None else maximum
 
-    def number(text: str) -> int | float:
+    def parse_number(text: str) -> int | float:
         try:
-            value = kind(text)
+            value = number_type(text)
         except ValueError as error:
-            raise click.BadParameter(f"{text!r} is no number of this kind.") from error
+            raise click.BadParameter(
+                f"{text!r} is not a valid {'integer' if number_type is int else 'number'}."
+            ) from error
         if not low <= value <= high:
-            most = "" if high == math.inf else f" and at most {high}"
-            raise click.BadParameter(f"{text} is out of bounds: give at least {low}{most}.")
+            upper_bound = "" if high == math.inf else f" and at most {high}"
+            raise click.BadParameter(
+                f"{text} is out of range: it must be at least {low}{upper_bound}."
+            )
         return value
 
-    return number
+    return parse_number
 
 
-def _parameter(word: Parameter) -> click.Parameter:
-    # Click takes any default for a value, None too: then nothing would be required.
-    fallback: dict[str, Any] = {} if word.required else {"default": word.default}
-    if not word.flag:
+def _to_click_parameter(parameter: Parameter) -> click.Parameter:
+    # Click treats any default as a value, even None, so a required parameter must not have one.
+    default_kwargs: dict[str, Any] = {} if parameter.required else {"default": parameter.default}
+    if not parameter.flag:
         return click.Argument(
-            [word.name],
-            required=word.required,
-            metavar=word.metavar,
-            shell_complete=_complete,
-            **({"nargs": -1} if word.many else fallback),
+            [parameter.name],
+            required=parameter.required,
+            metavar=parameter.metavar,
+            shell_complete=_complete_parameter,
+            **({"nargs": -1} if parameter.multiple else default_kwargs),
         )
-    if word.kind is bool:
-        return click.Option([word.flag, word.name], is_flag=True, help=word.about, **fallback)
-    kind: Any = word.kind
-    if isinstance(kind, tuple):
-        kind = click.Choice(kind)
-    elif word.least is not None or word.most is not None:
-        kind = _between(kind, word.least, word.most)
+    if parameter.value_type is bool:
+        return click.Option(
+            [parameter.flag, parameter.name], is_flag=True, help=parameter.help, **default_kwargs
+        )
+    click_type: Any = parameter.value_type
+    if isinstance(click_type, tuple):
+        click_type = click.Choice(click_type)
+    elif parameter.minimum is not None or parameter.maximum is not None:
+        click_type = _make_range_parser(click_type, parameter.minimum, parameter.maximum)
     return click.Option(
-        [word.flag, word.name],
-        type=kind,
-        multiple=word.many,
-        required=word.required,
-        metavar=word.metavar,
-        **fallback,
-        show_default=isinstance(word.default, int | float | str) and word.default != "",
-        help=word.about,
-        shell_complete=_complete,
+        [parameter.flag, parameter.name],
+        type=click_type,
+        multiple=parameter.multiple,
+        required=parameter.required,
+        metavar=parameter.metavar,
+        **default_kwargs,
+        show_default=isinstance(parameter.default, int | float | str) and parameter.default != "",
+        help=parameter.help,
+        shell_complete=_complete_parameter,
     )
 
 
-def parameters(operation: AnyOperation) -> list[click.Parameter]:
-    """The command's parameters, the request's first."""
-    return [_parameter(word) for word in words_of(operation)]
+def build_click_parameters(operation: AnyOperation) -> list[click.Parameter]:
+    """Return the click parameters of a command, starting with its request fields."""
+    return [_to_click_parameter(parameter) for parameter in list_parameters(operation)]
 
 
-def _earlier(operation: AnyOperation) -> list[click.Parameter]:
-    """Options that are still taken, and shown to nobody."""
+def _build_legacy_options(operation: AnyOperation) -> list[click.Parameter]:
+    """Return the hidden options that are still accepted for compatibility."""
     return [
         click.Option(
             [flag], type=click.Choice(values), default=values[0], hidden=True, expose_value=False
         )
-        for flag, values in earlier.OPTIONS.get(operation.name, {}).items()
+        for flag, values in earlier.LEGACY_OPTIONS.get(operation.name, {}).items()
     ]
 
 
-def _refuse_options(ctx: click.Context) -> None:
-    """Raise where options stand between the two words of a command: they would be lost."""
-    given = click.core.ParameterSource.COMMANDLINE
-    if any(ctx.get_parameter_source(name) is given for name in ctx.params):
-        whole = f"{ctx.info_name} {ctx.invoked_subcommand}"
-        raise click.UsageError(f"options of `{whole}` stand after these words", ctx)
+def _reject_group_options(ctx: click.Context) -> None:
+    """Raise a usage error for options placed before a subcommand, where they would be lost."""
+    command_line = click.core.ParameterSource.COMMANDLINE
+    if any(ctx.get_parameter_source(name) is command_line for name in ctx.params):
+        full_name = f"{ctx.info_name} {ctx.invoked_subcommand}"
+        raise click.UsageError(f"options must come after `{full_name}`", ctx)
 
 
 def _split_repeated_argument(name: str) -> list[click.Parameter]:
     """Return a required single argument, and an optional one for further values."""
     metavar = name.upper()
     return [
-        click.Argument([name], metavar=metavar, shell_complete=_complete),
-        click.Argument(["more"], nargs=-1, metavar=f"[{metavar}]...", shell_complete=_complete),
+        click.Argument([name], metavar=metavar, shell_complete=_complete_parameter),
+        click.Argument(
+            ["more"], nargs=-1, metavar=f"[{metavar}]...", shell_complete=_complete_parameter
+        ),
     ]
 
 
-def command(operation: AnyOperation) -> click.Command:
-    params = [*parameters(operation), *_earlier(operation)]
+def build_click_command(operation: AnyOperation) -> click.Command:
+    params = [*build_click_parameters(operation), *_build_legacy_options(operation)]
     if repeated := _RELEASED_AS_SINGLE.get(operation.name):
         others = [param for param in params if param.name != repeated]
         params = [*_split_repeated_argument(repeated), *others]
 
-    def callback(**values: Any) -> ParsedCommand:  # noqa: ANN401 - whatever click read
+    def callback(**values: Any) -> ParsedCommand:  # noqa: ANN401 - the values that click parsed
         context = click.get_current_context()
         if context.invoked_subcommand is not None:
-            _refuse_options(context)  # the command that follows gives its own line
+            _reject_group_options(context)  # the subcommand returns its own ParsedCommand
         if repeated:
             values[repeated] = (values[repeated], *values.pop("more"))
         return ParsedCommand(operation, values)
@@ -136,105 +144,115 @@ def command(operation: AnyOperation) -> click.Command:
         "name": operation.name.rpartition(" ")[2],
         "callback": callback,
         "params": params,
-        "help": f"{operation.about}\n\nExample:\n\n\b\n  {operation.example}",
-        "short_help": operation.about.partition(". ")[0].rstrip("."),
+        "help": f"{operation.description}\n\nExample:\n\n\b\n  {operation.example}",
+        "short_help": operation.description.partition(". ")[0].rstrip("."),
     }
-    if any(name.startswith(f"{operation.name} ") for name in NAMES):
+    if any(name.startswith(f"{operation.name} ") for name in COMMAND_NAMES):
         return CommandGroup(f"{operation.name} ", invoke_without_command=True, **settings)
     return click.Command(**settings)
 
 
-def _usage(error: click.UsageError, arguments: Sequence[str]) -> WaggleError:
-    """Error for words that click could not read, in waggle's own form.
+def _convert_usage_error(error: click.UsageError, arguments: Sequence[str]) -> WaggleError:
+    """Convert a click usage error to a WaggleError.
 
-    The next step saves a look at the help: an example, or the commands that may be meant.
+    The hint gives an example or suggests similar commands, so the user need not open the help.
     """
-    said = [" ".join(arguments[:count]) for count in (2, 1)]
-    name = next((one for one in said if one in NAMES), None)
+    prefixes = [" ".join(arguments[:count]) for count in (2, 1)]
+    name = next((prefix for prefix in prefixes if prefix in COMMAND_NAMES), None)
     if name is not None:
-        next_step = f"As in `{find(name).example}`; `waggle {name} --help` lists all options."
-        next_step = f"{next_step} {earlier.MEANT.get(name, '')}".rstrip()
+        next_step = (
+            f"Example: `{load_command(name).example}`. Run `waggle {name} --help` for all options."
+        )
+        next_step = f"{next_step} {earlier.RENAMED_COMMAND_HINTS.get(name, '')}".rstrip()
     else:
-        next_step = f"{_meant(arguments[0])}See `waggle --help`."
+        next_step = f"{_suggest_commands(arguments[0])}See `waggle --help`."
     message = error.format_message()
-    if isinstance(error, click.NoSuchOption):  # it would ask a question within our sentence
+    if isinstance(error, click.NoSuchOption):  # click would append its own "Did you mean"
         message = error.message
         if error.possibilities:
-            next_step = f"Perhaps `{error.possibilities[0]}` is meant. {next_step}"
+            next_step = f"Did you mean `{error.possibilities[0]}`? {next_step}"
     return WaggleError("usage", message.rstrip("."), next_step)
 
 
-def _meant(word: str) -> str:
-    """Name the commands that may be meant by an unknown one that begins with a word."""
+def _suggest_commands(word: str) -> str:
+    """Return a hint with the commands that resemble `word`, or an empty string."""
     if word.startswith("-"):
-        return "Options stand after the command. "
-    firsts = {name.partition(" ")[0] for name in NAMES if " " in name}
-    for first in get_close_matches(word, firsts, n=1, cutoff=0.8):
-        rest = [name.partition(" ")[2] for name in NAMES if name.startswith(f"{first} ")]
-        return f"After `waggle {first}` comes one of: {', '.join(rest)}. "
-    close = get_close_matches(word, {name.split()[-1] for name in NAMES}, n=1, cutoff=0.7)
-    found = [f"`waggle {name}`" for name in NAMES if name.split()[-1] in close]
-    return f"Perhaps {' or '.join(found)} is meant. " if found else ""
+        return "Options must come after the command. "
+    groups = {name.partition(" ")[0] for name in COMMAND_NAMES if " " in name}
+    for group in get_close_matches(word, groups, n=1, cutoff=0.8):
+        subcommands = [
+            name.partition(" ")[2] for name in COMMAND_NAMES if name.startswith(f"{group} ")
+        ]
+        return f"`waggle {group}` takes one of these subcommands: {', '.join(subcommands)}. "
+    matches = get_close_matches(word, {name.split()[-1] for name in COMMAND_NAMES}, n=1, cutoff=0.7)
+    suggestions = [f"`waggle {name}`" for name in COMMAND_NAMES if name.split()[-1] in matches]
+    return f"Did you mean {' or '.join(suggestions)}? " if suggestions else ""
 
 
-ABOUT = """waggle: many agents, one git repository, nothing lost.
+ABOUT = """\
+Run several AI coding agents on one git repository and keep the best change.
 
-Every device appends to its own log in git; a vote is a write; every reader computes the choice
-from what it has. Start with `waggle race`; `waggle init --agent` readies a repository for agents
-that work together.
+Start with `waggle demo` or `waggle race`. To set up a repository for agents that work together,
+run `waggle init --agent`.
 """
 
 
 SECTIONS = (
     ("Begin", "race web stop demo init status doctor bug"),
-    ("Judge results", "choose show diff transcript question check vote approve reject ruling"),
-    ("Take them, or send them back", "apply remark combine"),
-    ("Many tasks", "plan task tasks work answer next land cost pause resume render import"),
-    ("Agents, and what they know", "prime publish checkpoint fact join beat leave members mcp"),
-    ("Other devices", "sync up share files held release"),
-    ("Once, on all devices together", "once lock ask effects ledger"),
-    ("Logs and upkeep", "log stats verify seal rebuild digest clean completion"),
+    ("Review candidates", "choose show diff transcript question check vote approve reject ruling"),
+    ("Accept or revise", "apply remark combine"),
+    ("Task queue", "plan task tasks work answer next land cost pause resume render import"),
+    ("Agents and shared knowledge", "prime publish checkpoint fact join beat leave members mcp"),
+    ("Sync between devices", "sync up share files held release"),
+    ("Locks and run-once effects", "once lock ask effects ledger"),
+    ("Logs and maintenance", "log stats verify seal rebuild digest clean completion"),
 )
-"""The commands as `waggle --help` groups them."""
+"""The command sections of `waggle --help`."""
 
 
 class CommandGroup(click.Group):
-    """A group whose commands are operations that begin with the same words.
+    """A group of the commands whose names start with the same words.
 
-    It may be one itself, as `members` is of `members trust`.
+    The group can be a command itself, as `members` is for `members trust`.
     """
 
-    def __init__(self, prefix: str, **settings: Any) -> None:  # noqa: ANN401 - click's own
+    def __init__(self, prefix: str, **settings: Any) -> None:  # noqa: ANN401 - passed to click
         super().__init__(**settings)
         self.prefix = prefix
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         del ctx
-        own = [name.removeprefix(self.prefix) for name in NAMES if name.startswith(self.prefix)]
-        return list(dict.fromkeys(name.partition(" ")[0] for name in own))
+        suffixes = [
+            name.removeprefix(self.prefix) for name in COMMAND_NAMES if name.startswith(self.prefix)
+        ]
+        return list(dict.fromkeys(name.partition(" ")[0] for name in suffixes))
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List a command where its subject is; there are too many for one list."""
+        """List the top-level commands in sections, because there are too many for one list."""
         if self.prefix:
             super().format_commands(ctx, formatter)
             return
         for title, names in SECTIONS:
             with formatter.section(title):
-                found = {name: self.get_command(ctx, name) for name in names.split()}
-                rows = [(name, one.get_short_help_str(60)) for name, one in found.items() if one]
+                commands = {name: self.get_command(ctx, name) for name in names.split()}
+                rows = [
+                    (name, command.get_short_help_str(60))
+                    for name, command in commands.items()
+                    if command
+                ]
                 formatter.write_dl(rows)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Load a command."""
-        whole = f"{self.prefix}{cmd_name}"
-        if whole in NAMES:
-            return command(find(whole))
+        """Load the command or subgroup named `cmd_name`, or return None if there is none."""
+        full_name = f"{self.prefix}{cmd_name}"
+        if full_name in COMMAND_NAMES:
+            return build_click_command(load_command(full_name))
         if cmd_name in self.list_commands(ctx):
-            return CommandGroup(f"{whole} ", name=cmd_name, help=f"Commands on a {cmd_name}.")
+            return CommandGroup(f"{full_name} ", name=cmd_name, help=f"Manage {cmd_name}s.")
         return None
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
-        """The first words alone: for more than names all operations would be loaded."""
+        """Complete top-level names without help text, which would import every command."""
         if self.prefix:
             return super().shell_complete(ctx, incomplete)
         from click.shell_completion import CompletionItem
@@ -244,40 +262,41 @@ class CommandGroup(click.Group):
         return [*map(CompletionItem, names), *options]
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Say what the exit statuses mean."""
+        """List the exit statuses and their meanings."""
         del ctx
         if self.prefix:
-            return  # the same for all commands: once is enough
+            return  # they are the same for all commands, so only the root lists them
         by_status: dict[int, list[str]] = {}
-        for code, kind in KINDS.items():
+        for code, kind in ERROR_KINDS.items():
             by_status.setdefault(kind.status, []).append(code)
-        for status, words in OUTCOMES.items():
-            by_status.setdefault(status, []).append(words)
+        for status, description in OUTCOME_DESCRIPTIONS.items():
+            by_status.setdefault(status, []).append(description)
         rows = [(str(status), ", ".join(codes)) for status, codes in sorted(by_status.items())]
         with formatter.section("Exit status"):
             formatter.write_dl([("0", "done"), *rows])
 
 
-def whole() -> CommandGroup:
-    """The command that all others belong to."""
+def build_root_group() -> CommandGroup:
+    """Return the root `waggle` command group."""
     group = CommandGroup("", name="waggle", help=ABOUT)
-    about = "Do it as if called in DIR; default WAGGLE_REPO, else here."  # see faces/elsewhere.py
-    click.option("-C", "folder", metavar="DIR", expose_value=False, help=about)(group)
+    # see cli/chdir.py
+    help_text = "Run as if started in DIR (default: WAGGLE_REPO, or the current directory)."
+    click.option("-C", "folder", metavar="DIR", expose_value=False, help=help_text)(group)
     click.version_option(__version__, prog_name="waggle", message="%(prog)s %(version)s")(group)
     return group
 
 
-def read(arguments: Sequence[str]) -> ParsedCommand | int:
-    """Read a command line; raise `usage`. Where it only asks for help, give the exit status."""
-    group = whole()
+def parse_with_click(arguments: Sequence[str]) -> ParsedCommand | int:
+    """Parse a command line, or raise `usage`. For a help request, return the exit status."""
+    group = build_root_group()
     try:
         with group.make_context("waggle", list(arguments)) as context:
-            line: ParsedCommand = group.invoke(context)
-            return line
-    except click.exceptions.Exit as done:
-        return done.exit_code
+            parsed: ParsedCommand = group.invoke(context)
+            return parsed
+    except click.exceptions.Exit as exit_request:
+        return exit_request.exit_code
     except click.exceptions.NoArgsIsHelpError as error:
-        say(error.format_message())
+        print_line(error.format_message())
         return 0
     except click.UsageError as error:
-        raise _usage(error, arguments) from error
+        raise _convert_usage_error(error, arguments) from error

@@ -1,9 +1,9 @@
-"""Completing words in a shell: by click's own protocol, and with the ids and spaces that are here.
+"""Shell completion through click's protocol, including the ids and spaces of this repository.
 
-The scripts that shells load (`waggle completion SHELL`) call `waggle` with COMPLETING set; see
-https://click.palletsprojects.com/en/stable/shell-completion/. Ids come straight from the view as
-it was folded last: nothing is opened for writing, folded or waited for, and where anything is
-amiss there is simply nothing to complete.
+The scripts that `waggle completion SHELL` prints run `waggle` with COMPLETING set; see
+https://click.palletsprojects.com/en/stable/shell-completion/. Ids are read directly from the view
+as last updated. Completion never writes, updates the view or blocks, and on any error it offers
+nothing.
 """
 
 from __future__ import annotations
@@ -17,100 +17,105 @@ import click
 from click.shell_completion import CompletionItem, shell_complete
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import check_space
+from waggle.base.ids import validate_space_name
 from waggle.choice import candidates
-from waggle.git.locate import place
+from waggle.git.locate import find_store_repository
 from waggle.ops.device.completion import PROGRAM, SHELLS
-from waggle.ops.operation import COMPLETING
+from waggle.ops.operation import COMPLETION_VARIABLE
 from waggle.state import task_lists, tasks
 from waggle.view import glance
 
 ITEMS_MAX = 50
 _HELP_CHARS = 60
 _TIMEOUT_S = 0.2
-"""How long a view that is being written may be waited for."""
-_IDS = {"TASK": "TASK", "CANDIDATE": "CANDIDATE", "RESULT": "CANDIDATE", "DEVICE": "DEVICE"}
-"""Words that stand for ids in `--help`, and of what they are."""
-_FILES = {"PATH": "file", "FILE": "file", "QUEUE.md": "file", "DIR": "dir"}
+"""How long to wait for a view that is being written."""
+_ID_KINDS = {"TASK": "TASK", "CANDIDATE": "CANDIDATE", "RESULT": "CANDIDATE", "DEVICE": "DEVICE"}
+"""The metavars that stand for ids, and the kind of id that each stands for."""
+_PATH_KINDS = {"PATH": "file", "FILE": "file", "QUEUE.md": "file", "DIR": "dir"}
 Items = list[CompletionItem[str]]
 
 
-def answer(group: click.Group, environ: Mapping[str, str]) -> int:
-    """Do what a shell asked for and give the exit status; nothing is ever printed as an error."""
+def handle_completion_request(group: click.Group, environ: Mapping[str, str]) -> int:
+    """Answer a shell's completion request and return the exit status. Never print errors."""
     try:
-        return shell_complete(group, {}, PROGRAM, COMPLETING, environ[COMPLETING])
-    except Exception:  # noqa: BLE001 - whatever it is: a person is typing, and completes nothing
+        return shell_complete(group, {}, PROGRAM, COMPLETION_VARIABLE, environ[COMPLETION_VARIABLE])
+    except Exception:  # noqa: BLE001 - the user is typing, so fail silently
         return 1
 
 
-def words(ctx: click.Context, param: click.Parameter, incomplete: str) -> Items:
-    """What an argument or the value of an option can be."""
-    what = (param.metavar or "").strip("[].")
+def complete_value(ctx: click.Context, param: click.Parameter, incomplete: str) -> Items:
+    """Return the completions for an argument or an option's value."""
+    metavar = (param.metavar or "").strip("[].")
     if param.name == "space":
-        return _found(_spaces, ctx, incomplete)
-    if kinds := [_IDS[one] for one in what.split("|") if one in _IDS]:
-        return _found(partial(_ids, kinds=kinds), ctx, incomplete)
-    if what == "SHELL":
+        return _complete_from_store(_complete_spaces, ctx, incomplete)
+    if kinds := [_ID_KINDS[name] for name in metavar.split("|") if name in _ID_KINDS]:
+        return _complete_from_store(partial(_complete_ids, kinds=kinds), ctx, incomplete)
+    if metavar == "SHELL":
         return [CompletionItem(shell) for shell in SHELLS if shell.startswith(incomplete)]
-    if what in _FILES:
-        return [CompletionItem(incomplete, type=_FILES[what])]
+    if metavar in _PATH_KINDS:
+        return [CompletionItem(incomplete, type=_PATH_KINDS[metavar])]
     return param.type.shell_complete(ctx, param, incomplete)
 
 
-def _found(find: Callable[[str, str, str], Items], ctx: click.Context, incomplete: str) -> Items:
-    """Look in the store; give nothing where there is none, or it cannot be read now."""
-    named = ctx.params.get("space") or os.environ.get("WAGGLE_SPACE") or "main"
+def _complete_from_store(
+    find: Callable[[str, str, str], Items], ctx: click.Context, incomplete: str
+) -> Items:
+    """Call `find` on the store. Return nothing if the store is missing or unreadable."""
+    space_name = ctx.params.get("space") or os.environ.get("WAGGLE_SPACE") or "main"
     try:
-        store_dir = place(os.getcwd(), os.environ).store_dir
-        return find(store_dir, check_space(named), incomplete)
+        store_dir = find_store_repository(os.getcwd(), os.environ).store_dir
+        return find(store_dir, validate_space_name(space_name), incomplete)
     except (WaggleError, OSError, sqlite3.Error):
-        return []  # what cannot be completed can still be typed
+        return []  # the user can still type the value
 
 
-def _spaces(store_dir: str, _space: str, incomplete: str) -> Items:
+def _complete_spaces(store_dir: str, _space: str, incomplete: str) -> Items:
     files = os.listdir(os.path.join(store_dir, "view"))
     names = sorted(name.removesuffix(".db") for name in files if name.endswith(".db"))
-    found = [name for name in names if name.startswith(incomplete)]
-    return [CompletionItem(check_space(name)) for name in found[:ITEMS_MAX]]
+    matches = [name for name in names if name.startswith(incomplete)]
+    return [CompletionItem(validate_space_name(name)) for name in matches[:ITEMS_MAX]]
 
 
-def _ids(store_dir: str, space: str, incomplete: str, kinds: Sequence[str]) -> Items:
-    """Ids, abbreviated, with words that tell them apart."""
-    path = glance.path_of(store_dir, space)
+def _complete_ids(store_dir: str, space: str, incomplete: str, kinds: Sequence[str]) -> Items:
+    """Return abbreviated ids that start with `incomplete`, with their titles as help text."""
+    path = glance.get_view_path(store_dir, space)
     if not os.path.exists(path):
         return []
-    begin = incomplete.lower()
+    prefix = incomplete.lower()
     view = sqlite3.connect(path, timeout=_TIMEOUT_S, isolation_level=None)
     try:
         view.execute("PRAGMA query_only = ON")
-        rows = [row for kind in kinds for row in _KNOWN[kind](view, begin)]
+        rows = [row for kind in kinds for row in _ID_FINDERS[kind](view, prefix)]
     finally:
         view.close()
-    length = max(8, len(begin))
-    return [CompletionItem(entry[:length], help=_help(title)) for entry, title in rows]
+    length = max(8, len(prefix))
+    return [CompletionItem(entry[:length], help=_format_help_text(title)) for entry, title in rows]
 
 
-def _candidates(view: sqlite3.Connection, begin: str) -> list[tuple[str, str]]:
-    """Candidates, each with the title of its task."""
-    found = candidates.to_complete(view, begin, ITEMS_MAX)
-    titles = {one.id: one.body.title for one in tasks.some(view, {task for _, task in found})}
-    return [(entry, titles.get(task, "")) for entry, task in found]
+def _find_candidates(view: sqlite3.Connection, prefix: str) -> list[tuple[str, str]]:
+    """Return the matching candidate ids, each with the title of its task."""
+    matches = candidates.list_completions(view, prefix, ITEMS_MAX)
+    titles = {
+        task_record.id: task_record.body.title
+        for task_record in tasks.list_tasks_by_id(view, {task for _, task in matches})
+    }
+    return [(entry, titles.get(task, "")) for entry, task in matches]
 
 
-def _replicas(view: sqlite3.Connection, begin: str) -> list[tuple[str, str]]:
-    known = (replica for replica, *_ in glance.admitted(view))
-    return [(replica, "") for replica in known if replica.startswith(begin)][:ITEMS_MAX]
+def _find_replicas(view: sqlite3.Connection, prefix: str) -> list[tuple[str, str]]:
+    replicas = (replica for replica, *_ in glance.read_accepted_vector(view))
+    return [(replica, "") for replica in replicas if replica.startswith(prefix)][:ITEMS_MAX]
 
 
-_KNOWN: Mapping[str, Callable[[sqlite3.Connection, str], list[tuple[str, str]]]] = {
-    "TASK": lambda view, begin: task_lists.to_complete(view, begin, ITEMS_MAX),
-    "CANDIDATE": _candidates,
-    "DEVICE": _replicas,
+_ID_FINDERS: Mapping[str, Callable[[sqlite3.Connection, str], list[tuple[str, str]]]] = {
+    "TASK": lambda view, prefix: task_lists.list_completions(view, prefix, ITEMS_MAX),
+    "CANDIDATE": _find_candidates,
+    "DEVICE": _find_replicas,
 }
-"""What there is, by its beginning: the newest where that is empty."""
+"""For each kind of id, a function that finds ids by prefix (the newest if it is empty)."""
 
 
-def _help(title: str) -> str | None:
-    """A text from a log as a shell may show it: one line, no commas, which fish splits at."""
-    clean = "".join(one if one.isprintable() and one != "," else " " for one in title)
+def _format_help_text(title: str) -> str | None:
+    """Make `title` safe for a shell: one line, and no commas because fish splits on them."""
+    clean = "".join(char if char.isprintable() and char != "," else " " for char in title)
     return " ".join(clean.split())[:_HELP_CHARS] or None

@@ -1,11 +1,11 @@
-"""The door: what an agent does through `waggle` in its box is done by a program outside of it.
+"""The broker, which runs the `waggle` commands of sandboxed agents outside the sandbox.
 
-That program holds the key, knows which run asks by the socket it asks at, and judges every call
-(faces/guest.py). There is one for a whole race: a single thread works off the calls, on one store
-that stays open. It loads nothing before the first agent knocks, and ends when the race does,
-however that ends: its standard input closes then.
+The broker holds the signing key, identifies each run by the socket that it connects to, and checks
+every call (broker/permissions.py). One broker serves a whole race: a single thread handles the
+calls, on one store that stays open. It imports the commands only when an agent needs them. It exits
+when its stdin closes, which happens however the race ends.
 
-faces/forwarding.py is the agent's end and tells what goes over a socket.
+broker/client.py is the agent's side and describes the wire protocol.
 """
 
 from __future__ import annotations
@@ -21,214 +21,234 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from waggle.base.errors import KINDS
-from waggle.faces.forwarding import ELSEWHERE, WORDS_BYTES_MAX
-from waggle.faces.protocol import Session, offer
-from waggle.ops.race.doors import LINES_MAX, MESSAGE_BYTES_MAX
+from waggle.base.errors import ERROR_KINDS
+from waggle.faces.forwarding import REQUEST_BYTES_MAX, RUN_LOCALLY
+from waggle.faces.protocol import Session, load_schema_cache
+from waggle.ops.race.doors import MAX_CONNECTIONS, MESSAGE_BYTES_MAX
 
 if TYPE_CHECKING:
-    from waggle.faces.guest import Guest, GuestCalls
+    from waggle.faces.guest import BrokerDispatcher, SandboxedAgent
     from waggle.faces.space_handle import SpaceHandle
 
-PATIENCE_S = 10.0
-"""How long a guest may take to say what it wants, and to take in the answer."""
-_TOO_MANY = b"waggle: too many calls of yours are under way.\nRepeat this one when they are done.\n"
+CLIENT_TIMEOUT_S = 10.0
+"""How long a client may take to send its request, and to receive the response."""
+_TOO_MANY_CALLS = (
+    b"waggle: too many calls of yours are under way.\nRepeat this one when they are done.\n"
+)
 
 
-class DoorServer:
-    """Serves the runs of one race."""
+class BrokerServer:
+    """Serves the agent runs of one race."""
 
     def __init__(self) -> None:
-        self._kept: SpaceHandle | None = None
-        self._lines: dict[int, int] = {}
-        """How many connections each run has, by its slot."""
+        self._space_handle: SpaceHandle | None = None
+        self._connection_counts: dict[int, int] = {}
+        """The number of open connections of each run, by slot."""
         self._servers: list[asyncio.Server] = []
-        self._loading: asyncio.Task[object] | None = None
+        self._preload_task: asyncio.Task[object] | None = None
 
-    async def serve(self, orders: socket.socket) -> None:
-        """Open a door for each run that the race tells of, until the race ends."""
-        orders.settimeout(0)
-        over = asyncio.Event()
-        told: asyncio.Queue[tuple[bytes, list[int]]] = asyncio.Queue()
+    async def serve(self, control: socket.socket) -> None:
+        """Listen on a socket for each run that the race registers, until the race ends."""
+        control.settimeout(0)
+        finished = asyncio.Event()
+        registrations: asyncio.Queue[tuple[bytes, list[int]]] = asyncio.Queue()
 
-        def take() -> None:
+        def receive_registration() -> None:
             try:
-                data, handles, _, _ = socket.recv_fds(orders, MESSAGE_BYTES_MAX, 1)
+                data, fds, _, _ = socket.recv_fds(control, MESSAGE_BYTES_MAX, 1)
             except ConnectionError:
-                data, handles = b"", []  # the race was killed
+                data, fds = b"", []  # the race was killed
             if data:
-                told.put_nowait((data, handles))
+                registrations.put_nowait((data, fds))
             else:
-                loop.remove_reader(orders)
-                over.set()
+                loop.remove_reader(control)
+                finished.set()
 
         loop = asyncio.get_running_loop()
-        loop.add_reader(orders, take)
-        opening = asyncio.create_task(self._open_all(told))
-        await over.wait()
-        opening.cancel()
+        loop.add_reader(control, receive_registration)
+        listen_task = asyncio.create_task(self._start_listeners(registrations))
+        await finished.wait()
+        listen_task.cancel()
         for server in self._servers:
             server.close()
-        if self._kept is not None:
-            self._kept.close()
+        if self._space_handle is not None:
+            self._space_handle.close()
 
-    async def _open_all(self, told: asyncio.Queue[tuple[bytes, list[int]]]) -> None:
+    async def _start_listeners(self, registrations: asyncio.Queue[tuple[bytes, list[int]]]) -> None:
         while True:
-            data, (handle,) = await told.get()
-            said = json.loads(data)
-            if said["expected"] and self._loading is None:
-                self._loading = asyncio.create_task(asyncio.to_thread(_load))
-            fields: dict[str, Any] = said["guest"]
+            data, (fd,) = await registrations.get()
+            registration = json.loads(data)
+            if registration["expected"] and self._preload_task is None:
+                self._preload_task = asyncio.create_task(asyncio.to_thread(_preload_modules))
+            fields: dict[str, Any] = registration["guest"]
 
-            async def greet(
+            async def on_connection(
                 reader: asyncio.StreamReader,
                 writer: asyncio.StreamWriter,
                 fields: dict[str, Any] = fields,
             ) -> None:
-                await self._greet(fields, reader, writer)
+                await self._handle_connection(fields, reader, writer)
 
-            listening = socket.socket(fileno=handle)
-            server = await asyncio.start_unix_server(greet, sock=listening, limit=WORDS_BYTES_MAX)
+            listener = socket.socket(fileno=fd)
+            server = await asyncio.start_unix_server(
+                on_connection, sock=listener, limit=REQUEST_BYTES_MAX
+            )
             self._servers.append(server)
 
-    async def _greet(
+    async def _handle_connection(
         self, fields: dict[str, Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """Serve one connection; whatever goes wrong with it ends it alone."""
+        """Serve one connection. An error closes only this connection."""
         slot = fields["slot"]
-        self._lines[slot] = self._lines.get(slot, 0) + 1
+        self._connection_counts[slot] = self._connection_counts.get(slot, 0) + 1
         try:
-            if not _is_own_user(writer):
+            if not _is_same_user(writer):
                 return
-            if self._lines[slot] > LINES_MAX:
-                writer.write(_packed(KINDS["busy"].status, b"", _TOO_MANY))
+            if self._connection_counts[slot] > MAX_CONNECTIONS:
+                writer.write(_encode_response(ERROR_KINDS["busy"].status, b"", _TOO_MANY_CALLS))
                 return
-            await self._answer(fields, reader, writer)
+            await self._handle_request(fields, reader, writer)
         except (OSError, EOFError, TimeoutError, ValueError):
-            return  # it left amid a word, was too slow, or spoke another language
+            return  # the client disconnected, timed out or sent a malformed request
         finally:
-            self._lines[slot] -= 1
+            self._connection_counts[slot] -= 1
             writer.close()
 
-    async def _answer(
+    async def _handle_request(
         self, fields: dict[str, Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(CLIENT_TIMEOUT_S):
             size = int.from_bytes(await reader.readexactly(4))
-            if size > WORDS_BYTES_MAX:
+            if size > REQUEST_BYTES_MAX:
                 return
-            folder, *words = map(os.fsdecode, (await reader.readexactly(size)).split(b"\0"))
-        guest, calls = self._welcome(fields)
-        cwd = guest.inside(folder)
-        if cwd is not None and words[:1] == ["lock"] and await _hold(guest, words, reader, writer):
+            directory, *argv = map(os.fsdecode, (await reader.readexactly(size)).split(b"\0"))
+        agent, dispatcher = self._prepare_agent(fields)
+        cwd = agent.to_host_path(directory)
+        if (
+            cwd is not None
+            and argv[:1] == ["lock"]
+            and await _hold_lock(agent, argv, reader, writer)
+        ):
             return
         if cwd is None:
-            status, out, err = ELSEWHERE, b"", b""
-        elif words[:1] == ["mcp"]:
-            status, out, err = 0, b"", b""
+            status, stdout, stderr = RUN_LOCALLY, b"", b""
+        elif argv[:1] == ["mcp"]:
+            status, stdout, stderr = 0, b"", b""
         else:
-            status, out, err = _carry_out(guest, calls.kept, cwd, words)
-        writer.write(_packed(status, out, err))
-        async with asyncio.timeout(PATIENCE_S):
+            status, stdout, stderr = _run_captured_command(
+                agent, dispatcher.space_handle, cwd, argv
+            )
+        writer.write(_encode_response(status, stdout, stderr))
+        async with asyncio.timeout(CLIENT_TIMEOUT_S):
             await writer.drain()
-        if cwd is not None and words[:1] == ["mcp"]:
-            await _serve_mcp(calls, reader, writer)
+        if cwd is not None and argv[:1] == ["mcp"]:
+            await _serve_mcp(dispatcher, reader, writer)
 
-    def _welcome(self, fields: dict[str, Any]) -> tuple[Guest, GuestCalls]:
-        """Who calls and what it may use; the first one has all of this loaded."""
-        from waggle.faces.guest import Guest, GuestCalls, keep
+    def _prepare_agent(self, fields: dict[str, Any]) -> tuple[SandboxedAgent, BrokerDispatcher]:
+        """Return the calling agent and its dispatcher. The first call imports and opens the store."""
+        from waggle.faces.guest import BrokerDispatcher, SandboxedAgent, create_space_handle
 
-        guest = Guest(**fields)
-        if self._kept is None:
-            self._kept = keep(guest)
-        return guest, GuestCalls(guest, self._kept)
-
-
-def _packed(status: int, out: bytes, err: bytes) -> bytes:
-    """An answer as it goes over the socket."""
-    return bytes([status]) + len(out).to_bytes(4) + len(err).to_bytes(4) + out + err
+        agent = SandboxedAgent(**fields)
+        if self._space_handle is None:
+            self._space_handle = create_space_handle(agent)
+        return agent, BrokerDispatcher(agent, self._space_handle)
 
 
-def _load() -> None:
-    """Load what a client needs that will surely call: it does not wait for a second's work."""
-    from waggle.faces import cli, guest, tools  # noqa: F401 - to have them loaded
-
-    tools.every()
+def _encode_response(status: int, stdout: bytes, stderr: bytes) -> bytes:
+    """Encode a response for the socket."""
+    return bytes([status]) + len(stdout).to_bytes(4) + len(stderr).to_bytes(4) + stdout + stderr
 
 
-def _is_own_user(writer: asyncio.StreamWriter) -> bool:
-    """Tell whether the other end is this user's, where the system says; the folder is, anyway."""
-    asked = getattr(socket, "SO_PEERCRED", None)
-    if asked is None:
+def _preload_modules() -> None:
+    """Import the commands for a client that is certain to call, saving it about a second."""
+    from waggle.faces import cli, guest, tools  # noqa: F401 - imported to preload them
+
+    tools.load_all_tools()
+
+
+def _is_same_user(writer: asyncio.StreamWriter) -> bool:
+    """Return whether the peer is this user. Without SO_PEERCRED, rely on the private directory."""
+    peercred_option = getattr(socket, "SO_PEERCRED", None)
+    if peercred_option is None:
         return True
-    line = writer.get_extra_info("socket")
-    _, user, _ = struct.unpack("3i", line.getsockopt(socket.SOL_SOCKET, asked, 12))
-    return bool(user == os.getuid())
+    connection = writer.get_extra_info("socket")
+    _, uid, _ = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, peercred_option, 12))
+    return bool(uid == os.getuid())
 
 
-def _carry_out(
-    guest: Guest, kept: SpaceHandle, cwd: str, words: Sequence[str]
+def _run_captured_command(
+    agent: SandboxedAgent, space_handle: SpaceHandle, cwd: str, argv: Sequence[str]
 ) -> tuple[int, bytes, bytes]:
-    """Do a command of the command line; give its exit status, standard output and error."""
-    from waggle.faces.cli import carry_out
-    from waggle.faces.guest import Visit
+    """Run a command line and return its exit status, stdout and stderr."""
+    from waggle.faces.cli import run_command_line
+    from waggle.faces.guest import BrokerContext
 
-    def opening(**said: Any) -> Visit:  # noqa: ANN401 - the context's own words
-        return Visit(guest, kept, cwd=cwd, **said)
+    def open_context(**options: Any) -> BrokerContext:  # noqa: ANN401 - passed on to the context
+        return BrokerContext(agent, space_handle, cwd=cwd, **options)
 
-    out, err = _captured(), _captured()
-    with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-        status = carry_out(words, opening)
-    return status, _written(out), _written(err)
+    stdout, stderr = _create_capture_stream(), _create_capture_stream()
+    with contextlib.redirect_stdout(stdout), contextlib.redirect_stderr(stderr):
+        status = run_command_line(argv, open_context)
+    return status, _read_captured_bytes(stdout), _read_captured_bytes(stderr)
 
 
-def _captured() -> io.TextIOWrapper:
+def _create_capture_stream() -> io.TextIOWrapper:
     return io.TextIOWrapper(io.BytesIO(), encoding="utf-8", errors="replace", write_through=True)
 
 
-def _written(output: io.TextIOWrapper) -> bytes:
+def _read_captured_bytes(output: io.TextIOWrapper) -> bytes:
     output.flush()
     buffer = output.buffer
-    assert isinstance(buffer, io.BytesIO)  # noqa: S101 - `_captured` made it
+    assert isinstance(buffer, io.BytesIO)  # noqa: S101 - see `_create_capture_stream`
     return buffer.getvalue()
 
 
 # --- locks ---------------------------------------------------------------------------------------
 
-HOLDER = ("sh", "-c", 'echo "$WAGGLE_FENCE"; exec cat')
-"""Runs under a lock out here while the agent's own command runs in its box."""
+HOLDER_COMMAND = ("sh", "-c", 'echo "$WAGGLE_FENCE"; exec cat')
+"""Holds a lock outside the sandbox while the agent's own command runs inside it."""
 
 
-async def _hold(
-    guest: Guest, words: Sequence[str], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+async def _hold_lock(
+    agent: SandboxedAgent,
+    argv: Sequence[str],
+    reader: asyncio.StreamReader,
+    writer: asyncio.StreamWriter,
 ) -> bool:
-    """Hold a lock as long as its agent does, or the race; False where the words ask for none."""
+    """Hold a lock until the agent or the race ends. Return False if `argv` requests none."""
     from waggle.faces import arguments
 
-    line = arguments.read(words)
-    if line is None or line.values["space"] not in {None, guest.space}:
+    parsed = arguments.parse_fast(argv)
+    if parsed is None or parsed.values["space"] not in {None, agent.space}:
         return False
-    said = line.values
-    options = ("--space", guest.space, "--wait", f"{said['wait']:g}", "--lease", str(said["lease"]))
+    values = parsed.values
+    options = (
+        "--space",
+        agent.space,
+        "--wait",
+        f"{values['wait']:g}",
+        "--lease",
+        str(values["lease"]),
+    )
     holder = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-m", "waggle", "lock", *options, *["--json"] * said["as_json"]),
-        *("--", said["name"], *HOLDER),
+        *(sys.executable, "-P", "-m", "waggle", "lock", *options, *["--json"] * values["as_json"]),
+        *("--", values["name"], *HOLDER_COMMAND),
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE, cwd=guest.top or guest.common_dir,
-        env={**os.environ, "WAGGLE_AGENT": guest.by["name"]},
+        stderr=asyncio.subprocess.PIPE, cwd=agent.top or agent.common_dir,
+        env={**os.environ, "WAGGLE_AGENT": agent.by["name"]},
     )  # fmt: skip
-    assert holder.stdin is not None  # noqa: S101 - it was asked for
-    assert holder.stdout is not None  # noqa: S101 - the same
+    assert holder.stdin is not None  # noqa: S101 - a pipe was requested
+    assert holder.stdout is not None  # noqa: S101 - a pipe was requested
     fence = (await holder.stdout.readline()).strip()
     if not fence.isdigit():
-        out, err = await holder.communicate()
-        writer.write(_packed(holder.returncode or 1, fence + out, err))
+        stdout, stderr = await holder.communicate()
+        writer.write(_encode_response(holder.returncode or 1, fence + stdout, stderr))
         return True
-    command = map(os.fsencode, said["command"])
-    writer.write(_packed(0, b"\0".join((fence, *command)), b""))
-    ends = [asyncio.create_task(one) for one in (reader.read(), holder.wait())]
+    command = map(os.fsencode, values["command"])
+    writer.write(_encode_response(0, b"\0".join((fence, *command)), b""))
+    waiters = [asyncio.create_task(awaitable) for awaitable in (reader.read(), holder.wait())]
     try:
-        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
     finally:
         holder.stdin.close()
         await holder.wait()
@@ -239,31 +259,31 @@ async def _hold(
 
 
 async def _serve_mcp(
-    calls: GuestCalls, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    dispatcher: BrokerDispatcher, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """Speak the protocol with a guest's client until it leaves."""
+    """Serve MCP to a sandboxed agent's client until it disconnects."""
     loop = asyncio.get_running_loop()
 
-    def tools() -> list[dict[str, Any]]:
-        names = {one.name for one in calls.tools()}
-        return [one for one in offer()["tools"] if one["name"] in names]
+    def list_tools() -> list[dict[str, Any]]:
+        names = {tool.name for tool in dispatcher.list_tools()}
+        return [tool for tool in load_schema_cache()["tools"] if tool["name"] in names]
 
-    def send(data: bytes) -> None:  # from any thread
+    def send(data: bytes) -> None:  # may be called from any thread
         loop.call_soon_threadsafe(writer.write, data)
 
-    session = Session(send, lambda work: work(), calls.instructions, tools)
-    session.calls = calls
+    session = Session(send, lambda work: work(), dispatcher.instructions, list_tools)
+    session.dispatcher = dispatcher
     try:
         async for line in reader:
-            session.receive(line)
-            await asyncio.sleep(0)  # what was answered is written
+            session.receive_line(line)
+            await asyncio.sleep(0)  # let the loop write the response
             await writer.drain()
     except (OSError, ValueError):
-        pass  # it left amid a word, or its line was longer than the limit
+        pass  # the client disconnected, or a line exceeded the limit
     finally:
         await asyncio.to_thread(session.finish)
 
 
 if __name__ == "__main__":
-    with socket.socket(fileno=sys.stdin.fileno()) as orders_of_the_race:
-        asyncio.run(DoorServer().serve(orders_of_the_race))
+    with socket.socket(fileno=sys.stdin.fileno()) as control_socket:
+        asyncio.run(BrokerServer().serve(control_socket))

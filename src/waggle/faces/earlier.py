@@ -1,7 +1,7 @@
-"""What earlier versions offered and programs still use, each as a thin way to what there is today.
+"""Compatibility shims for names that earlier versions released and programs still use.
 
-All of it stays: docs/COMPATIBILITY.md says what is promised. Whoever takes the place of something
-that was offered puts the old name here.
+Nothing here may be removed; docs/reference/compatibility.md states the guarantee. When you replace
+a released name, add the old one here.
 """
 
 from __future__ import annotations
@@ -20,96 +20,97 @@ if TYPE_CHECKING:
     from waggle.space import LocalSpace as Stored
     from waggle.store.journal import Written
 
-# --- Python: `waggle.Draft` and the other names are in the package's own table --------------------
+# --- --- Python (`waggle.Draft` and other names are in the package's export table) --------------------
 
 
 def choose(space: Entries, task: str, rule: str | None = None) -> Outcome:
-    """Choose among a task's candidates, by the task's rule or another; as `space.choose` does.
+    """Rank a task's candidates by the task's rule or by `rule`, like `space.choose`.
 
-    `task` is an id or an unambiguous beginning of one. Raises `not_found`, `ambiguous`, `invalid`.
+    `task` is an id or a unique prefix of one. Raises `not_found`, `ambiguous` or `invalid`.
     """
-    from waggle.ops.choice.ranking import outcome_of
+    from waggle.ops.choice.ranking import rank_candidates
     from waggle.state.tasks import find_task
 
-    with space.stored() as here:
-        return outcome_of(here, find_task(here.fresh(), task).id, rule)
+    with space.stored() as local_space:
+        return rank_candidates(local_space, find_task(local_space.refresh_view(), task).id, rule)
 
 
-def _part(name: str) -> Any:  # noqa: ANN401 - each has its own type
-    """A part of the stored space, which stays open for it until the space is closed."""
+def _delegate_to_local_space(name: str) -> Any:  # noqa: ANN401 - each attribute has its own type
+    """Return a property that reads `name` from the local space and keeps that space open."""
     return property(lambda space: getattr(space.held_open(), name))
 
 
 class Entries(ABC):
-    """Entries appended as they stand in the log, and the parts of a space as it is stored.
+    """Low-level access to a space: appending raw log entries, and its storage objects.
 
-    What the parts hold themselves is waggle's own, and may change. Use them from one thread.
+    The storage objects are internal to waggle and may change. Use them from one thread.
     """
 
     @abstractmethod
     def stored(self) -> AbstractContextManager[Stored]:
-        """The space as it lies on the disk, to this thread alone."""
+        """Return a context manager that gives this thread exclusive use of the local space."""
 
     @abstractmethod
     def held_open(self) -> Stored:
-        """The space as it lies on the disk, open until this one is closed."""
+        """Return the local space, which stays open until this object is closed."""
 
     def append(self, draft: Draft, by: Agent) -> Written:
         """Append one entry durably; see `append_all`."""
         return self.append_all([draft], by)[0]
 
     def append_all(self, drafts: Sequence[Draft], by: Agent) -> list[Written]:
-        """Append entries durably in one transaction: all of them, or none and an error.
+        """Append entries durably in one transaction, so that either all or none are written.
 
-        Raises `invalid`, `limit`, `held` (a secret is suspected), `environment`, `busy`: nothing
-        was appended; `in_doubt`: it may have been.
+        Raises `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
+        was appended, and `list_effects_in_doubt` if the entries may have been appended.
         """
-        with self.stored() as here:
-            return here.append_all(drafts, by)
+        with self.stored() as local_space:
+            return local_space.append_all(drafts, by)
 
-    config = _part("config")
-    counted = _part("counted")
-    doubt_owner = _part("doubt_owner")
-    find_logs = _part("find_logs")
-    folding = _part("folding")
-    fresh = _part("fresh")
-    heard = _part("heard")
-    journal = _part("journal")
-    objects = _part("objects")
-    outside = _part("outside")
-    owner = _part("owner")
-    replica = _part("replica")
-    repository = _part("repository")
-    start_anew = _part("start_anew")
-    store_dir = _part("store_dir")
-    suspects = _part("suspects")
-    view = _part("view")
-    write = _part("write")
+    config = _delegate_to_local_space("config")
+    counted = _delegate_to_local_space("counted")
+    doubt_owner = _delegate_to_local_space("doubt_owner")
+    find_logs = _delegate_to_local_space("find_logs")
+    folding = _delegate_to_local_space("folding")
+    fresh = _delegate_to_local_space("fresh")
+    heard = _delegate_to_local_space("heard")
+    journal = _delegate_to_local_space("journal")
+    objects = _delegate_to_local_space("objects")
+    outside = _delegate_to_local_space("outside")
+    owner = _delegate_to_local_space("owner")
+    replica = _delegate_to_local_space("replica")
+    repository = _delegate_to_local_space("repository")
+    start_anew = _delegate_to_local_space("start_anew")
+    store_dir = _delegate_to_local_space("store_dir")
+    suspects = _delegate_to_local_space("suspects")
+    view = _delegate_to_local_space("view")
+    write = _delegate_to_local_space("write")
 
     @property
-    def db(self) -> Any:  # noqa: ANN401 - SQLite's connection, which few need
-        """The view's tables, caught up."""
-        return self.held_open().fresh()
+    def db(self) -> Any:  # noqa: ANN401 - a SQLite connection, rarely needed
+        """The connection to the up-to-date view database."""
+        return self.held_open().refresh_view()
 
 
-ARGUMENTS = {"release": {"prefix": "id"}}
-"""Names that arguments of methods had, and what they are called today."""
+RENAMED_ARGUMENTS = {"release": {"prefix": "id"}}
+"""Former argument names of API methods, mapped to their current names."""
 
 # --- the command line and MCP --------------------------------------------------------------------
 
-OPTIONS = {"race": {"--isolate": ("worktree", "clone")}}
-"""Options of commands that are still taken, with their values, and change nothing: each agent works
-in a repository of its own."""
-MEANT = {
-    "ask": "What tells a task's results apart is asked by `waggle question [TASK]`.",
+LEGACY_OPTIONS = {"race": {"--isolate": ("worktree", "clone")}}
+"""Options that are still accepted, with their values. They have no effect, because each agent
+always works in its own repository.
+"""
+RENAMED_COMMAND_HINTS = {
+    "ask": "To find what distinguishes a task's candidates, run `waggle question [TASK]`.",
 }
-"""Where a command's name was another's before, which one that is now."""
-TOOLS = {
+"""Hints for command names that used to belong to a different command."""
+LEGACY_TOOLS = {
     "fact_conflicts": Tool(
-        "List what agents disagree on.",
-        takes=(Arg("limit"),),
+        "List conflicting facts.",
+        arguments=(Arg("limit"),),
         name="fact_conflicts",
         operation="fact conflicts",
     )
 }
-"""Tools that agents can still call; the list that each session reads is without them."""
+"""Tools that agents can still call but that the tool list omits."""

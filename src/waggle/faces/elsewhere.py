@@ -1,4 +1,4 @@
-"""`waggle -C DIR` and WAGGLE_REPO: a command is done as if it was called in that folder."""
+"""`waggle -C DIR` and WAGGLE_REPO, which run a command as if started in another directory."""
 
 from __future__ import annotations
 
@@ -10,48 +10,52 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-REPO = "WAGGLE_REPO"
-_AT_WORK = ("WAGGLE_RUN", "WAGGLE_REPOSITORY")
-"""Waggle sets these for agents, who stand where they work, whatever their user has set."""
+REPO_VARIABLE = "WAGGLE_REPO"
+_AGENT_RUN_VARIABLES = ("WAGGLE_RUN", "WAGGLE_REPOSITORY")
+"""Set by waggle for agent runs, which use their own directory and ignore WAGGLE_REPO."""
 
 
-def named_folder() -> str | None:
-    """Folder that WAGGLE_REPO names, if it counts here."""
-    return None if any(name in os.environ for name in _AT_WORK) else os.environ.get(REPO)
+def get_repo_dir_from_env() -> str | None:
+    """Return the directory in WAGGLE_REPO, or None if it is unset or this is an agent run."""
+    return (
+        None
+        if any(name in os.environ for name in _AGENT_RUN_VARIABLES)
+        else os.environ.get(REPO_VARIABLE)
+    )
 
 
-def go(arguments: Sequence[str], *, at_work: bool) -> list[str] | int:
-    """Go to the folder that is meant; give the words without it, or the exit status of an error.
+def apply_directory_options(arguments: Sequence[str], *, in_agent_run: bool) -> list[str] | int:
+    """Change to the requested directory. Return the other arguments, or an error's status.
 
-    Each `-C` is taken from where the one before led, as in git; it may follow the command, too.
+    As in git, each `-C` is relative to the previous one. It may also follow the command.
     """
-    words, folders, rest = list[str](), list[str](), iter(arguments)
-    for one in rest:
-        if one == "-C":
-            folders.append(next(rest, ""))
+    other_arguments, directories, remaining = list[str](), list[str](), iter(arguments)
+    for argument in remaining:
+        if argument == "-C":
+            directories.append(next(remaining, ""))
             continue
-        words.append(one)
-        if one == "--":  # what follows is another program's
-            words += rest
-    named = None if folders or at_work else named_folder()
+        other_arguments.append(argument)
+        if argument == "--":  # the remaining arguments belong to another program
+            other_arguments += remaining
+    env_dir = None if directories or in_agent_run else get_repo_dir_from_env()
     try:
-        for folder in folders or ([named] if named else []):
-            _enter(folder, "-C" if folders else REPO)
+        for directory in directories or ([env_dir] if env_dir else []):
+            _change_directory(directory, "-C" if directories else REPO_VARIABLE)
     except WaggleError as error:
-        from waggle.faces.cli import report
+        from waggle.faces.cli import report_error
 
-        return report(error, as_json="--json" in words)
-    if named:
-        del os.environ[REPO]  # what is started from here goes by where it stands
-    return words
+        return report_error(error, as_json="--json" in other_arguments)
+    if env_dir:
+        del os.environ[REPO_VARIABLE]  # child processes use their own working directory
+    return other_arguments
 
 
-def _enter(folder: str, said: str) -> None:
+def _change_directory(directory: str, source: str) -> None:
     try:
-        os.chdir(folder)
+        os.chdir(directory)
     except OSError as error:
         raise WaggleError(
             "no_repository",
-            f"{said} names {folder!r}, which is no folder to go to: {error.strerror}",
-            "Name a folder in a git repository; nothing was done.",
+            f"cannot change to directory {directory!r} (from {source}): {error.strerror}",
+            "Specify a directory in a git repository; nothing was done.",
         ) from error

@@ -1,9 +1,9 @@
-"""The fast path of `waggle vote`: what agents do hundreds of times an hour.
+"""The fast path of `waggle vote`, which agents run hundreds of times an hour.
 
-It does what the operation does (ops/choice/voting.py), with the same bytes in the log - a test
-holds them against each other - but loads neither click nor msgspec, libgit2, rich or cryptography.
-Where anything is unusual (a reason to scan, an id that the view does not know, a copied store, an
-error) it gives None before anything was written, and the ordinary path takes over.
+It writes the same bytes to the log as the full command (commands/results/vote.py), which a test
+verifies, but imports none of click, msgspec, libgit2, rich and cryptography. In any unusual case (a
+reason that needs a secret scan, an id that is not in the view, a copied store, an error) it returns
+None before writing anything, and the full command takes over.
 """
 
 from __future__ import annotations
@@ -12,18 +12,18 @@ import json
 import os
 import sqlite3
 
-from waggle.base.clock import SEAL_ENTRIES
+from waggle.base.clock import AUTO_COMMIT_ENTRIES
 from waggle.base.errors import WaggleError
-from waggle.base.ids import ID_CHARS, check_prefix, check_space
-from waggle.base.words import escaped
+from waggle.base.ids import ID_CHARS, normalize_id_prefix, validate_space_name
+from waggle.base.words import escape_json_controls
 from waggle.faces import machine
-from waggle.faces.machine import say
-from waggle.git.locate import place
-from waggle.log.line import body, callers_key, check_callers_key, words_of
-from waggle.log.vector import encode
-from waggle.store.identity import acting, current
+from waggle.faces.machine import print_line
+from waggle.git.locate import find_store_repository
+from waggle.log.line import encode_body, format_caller_key, hash_request, validate_caller_key
+from waggle.log.vector import encode_token
+from waggle.store.identity import load_current_identity, resolve_agent_fields
 from waggle.store.journal import ClockAheadError, Journal, PendingLine
-from waggle.store.own_values import OwnValues, is_plain
+from waggle.store.own_values import LocalSecrets, is_plain_text
 from waggle.view import glance
 
 TYPE_CHECKING = False
@@ -32,123 +32,151 @@ if TYPE_CHECKING:
 
 
 REASON_CHARS_MAX = 1_000
-"""A longer reason goes the ordinary way, where the limit is known."""
+"""A longer reason is left to the full command, which knows the real limit."""
 _SCORES = {"--up": 100, "--down": 0}
 _OPTIONS = ("--as", "--model", "--vendor", "--space", "--score", "--key", "--reason")
 
 
-def _read(arguments: Sequence[str]) -> tuple[list[str], dict[str, str]]:
-    """Words of a command line that belong to no option, and the options' values."""
-    words, values, rest = [], {}, iter(arguments)
-    for one in rest:
-        value = next(rest, None) if one in _OPTIONS else None
+def _split_options(arguments: Sequence[str]) -> tuple[list[str], dict[str, str]]:
+    """Split a command line into the options that take a value and all other arguments."""
+    other_arguments, options, remaining = [], {}, iter(arguments)
+    for argument in remaining:
+        value = next(remaining, None) if argument in _OPTIONS else None
         if value is None:
-            words.append(one)
+            other_arguments.append(argument)
         else:
-            values[one] = value
-    return words, values
+            options[argument] = value
+    return other_arguments, options
 
 
-def _asked(words: Sequence[str], values: Mapping[str, str]) -> tuple[str, int] | None:
-    """Candidate and the score of a vote, as far as the fast path takes it."""
-    scores = [_SCORES[one] for one in words if one in _SCORES]
-    asked = values.get("--score")
-    if asked is not None:
-        if not (asked.isdecimal() and asked.isascii()):
+def _parse_vote(
+    other_arguments: Sequence[str], options: Mapping[str, str]
+) -> tuple[str, int] | None:
+    """Return the candidate prefix and the score, or None if the fast path does not apply."""
+    scores = [_SCORES[argument] for argument in other_arguments if argument in _SCORES]
+    score_text = options.get("--score")
+    if score_text is not None:
+        if not (score_text.isdecimal() and score_text.isascii()):
             return None
-        scores.append(int(asked))
-    others = [one for one in words if one not in _SCORES and one != "--json"]
-    if len(scores) != 1 or scores[0] > 100 or len(others) != 1 or others[0].startswith("-"):
+        scores.append(int(score_text))
+    positionals = [
+        argument for argument in other_arguments if argument not in _SCORES and argument != "--json"
+    ]
+    if (
+        len(scores) != 1
+        or scores[0] > 100
+        or len(positionals) != 1
+        or positionals[0].startswith("-")
+    ):
         return None
-    reason = values.get("--reason", "")
-    plain = len(reason) <= REASON_CHARS_MAX and is_plain(reason)
-    return (others[0], scores[0]) if plain else None
+    reason = options.get("--reason", "")
+    is_safe = len(reason) <= REASON_CHARS_MAX and is_plain_text(reason)
+    return (positionals[0], scores[0]) if is_safe else None
 
 
-def _given(words: Sequence[str], values: Mapping[str, str]) -> dict[str, object]:
-    """Arguments of a vote as its operation has them, without those that are not said."""
-    (candidate,) = (one for one in words if one not in _SCORES and one != "--json")
-    given: dict[str, object] = {"candidate": candidate}
-    given |= {one.lstrip("-"): True for one in _SCORES if one in words}
-    if "--score" in values:
-        given["score"] = int(values["--score"])
-    if "--reason" in values:
-        given["reason"] = values["--reason"]
-    return given
+def _build_request_fields(
+    other_arguments: Sequence[str], options: Mapping[str, str]
+) -> dict[str, object]:
+    """Return the request fields of the full command, omitting those that were not given."""
+    (candidate,) = (
+        argument for argument in other_arguments if argument not in _SCORES and argument != "--json"
+    )
+    fields: dict[str, object] = {"candidate": candidate}
+    fields |= {argument.lstrip("-"): True for argument in _SCORES if argument in other_arguments}
+    if "--score" in options:
+        fields["score"] = int(options["--score"])
+    if "--reason" in options:
+        fields["reason"] = options["--reason"]
+    return fields
 
 
-def _resolve(store_dir: str, space: str, prefix: str, journal: Journal) -> tuple[str, int] | None:
-    """The candidate's id and the latest stamp of what the view has shown.
+def _resolve_candidate(
+    store_dir: str, space: str, prefix: str, journal: Journal
+) -> tuple[str, int] | None:
+    """Return the candidate's full id and the latest timestamp in the view.
 
-    None unless the view knows the candidate, and nothing unfolded can fit the prefix too.
+    Returns None unless the view has exactly one match and no unfolded entry could also match.
     """
-    fitting, latest, folded = glance.fitting(store_dir, space, prefix)
-    if len(fitting) != 1:
+    matches, latest_stamp, folded_seqs = glance.find_candidates_by_prefix(store_dir, space, prefix)
+    if len(matches) != 1:
         return None
     if len(prefix) < ID_CHARS:
-        for replica, tips in journal.tips(space).items():
-            held = max(seq for _, seq, _ in tips)
-            if replica != journal.replica and held > folded.get(replica, 0):
+        for replica, tips in journal.get_all_tips(space).items():
+            last_seq = max(seq for _, seq, _ in tips)
+            if replica != journal.replica and last_seq > folded_seqs.get(replica, 0):
                 return None
-        after = folded.get(journal.replica, 0)
-        if any(entry.startswith(prefix) for _, entry, _ in journal.read(space, after)):
+        after = folded_seqs.get(journal.replica, 0)
+        if any(entry.startswith(prefix) for _, entry, _ in journal.read_entries(space, after)):
             return None
-    return fitting[0], latest
+    return matches[0], latest_stamp
 
 
-def vote(arguments: Sequence[str]) -> int | None:
-    """Cast a plain vote and give the exit status; None where the ordinary path has to do it."""
-    words, values = _read(arguments)
-    asked = _asked(words, values)
-    if asked is None:
+def try_fast_vote(arguments: Sequence[str]) -> int | None:
+    """Cast a simple vote and return the exit status, or None if the full command is needed."""
+    other_arguments, options = _split_options(arguments)
+    parsed = _parse_vote(other_arguments, options)
+    if parsed is None:
         return None
-    prefix, score = asked
+    prefix, score = parsed
     environ, journal = os.environ, None
     try:
-        space = check_space(values.get("--space") or environ.get("WAGGLE_SPACE") or "main")
-        repository = place(machine.folder(), environ)
+        space = validate_space_name(options.get("--space") or environ.get("WAGGLE_SPACE") or "main")
+        repository = find_store_repository(machine.get_cwd(), environ)
         store_dir = repository.store_dir
         if not os.path.exists(os.path.join(store_dir, "journal.db")):
             return None
         journal = Journal(store_dir)
-        by = acting(environ, values.get("--as"), values.get("--model"), values.get("--vendor"))
-        key = check_callers_key(values.get("--key"))
-        found = _resolve(store_dir, space, check_prefix(prefix), journal)
-        reason = values.get("--reason")
-        given = " ".join((*by.values(), key or "", reason or ""))
-        is_secret = OwnValues(repository.work_tree, environ).within(given)
-        # What an earlier version wrote with this key may be somebody else's.
-        is_old = key is not None and journal.written(space, key) is not None
-        if found is None or is_secret or is_old or current(store_dir, journal) is None:
+        by = resolve_agent_fields(
+            environ, options.get("--as"), options.get("--model"), options.get("--vendor")
+        )
+        key = validate_caller_key(options.get("--key"))
+        resolved = _resolve_candidate(store_dir, space, normalize_id_prefix(prefix), journal)
+        reason = options.get("--reason")
+        free_text = " ".join((*by.values(), key or "", reason or ""))
+        is_secret = LocalSecrets(repository.work_tree, environ).has_secret_in(free_text)
+        # An earlier version may have stored this key for a different agent.
+        has_legacy_key = key is not None and journal.find_by_key(space, key) is not None
+        if (
+            resolved is None
+            or is_secret
+            or has_legacy_key
+            or load_current_identity(store_dir, journal) is None
+        ):
             return None
-        candidate, seen_at = found
+        candidate, seen_at = resolved
         fields: dict[str, object] = {"candidate": candidate, "score": score}
         if reason is not None:
             fields["reason"] = reason
-        own = key and callers_key(by["name"], key, words_of("vote", _given(words, values)))
-        pending = PendingLine(body("vote.cast", by, fields, key=key), key=own)
-        sealed = journal.sealed(space)  # asked first: after the append nothing may fail any more
+        scoped_key = key and format_caller_key(
+            by["name"], key, hash_request("vote", _build_request_fields(other_arguments, options))
+        )
+        pending = PendingLine(encode_body("vote.cast", by, fields, key=key), key=scoped_key)
+        committed_seq = journal.get_committed_seq(
+            space
+        )  # read first: nothing may fail after the append
         written = journal.append(space, [pending], machine.now_ms(), seen_at)[0]
     except (WaggleError, ClockAheadError, sqlite3.Error) as error:
         if isinstance(error, WaggleError) and not error.kind.definite:
-            # It may have happened: repeating it is the caller's decision, not ours.
-            from waggle.faces.cli import report
+            # The vote may have been written, so the caller must decide whether to retry.
+            from waggle.faces.cli import report_error
 
-            return report(error, as_json="--json" in words)
+            return report_error(error, as_json="--json" in other_arguments)
         return None
     finally:
         if journal is not None:
-            journal.leave_open()
+            journal.defer_close()
     if written.fresh:
-        token = encode({journal.replica: (written.seq, written.id)})
-        say(_shown(written.id, candidate, score, token, as_json="--json" in words))
-        if written.seq - sealed >= SEAL_ENTRIES:
-            _seal(space)
-    # A repeated key wrote nothing: the ordinary path tells what the first call did.
+        token = encode_token({journal.replica: (written.seq, written.id)})
+        print_line(
+            _format_vote(written.id, candidate, score, token, as_json="--json" in other_arguments)
+        )
+        if written.seq - committed_seq >= AUTO_COMMIT_ENTRIES:
+            _commit_log(space)
+    # A repeated key wrote nothing. The full command reports the result of the first call.
     return 0 if written.fresh else None
 
 
-def _shown(vote: str, candidate: str, score: int, token: str, *, as_json: bool) -> str:
+def _format_vote(vote: str, candidate: str, score: int, token: str, *, as_json: bool) -> str:
     if not as_json:
         return f"vote {vote[:8]}: {score} for candidate {candidate[:8]}"
     result = {
@@ -159,14 +187,16 @@ def _shown(vote: str, candidate: str, score: int, token: str, *, as_json: bool) 
         "durable": {"journal": True, "frame": False},
         "token": token,
     }
-    return escaped(json.dumps(result, separators=(",", ":"), ensure_ascii=False))
+    return escape_json_controls(json.dumps(result, separators=(",", ":"), ensure_ascii=False))
 
 
-def _seal(space: str) -> None:
-    from waggle.ops.call import Call
+def _commit_log(space: str) -> None:
+    from waggle.ops.call import Context
 
-    context = Call(cwd=machine.folder(), environ=os.environ, outside=machine.outside(), space=space)
+    context = Context(
+        cwd=machine.get_cwd(), environ=os.environ, runtime=machine.create_runtime(), space=space
+    )
     try:
-        context.space.seal()
+        context.space.commit_journal()
     finally:
         context.close()

@@ -1,7 +1,8 @@
-"""A program that forks: no space may be open at that moment, for the sake of the new process.
+"""Closes all spaces before the program forks, to protect the child process.
 
-SQLite keeps its locks by process. A forked one believes that it holds its parent's, so others clear
-away the file that it writes to; and it waits for ever for a thread that was just within SQLite.
+SQLite tracks its locks per process. A forked child wrongly assumes that it holds its parent's
+locks, so other processes may delete the file that it writes to. It can also deadlock waiting for a
+thread that was inside SQLite at the time of the fork.
 """
 
 from __future__ import annotations
@@ -13,51 +14,57 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 WAIT_S = 1.0
-"""How long a fork waits for calls that are under way; most take milliseconds."""
+"""How long a fork waits for running calls. Most of them take milliseconds."""
 
 
-class ForkGate:
-    """Lets calls in, and none while the program forks."""
+class ForkGuard:
+    """Blocks new calls while the program forks."""
 
     def __init__(self, close_idle: Callable[[], object]) -> None:
         self._close_idle = close_idle
-        self._changed = threading.Condition()
-        self._inside: Counter[int] = Counter()
-        """Calls under way, by thread."""
-        self._forks = 0
+        self._condition = threading.Condition()
+        self._active_calls: Counter[int] = Counter()
+        """The number of running calls, by thread id."""
+        self._pending_forks = 0
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(
-                before=self._before, after_in_parent=self._after, after_in_child=self._in_child
+                before=self._prepare_fork,
+                after_in_parent=self._resume_parent,
+                after_in_child=self._reset_child,
             )
 
     @contextmanager
-    def call(self) -> Iterator[None]:
-        """Be within a call; one that is within another does not wait."""
-        me = threading.get_ident()
-        with self._changed:
-            self._changed.wait_for(lambda: not self._forks or self._inside[me])
-            self._inside[me] += 1
+    def guard_call(self) -> Iterator[None]:
+        """Mark a call as running, after any fork in progress. Nested calls do not wait."""
+        thread_id = threading.get_ident()
+        with self._condition:
+            self._condition.wait_for(
+                lambda: not self._pending_forks or self._active_calls[thread_id]
+            )
+            self._active_calls[thread_id] += 1
         try:
             yield
         finally:
-            with self._changed:
-                self._inside[me] -= 1
-                self._inside += Counter()  # forgets threads that have none
-                self._changed.notify_all()
+            with self._condition:
+                self._active_calls[thread_id] -= 1
+                self._active_calls += Counter()  # drop threads whose count is zero
+                self._condition.notify_all()
 
-    def _before(self) -> None:
-        me = threading.get_ident()
-        self._changed.acquire()
-        self._forks += 1
-        self._changed.wait_for(lambda: self._inside.total() == self._inside[me], WAIT_S)
+    def _prepare_fork(self) -> None:
+        thread_id = threading.get_ident()
+        self._condition.acquire()
+        self._pending_forks += 1
+        self._condition.wait_for(
+            lambda: self._active_calls.total() == self._active_calls[thread_id], WAIT_S
+        )
         self._close_idle()
 
-    def _after(self) -> None:
-        self._forks -= 1
-        self._changed.notify_all()
-        self._changed.release()
+    def _resume_parent(self) -> None:
+        self._pending_forks -= 1
+        self._condition.notify_all()
+        self._condition.release()
 
-    def _in_child(self) -> None:
-        me = threading.get_ident()
-        self._changed, self._forks = threading.Condition(), 0
-        self._inside = Counter({me: self._inside[me]})
+    def _reset_child(self) -> None:
+        thread_id = threading.get_ident()
+        self._condition, self._pending_forks = threading.Condition(), 0
+        self._active_calls = Counter({thread_id: self._active_calls[thread_id]})

@@ -1,13 +1,13 @@
-"""An agent's end of the door (faces/door.py): hand a command on, print what comes back.
+"""The agent's side of the broker (broker/server.py): forward a command and print the response.
 
-An agent in a race calls `waggle` hundreds of times an hour, so this loads next to nothing: not even
-the standard library's `socket`, which takes longer than the call itself.
+An agent in a race runs `waggle` hundreds of times an hour, so this module imports almost nothing.
+It even avoids the standard `socket` module, which takes longer to import than the call takes.
 
-What goes over: the length of the words (4 bytes), then the folder and the words, with a NUL between
-them. What comes back: the exit status (1 byte), the lengths of standard output and standard error
-(4 bytes each), then both. For `mcp` an empty answer comes first, then the protocol's own lines. For
-`lock` it is the fence and the command, which runs here; the door holds the lock while both ends are
-open.
+A request is its length (4 bytes), then the working directory and the arguments, separated by NUL. A
+response is the exit status (1 byte), the lengths of stdout and stderr (4 bytes each), then both
+streams. For `mcp`, an empty response is followed by MCP messages. For `lock`, the response holds
+the fencing token and the command, which runs on this side; the broker holds the lock while the
+connection is open.
 """
 
 from __future__ import annotations
@@ -19,149 +19,164 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-HEAD_BYTES = 9
-WORDS_BYTES_MAX = 1024 * 1024
-"""The longest command that the door takes, with the folder that it was given in."""
-ELSEWHERE = 255
-"""The status that says: this folder is none of the race's; do it yourself."""
+HEADER_BYTES = 9
+REQUEST_BYTES_MAX = 1024 * 1024
+"""The maximum size of a request, including the working directory."""
+RUN_LOCALLY = 255
+"""The status that tells the client to run the command itself: it is outside the race's tree."""
 
 
-def forward_to_race(door: str, words: Sequence[str]) -> int | None:
-    """Have a command done outside and give its exit status; None where it is none of the door's."""
-    data = b"\0".join([os.fsencode(_folder()), *map(os.fsencode, words)])
-    if len(data) > WORDS_BYTES_MAX:
-        size = f"the command has {len(data)} bytes; the limit is {WORDS_BYTES_MAX}"
-        return _complain("limit", size, "Shorten it; nothing was done.", words)
-    line = socket(AF_UNIX)
+def forward_to_broker(socket_path: str, argv: Sequence[str]) -> int | None:
+    """Run a command through the broker. Return its exit status, or None to run it locally."""
+    data = b"\0".join([os.fsencode(_get_cwd()), *map(os.fsencode, argv)])
+    if len(data) > REQUEST_BYTES_MAX:
+        size_message = f"the command is {len(data)} bytes long; the limit is {REQUEST_BYTES_MAX}"
+        return _report_failure("limit", size_message, "Shorten it; nothing was done.", argv)
+    connection = socket(AF_UNIX)
     try:
-        line.connect(door)
+        connection.connect(socket_path)
     except OSError as error:
-        what = f"the race that this agent belongs to does not answer: {error.strerror}"
-        return _complain("environment", what, "If the race has ended, so has your work.", words)
+        message = f"cannot connect to the race that started this agent: {error.strerror}"
+        return _report_failure("environment", message, "If the race has ended, stop working.", argv)
     try:
-        line.sendall(len(data).to_bytes(4) + data)
-        status, out, err = _answer(line)
+        connection.sendall(len(data).to_bytes(4) + data)
+        status, stdout, stderr = _read_response(connection)
     except (OSError, EOFError):
-        what = "the race ended before it answered"
-        return _complain("in_doubt", what, "Look with `waggle prime`; writes take --key.", words)
-    if status == ELSEWHERE:
+        message = "the race ended before it responded"
+        return _report_failure(
+            "in_doubt",
+            message,
+            "Check with `waggle prime`. Use --key to make a write safe to repeat.",
+            argv,
+        )
+    if status == RUN_LOCALLY:
         return None
-    has_lock = words[:1] == ["lock"] and b"\0" in out
-    if status == 0 and (has_lock or words[:1] == ["mcp"]):
-        return _run_under(line, *out.split(b"\0")) if has_lock else _carry(line)
-    _print(1, out)
-    _print(2, err)
+    has_lock = argv[:1] == ["lock"] and b"\0" in stdout
+    if status == 0 and (has_lock or argv[:1] == ["mcp"]):
+        return (
+            _run_under_lock(connection, *stdout.split(b"\0"))
+            if has_lock
+            else _relay_stdio(connection)
+        )
+    _write_all(1, stdout)
+    _write_all(2, stderr)
     return status
 
 
-def _folder() -> str:
+def _get_cwd() -> str:
     try:
         return os.getcwd()
     except FileNotFoundError:
-        return ""  # it was removed under our feet; whoever answers says what that means
+        return ""  # the directory was deleted; the command itself reports that
 
 
-def _answer(line: socket) -> tuple[int, bytes, bytes]:
-    """Read a whole answer; raise EOFError where it was cut off."""
-    head = _exactly(line, HEAD_BYTES)
-    out = _exactly(line, int.from_bytes(head[1:5]))
-    return head[0], out, _exactly(line, int.from_bytes(head[5:9]))
+def _read_response(connection: socket) -> tuple[int, bytes, bytes]:
+    """Read a complete response, or raise EOFError if it was cut short."""
+    header = _receive_exactly(connection, HEADER_BYTES)
+    stdout = _receive_exactly(connection, int.from_bytes(header[1:5]))
+    return header[0], stdout, _receive_exactly(connection, int.from_bytes(header[5:9]))
 
 
-def _exactly(line: socket, size: int) -> bytes:
-    pieces = []
+def _receive_exactly(connection: socket, size: int) -> bytes:
+    chunks = []
     while size:
-        piece = line.recv(min(size, 1 << 20))
-        if not piece:
+        chunk = connection.recv(min(size, 1 << 20))
+        if not chunk:
             raise EOFError
-        pieces.append(piece)
-        size -= len(piece)
-    return b"".join(pieces)
+        chunks.append(chunk)
+        size -= len(chunk)
+    return b"".join(chunks)
 
 
-def _print(handle: int, data: bytes) -> None:
+def _write_all(fd: int, data: bytes) -> None:
     try:
         while data:
-            data = data[os.write(handle, data) :]
+            data = data[os.write(fd, data) :]
     except BrokenPipeError:
-        return  # the reader went away (`| head`): nothing is wrong, and nobody is left to tell
+        return  # the reader closed the pipe (`| head`), which is not an error
 
 
-def _carry(line: socket) -> int:
-    """Carry a protocol's bytes between standard input and output and the door, until one ends."""
+def _relay_stdio(connection: socket) -> int:
+    """Relay bytes between stdio and the broker until either side closes."""
     import threading
 
-    def send() -> None:
+    def relay_stdin() -> None:
         try:
             while data := os.read(0, 1 << 16):
-                line.sendall(data)
-            line.shutdown(SHUT_WR)
+                connection.sendall(data)
+            connection.shutdown(SHUT_WR)
         except OSError:
-            return  # the other side has ended: the reader below sees it, and ends this program
+            return  # the broker closed; the loop below sees that and exits
 
-    threading.Thread(target=send, daemon=True).start()
+    threading.Thread(target=relay_stdin, daemon=True).start()
     try:
-        while data := line.recv(1 << 16):
-            _print(1, data)
+        while data := connection.recv(1 << 16):
+            _write_all(1, data)
     except OSError as error:
-        what = f"the race ended the conversation: {error.strerror}"
-        size = (
-            f"A message may have {WORDS_BYTES_MAX} bytes; `waggle prime` tells if the race lives."
+        message = f"the race closed the connection: {error.strerror}"
+        hint = (
+            f"Messages are limited to {REQUEST_BYTES_MAX} bytes. Run `waggle prime` to check that "
+            "the race is still running."
         )
-        return _complain("environment", what, size, ())
+        return _report_failure("environment", message, hint, ())
     return 0
 
 
-def _run_under(line: socket, fence: bytes, *command: bytes) -> int:
-    """Run a command while the door holds a lock for it; end it where that is lost.
+def _run_under_lock(connection: socket, fence: bytes, *command: bytes) -> int:
+    """Run a command while the broker holds a lock for it, and kill it if the lock is lost.
 
-    The command has our end of the line, too: should we be killed, the lock is held until it ends.
+    The command inherits the connection, so the lock is held until it exits even if this process is
+    killed.
     """
     import subprocess
     import threading
     from contextlib import suppress
 
-    from waggle.base.process import end, undisturbed
+    from waggle.base.process import defer_interrupts, terminate_process
 
     lost = stopped = False
-    running: subprocess.Popen[bytes] | None = None
+    process: subprocess.Popen[bytes] | None = None
 
-    def watch(command: subprocess.Popen[bytes]) -> None:
+    def kill_on_lock_loss(command: subprocess.Popen[bytes]) -> None:
         nonlocal lost
-        with suppress(OSError):  # the same as when it is closed
-            line.recv(1)
+        with suppress(OSError):  # an error means the same as a closed connection
+            connection.recv(1)
         if command.poll() is None:
             lost = True
             command.kill()
 
     environ = {**os.environb, b"WAGGLE_FENCE": fence}
     try:
-        with undisturbed():
-            running = subprocess.Popen(command, env=environ, pass_fds=[line.fileno()])
-            watcher = threading.Thread(target=watch, args=(running,))
+        with defer_interrupts():
+            process = subprocess.Popen(command, env=environ, pass_fds=[connection.fileno()])
+            watcher = threading.Thread(target=kill_on_lock_loss, args=(process,))
             watcher.start()
-        status = running.wait()
+        status = process.wait()
     except OSError as error:
-        what = f"cannot start {os.fsdecode(command[0])}: {error.strerror}"
-        return _complain("not_run", what, "Check its name and PATH.", ())
+        message = f"cannot start {os.fsdecode(command[0])}: {error.strerror}"
+        return _report_failure("not_run", message, "Check its name and PATH.", ())
     except KeyboardInterrupt:
         stopped = True
-        if running is not None:
-            end(running)
-    line.shutdown(SHUT_WR)
-    if running is not None:
-        watcher.join()  # the next one can have it now
+        if process is not None:
+            terminate_process(process)
+    connection.shutdown(SHUT_WR)
+    if process is not None:
+        watcher.join()  # the broker has now released the lock
     if stopped:
-        what = "stopped, and so was what ran under the lock"
-        return _complain("interrupted", what, "Look how far it came, and take the lock again.", ())
+        message = "interrupted; the command that held the lock was stopped"
+        return _report_failure(
+            "interrupted", message, "Check how far it got, then take the lock again.", ()
+        )
     if lost:
-        what = "the lock was lost, and so what ran under it was ended"
-        return _complain("undecided", what, "Look how far it came, and take the lock again.", ())
+        message = "the lock was lost, so the command that held it was killed"
+        return _report_failure(
+            "undecided", message, "Check how far it got, then take the lock again.", ()
+        )
     return status if status >= 0 else 128 - status
 
 
-def _complain(code: str, message: str, next_step: str, words: Sequence[str]) -> int:
+def _report_failure(code: str, message: str, next_step: str, argv: Sequence[str]) -> int:
     from waggle.base.errors import WaggleError
-    from waggle.faces.cli import report
+    from waggle.faces.cli import report_error
 
-    return report(WaggleError(code, message, next_step), as_json="--json" in words)
+    return report_error(WaggleError(code, message, next_step), as_json="--json" in argv)

@@ -1,7 +1,7 @@
-"""Functions as agents: `waggle.race("...", agents=[mend])`.
+"""Python functions as agents: `waggle.race("...", agents=[fix])`.
 
-An agent is a process, which can be killed, resumed and put in a box. So a function goes there by
-its name, as it does with `multiprocessing`, and the command line is what the log keeps.
+An agent is a process, so that it can be killed, resumed and sandboxed. As in `multiprocessing`, a
+function is therefore passed by name, and the log records the resulting command line.
 """
 
 from __future__ import annotations
@@ -17,46 +17,48 @@ from waggle.agents import call_function
 from waggle.base.errors import WaggleError
 
 AgentFunction: TypeAlias = Callable[[str], object]
-"""Is called with the prompt, in its copy of the repository."""
+"""A function that is called with the prompt, in its own copy of the repository."""
 AgentLike: TypeAlias = str | AgentFunction
-"""A client's name, a command line, or a function."""
+"""A client name, a command line or a function."""
 
 
-def commands(agents: AgentLike | Sequence[AgentLike]) -> list[str]:
-    """The command line of each agent; raise `invalid` for a function without a place of its own."""
-    several = [agents] if isinstance(agents, str) or callable(agents) else agents
-    return [one if isinstance(one, str) else _command(one) for one in several]
+def build_agent_commands(agents: AgentLike | Sequence[AgentLike]) -> list[str]:
+    """Return each agent's command line. Raise `invalid` for a function that is not importable."""
+    agent_list = [agents] if isinstance(agents, str) or callable(agents) else agents
+    return [
+        agent if isinstance(agent, str) else _build_function_command(agent) for agent in agent_list
+    ]
 
 
-def _command(function: AgentFunction) -> str:
-    """How another process calls a function: by the folder of its module, and its name."""
+def _build_function_command(function: AgentFunction) -> str:
+    """Return a command that calls `function`, given by its import root and qualified name."""
     name = getattr(function, "__qualname__", "")
     module = getattr(function, "__module__", None) or ""
     file = getattr(sys.modules.get(module), "__file__", None)
-    if file is None or _called(module, name) != function:
+    if file is None or _resolve_qualified_name(module, name) != function:
         raise WaggleError(
             "invalid",
-            f"another process cannot find {function!r}",
-            "Define it at the top of a module, with `def`. Nothing was started.",
+            f"{function!r} cannot be imported by another process",
+            "Define it with `def` at the top level of a module. Nothing was started.",
         )
-    folder, stem = os.path.split(os.path.splitext(os.path.abspath(file))[0])
+    directory, stem = os.path.split(os.path.splitext(os.path.abspath(file))[0])
     if module == "__main__":
         module = stem
     else:
-        above = module.count(".") + (stem == "__init__")
-        folder = os.path.normpath(os.path.join(folder, *[os.pardir] * above))
-    words = [sys.executable, call_function.__file__, folder, f"{module}.{name}"]
-    return f"{_agent_name(name)}={shlex.join(words)}"
+        levels_up = module.count(".") + (stem == "__init__")
+        directory = os.path.normpath(os.path.join(directory, *[os.pardir] * levels_up))
+    argv = [sys.executable, call_function.__file__, directory, f"{module}.{name}"]
+    return f"{_derive_agent_name(name)}={shlex.join(argv)}"
 
 
-def _called(module: str, name: str) -> object:
-    """What a process finds by a name: a decorator or an object may have lent it to another."""
+def _resolve_qualified_name(module: str, name: str) -> object:
+    """Return the object at `name`, which may differ from a function that reports that name."""
     try:
         return operator.attrgetter(name)(sys.modules[module])
     except AttributeError:
-        return None  # nothing has that name, which the caller refuses
+        return None  # the caller rejects the function
 
 
-def _agent_name(name: str) -> str:
-    """What the agent is called: as its function."""
+def _derive_agent_name(name: str) -> str:
+    """Return the agent name for a function's qualified name."""
     return name.rpartition(".")[2].strip("_")[:64] or "function"

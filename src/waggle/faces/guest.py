@@ -1,9 +1,9 @@
-"""What an agent may do through the door of its race (faces/door.py), and what it sees.
+"""What a sandboxed agent may do and see through the broker (broker/server.py).
 
-Whatever it says is hostile until judged here, outside its box: it acts as its run and as nobody
-else, nothing that it names is run or read outside its own tree, and of its rivals it sees nothing
-before its own result is in. Operations say what of them is for it (`in_race`); all others are
-refused.
+Every request is untrusted until it is checked here, outside the sandbox. An agent acts only as its
+own run, cannot have anything run or read outside its own tree, and sees nothing from the other
+agents until it has published its own candidate. Each command declares what it allows in a race
+(`in_race`); commands that declare nothing are refused.
 """
 
 from __future__ import annotations
@@ -20,406 +20,455 @@ from msgspec import Struct
 
 from waggle.base.clock import CONTENT_BYTES_HARD_MAX
 from waggle.base.errors import WaggleError
-from waggle.base.words import short
+from waggle.base.words import shorten_id
 from waggle.choice import candidates, fold, rulings
 from waggle.faces import machine
-from waggle.faces.calls import Calls, Listen, unheard
+from waggle.faces.calls import Dispatcher, EventListener, ignore_event
 from waggle.faces.space_handle import SpaceHandle
 from waggle.faces.tools import Resource
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent
-from waggle.ops.call import Call
-from waggle.ops.operation import AnyOperation, InRace, Tool, find
-from waggle.ops.race.doors import looked_path
+from waggle.ops.call import Context
+from waggle.ops.operation import AnyOperation, RaceAccess, Tool, load_command
+from waggle.ops.race.doors import get_viewed_marker_path
 from waggle.space import LocalSpace
 from waggle.state import agent_questions, facts, remarks, runs, task_lists, tasks
 from waggle.state.folds import FOLDS
-from waggle.view.view import json_array
+from waggle.view.view import encode_json_array
 from waggle.worktree import reading
 from waggle.worktree.folders import Worktree
 
 
-class Guest(Struct, frozen=True, kw_only=True):
-    """An agent of a race, as the race itself names it."""
+class SandboxedAgent(Struct, frozen=True, kw_only=True):
+    """An agent in a race, as identified by the race itself."""
 
     common_dir: str
-    """The git folder of the user's repository."""
+    """The git directory of the user's repository."""
     top: str | None
-    """Where the user's work tree is, and where the agent in its box believes to be."""
+    """The user's working tree, which is also the path that the agent sees in its sandbox."""
     tree: str
-    """The folder in which it works, as seen from outside."""
+    """The agent's working tree, as seen from outside the sandbox."""
     space: str
     task: str
     slot: int
     run: str
     by: dict[str, str]
-    """Its name, and its session, model and vendor where they are known."""
+    """The agent's name and, if known, its session, model and vendor."""
     notes: str
-    """A folder for what the race shall know of it."""
+    """A directory for marker files that the race reads."""
 
     @property
-    def looked(self) -> str:
-        """The file that tells that it has seen its rivals' results."""
-        return looked_path(self.notes, self.run)
+    def seen_others_path(self) -> str:
+        """The marker file that records that the agent has seen the other candidates."""
+        return get_viewed_marker_path(self.notes, self.run)
 
-    def inside(self, folder: str) -> str | None:
-        """Where a folder of the agent's lies as seen from outside; None: in no tree of it."""
-        folder = os.path.normpath(folder)
+    def to_host_path(self, path: str) -> str | None:
+        """Translate a path in the sandbox to the host. Return None if it is outside the tree."""
+        path = os.path.normpath(path)
         for top in (self.top, self.tree):
             if top is not None:
                 for name in {top, os.path.realpath(top)}:
-                    if folder == name or folder.startswith(name + os.sep):
-                        return self.tree + folder[len(name) :]
+                    if path == name or path.startswith(name + os.sep):
+                        return self.tree + path[len(name) :]
         return None
 
 
-_VEILED = (runs, agent_questions, facts, tasks, remarks, candidates, rulings, fold)
-_VEIL = "".join(owner.VEIL for owner in _VEILED)
-"""The view's tables without what rivals wrote since the race began, and without all results but the
-viewer's own. SQLite looks a name up among the temporary ones first, so no query can forget it."""
-_HINT = re.compile(r"INDEXED BY \w+")
+_FILTERED_MODULES = (runs, agent_questions, facts, tasks, remarks, candidates, rulings, fold)
+_FILTER_SQL = "".join(owner.VEIL for owner in _FILTERED_MODULES)
+"""Temporary views that hide what other agents wrote since the race began, and all candidates but
+the viewer's own. SQLite resolves temporary names first, so no query can bypass them.
+"""
+_INDEX_HINT = re.compile(r"INDEXED BY \w+")
 
 
-class _Veil(sqlite3.Connection):
-    """Reads through _VEIL: what names an index of a table finds a view there, which has none."""
+class _FilteredConnection(sqlite3.Connection):
+    """A connection that reads through _FILTER_SQL. It strips index hints, as views have none."""
 
-    def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:  # noqa: ANN401 - theirs
-        return super().execute(_HINT.sub("", sql), parameters)
+    def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:  # noqa: ANN401 - as in sqlite3
+        return super().execute(_INDEX_HINT.sub("", sql), parameters)
 
 
 class RestrictedSpace(LocalSpace):
-    """A space whose reads can be held to what an agent of a race may see."""
+    """A space whose reads can be limited to what one agent in a race may see."""
 
     viewer: str | None = None
-    """Whose eyes it is read with, as `replica/agent`; None sees everything."""
-    race = ""
-    """The race's task."""
-    _veil: _Veil | None = None
+    """The agent whose visibility applies, as `replica/agent`. None shows everything."""
+    race_task = ""
+    """The id of the race's task."""
+    _filtered_db: _FilteredConnection | None = None
 
-    def fresh(self) -> sqlite3.Connection:
-        """Fold what is new, and give the view's tables without what the viewer may not see."""
-        whole = super().fresh()
+    def refresh_view(self) -> sqlite3.Connection:
+        """Update the view and return a connection that hides what the viewer may not see."""
+        full_db = super().refresh_view()
         if self.viewer is None:
-            return whole
-        if self._veil is None:
-            where = f"file:{quote(self.view.path)}?mode=ro"
-            self._veil = sqlite3.connect(where, uri=True, isolation_level=None, factory=_Veil)
-            known = {
+            return full_db
+        if self._filtered_db is None:
+            uri = f"file:{quote(self.view.path)}?mode=ro"
+            self._filtered_db = sqlite3.connect(
+                uri, uri=True, isolation_level=None, factory=_FilteredConnection
+            )
+            sql_functions = {
                 "viewer": lambda: self.viewer,
-                "began": self._began,
-                "rivals": self._rivals,
-                "results": self._results,
+                "began": self._get_race_start_time,
+                "rivals": self._encode_other_agents,
+                "results": self._encode_own_candidate_ids,
             }
-            for name, tell in known.items():
-                self._veil.create_function(name, 0, tell, deterministic=True)
-            self._veil.executescript(_VEIL)
-        return self._veil
+            for name, function in sql_functions.items():
+                self._filtered_db.create_function(name, 0, function, deterministic=True)
+            self._filtered_db.executescript(_FILTER_SQL)
+        return self._filtered_db
 
-    # What the veils of tables ask for; the lists as JSON.
+    # SQL functions used by the filtering views. Lists are returned as JSON.
 
-    def _began(self) -> int | None:
-        """Stamp at which the race's task was added."""
-        return next((one.at for one in tasks.some(self.view.db, [self.race])), None)
+    def _get_race_start_time(self) -> int | None:
+        """Return the timestamp at which the race's task was added."""
+        return next(
+            (task.at for task in tasks.list_tasks_by_id(self.view.db, [self.race_task])), None
+        )
 
-    def _rivals(self) -> str:
-        return json_array(set(runs.agents(self.view.db, self.race)) - {self.viewer})
+    def _encode_other_agents(self) -> str:
+        return encode_json_array(
+            set(runs.list_task_agents(self.view.db, self.race_task)) - {self.viewer}
+        )
 
-    def _results(self) -> str:
-        return json_array(candidates.ids_of(self.view.db, self.viewer or ""))
+    def _encode_own_candidate_ids(self) -> str:
+        return encode_json_array(candidates.list_ids_by_author(self.view.db, self.viewer or ""))
 
     def close(self) -> None:
-        if self._veil is not None:
-            self._veil.close()
+        if self._filtered_db is not None:
+            self._filtered_db.close()
         super().close()
 
 
-def keep(guest: Guest) -> SpaceHandle:
-    """Store that all guests of a race share, to be opened when one of them calls."""
-    repository = Repository(guest.common_dir, None)
+def create_space_handle(agent: SandboxedAgent) -> SpaceHandle:
+    """Return the store handle that the agents of a race share. It opens on first use."""
+    repository = Repository(agent.common_dir, None)
 
-    def make() -> LocalSpace:
-        space = RestrictedSpace(repository, guest.space, FOLDS, machine.outside())
-        space.race = guest.task
+    def open_restricted_space() -> LocalSpace:
+        space = RestrictedSpace(repository, agent.space, FOLDS, machine.create_runtime())
+        space.race_task = agent.task
         return space
 
-    return SpaceHandle(make, lambda: repository.store_dir)
+    return SpaceHandle(open_restricted_space, lambda: repository.store_dir)
 
 
-class Visit(Call):
-    """One call of a guest: it acts as its run, and in its own tree."""
+class BrokerContext(Context):
+    """The context of one call by a sandboxed agent, which acts as its run in its own tree."""
 
-    patience_s = 0.0
+    max_wait_s = 0.0
 
     def __init__(
         self,
-        guest: Guest,
-        kept: SpaceHandle,
+        agent: SandboxedAgent,
+        space_handle: SpaceHandle,
         *,
         cwd: str,
         key: str | None = None,
-        listen: Listen = unheard,
+        listen: EventListener = ignore_event,
         acting: str | None = None,
-        **said: str | None,
+        **claimed: str | None,
     ) -> None:
-        """`acting` and `said` are who the call says that it is, and in which space."""
-        environ = {"WAGGLE_TASK": guest.task, "WAGGLE_RUN": guest.run}
-        outside = machine.outside()
+        """Create the context. `acting` and `claimed` are the unverified identity and space."""
+        environ = {"WAGGLE_TASK": agent.task, "WAGGLE_RUN": agent.run}
+        runtime = machine.create_runtime()
         super().__init__(
-            cwd=cwd, environ=environ, outside=outside, space=guest.space, listen=listen
+            cwd=cwd, environ=environ, runtime=runtime, space=agent.space, on_event=listen
         )
-        # Keys of its own: what another agent wrote with the same one is none of its business.
-        self.key = None if key is None else f"race/{guest.task[:16]}/run/{guest.slot}/{key}"
-        self.guest = guest
-        self._kept = kept
-        self._claimed = {"name": acting, **said}
+        # Scope keys to this run, so that it cannot see what another agent wrote with the same key.
+        self.key = None if key is None else f"race/{agent.task[:16]}/run/{agent.slot}/{key}"
+        self.sandboxed_agent = agent
+        self._space_handle = space_handle
+        self._claimed_identity = {"name": acting, **claimed}
 
     @property
-    def vouched(self) -> bool:
-        """Whoever comes by the door is known."""
+    def is_authenticated(self) -> bool:
+        """Always true, because the broker identifies callers by their socket."""
         return True
 
     @property
     def repository(self) -> Repository:
-        """The user's repository, with the agent's tree for its work tree."""
-        return Repository(self.guest.common_dir, self.guest.tree)
+        """The user's repository, with the agent's tree as its working tree."""
+        return Repository(self.sandboxed_agent.common_dir, self.sandboxed_agent.tree)
 
     @property
-    def here(self) -> Repository:
-        """The same: what an agent makes of its own `.git` has no say."""
+    def current_repository(self) -> Repository:
+        """The same as `repository`, so that changes to the agent's own `.git` have no effect."""
         return self.repository
 
     @property
     def space(self) -> RestrictedSpace:
         if self._space is None:
-            self._space = self._kept.space()
-        assert isinstance(self._space, RestrictedSpace)  # noqa: S101 - `keep` makes no other
+            self._space = self._space_handle.get_space()
+        assert isinstance(self._space, RestrictedSpace)  # noqa: S101 - see `create_space_handle`
         return self._space
 
     def close(self) -> None:
         """Leave the store open for the next call."""
 
     @property
-    def by(self) -> Agent:
-        """The run's agent, whoever the call says that it is."""
-        return Agent(**self.guest.by)
+    def agent(self) -> Agent:
+        """The agent of this run, whichever identity the call claims."""
+        return Agent(**self.sandboxed_agent.by)
 
-    def read(self, path: str) -> bytes:
-        """A file within the agent's tree."""
-        found = self.guest.inside(os.path.join(self.cwd, path))
-        if found is None:
-            raise _refused(f"{path} lies outside your work tree", "Give a file within it.")
-        return read_within(self.guest.tree, os.path.relpath(found, self.guest.tree), path)
+    def read_file(self, path: str) -> bytes:
+        """Read a file in the agent's tree."""
+        host_path = self.sandboxed_agent.to_host_path(os.path.join(self.cwd, path))
+        if host_path is None:
+            raise _build_not_allowed_error(
+                f"{path} is outside your working tree", "Specify a file inside it."
+            )
+        return read_file_in_tree(
+            self.sandboxed_agent.tree, os.path.relpath(host_path, self.sandboxed_agent.tree), path
+        )
 
-    def capture(self, base: str) -> str:
-        """Tree id of the agent's tree: what was lent to it is none of its work."""
-        run = Worktree(folder=os.path.dirname(self.guest.tree), base=base)
-        return reading.snapshot(self.repository, base, run)
+    def snapshot_work_tree(self, base: str) -> str:
+        """Return the id of the agent's tree, excluding the files that were mounted into it."""
+        run = Worktree(folder=os.path.dirname(self.sandboxed_agent.tree), base=base)
+        return reading.snapshot_work_tree(self.repository, base, run)
 
-    def do(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - each has its own
-        """Run an operation, as far as it is for a guest."""
-        self._refuse_others()
+    def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - each command has its own types
+        """Run a command if a sandboxed agent is allowed to."""
+        self._check_claimed_identity()
         if operation.in_race is None:
-            why = operation.not_in_race
-            raise _refused(f"`waggle {operation.name}` was not run: {why}", _GO_ON)
-        for judge in (_BY_RULE.get(operation.in_race), _BESIDES.get(operation.name)):
-            if judge is not None:
-                judge(self, request)
+            reason = operation.race_refusal
+            raise _build_not_allowed_error(
+                f"`waggle {operation.name}` was not run: {reason}", _CONTINUE_HINT
+            )
+        for check in (
+            _CHECKS_BY_RULE.get(operation.in_race),
+            _CHECKS_BY_COMMAND.get(operation.name),
+        ):
+            if check is not None:
+                check(self, request)
         if operation.in_race != "results":
-            return self._run(operation, request, veiled=True)
-        if self._is_in():
+            return self._run_with_visibility(operation, request, filtered=True)
+        if self._has_published():
             if operation.name != "vote":
-                self._note_look()
-            return self._run(operation, request, veiled=False)
+                self._mark_others_seen()
+            return self._run_with_visibility(operation, request, filtered=False)
         try:
-            return self._run(operation, request, veiled=True)
+            return self._run_with_visibility(operation, request, filtered=True)
         except WaggleError as error:
             if error.code not in {"not_found", "ambiguous"}:
                 raise
-            # One answer for what is a rival's and for what is nothing: else guessing would tell.
-            raise _refused(
-                "of results you see your own alone until it is in",
-                "Finish your work and `waggle publish` it; then look at the others' and vote.",
+            # Give the same error for a hidden candidate and a missing one, so that ids cannot be
+            # probed.
+            raise _build_not_allowed_error(
+                "you can see only your own candidate until you have published it",
+                "Finish your work and run `waggle publish`. Then you can review the others and "
+                "vote.",
             ) from None
 
-    def _run(self, operation: AnyOperation, request: Any, *, veiled: bool) -> Any:  # noqa: ANN401
-        self.space.viewer = self.writer if veiled else None
-        return super().do(operation, request)
+    def _run_with_visibility(self, operation: AnyOperation, request: Any, *, filtered: bool) -> Any:  # noqa: ANN401
+        self.space.viewer = self.writer if filtered else None
+        return super().execute(operation, request)
 
-    def _refuse_others(self) -> None:
-        """Raise where the call claims to be another's, or another space's."""
-        own = {**self.guest.by, "space": self.guest.space}
-        for what, said in self._claimed.items():
-            if said is not None and said != own.get(what):
-                raise _refused(
-                    f"in this race your {what} is {own.get(what)!r}, not {said!r}",
-                    "Repeat the command without it.",
+    def _check_claimed_identity(self) -> None:
+        """Raise `not_allowed` if the call claims a different identity or space."""
+        actual = {**self.sandboxed_agent.by, "space": self.sandboxed_agent.space}
+        for field, claimed in self._claimed_identity.items():
+            if claimed is not None and claimed != actual.get(field):
+                raise _build_not_allowed_error(
+                    f"in this race your {field} is {actual.get(field)!r}, not {claimed!r}",
+                    "Repeat the command without that option.",
                 )
 
-    def _is_in(self) -> bool:
-        """Tell whether the guest's own result for the race's task was published."""
+    def _has_published(self) -> bool:
+        """Return whether the agent has published its candidate for the race's task."""
         self.space.viewer = self.writer
-        return candidates.count(self.space.fresh(), self.guest.task) > 0
+        return candidates.count_for_task(self.space.refresh_view(), self.sandboxed_agent.task) > 0
 
-    def _note_look(self) -> None:
-        os.makedirs(self.guest.notes, exist_ok=True)
-        with open(self.guest.looked, "wb"):
+    def _mark_others_seen(self) -> None:
+        os.makedirs(self.sandboxed_agent.notes, exist_ok=True)
+        with open(self.sandboxed_agent.seen_others_path, "wb"):
             return
 
 
-def _refused(message: str, next_step: str) -> WaggleError:
+def _build_not_allowed_error(message: str, next_step: str) -> WaggleError:
     return WaggleError("not_allowed", message, next_step)
 
 
-def read_within(tree: str, path: str, named: str) -> bytes:
-    """Plain file below `tree`; no link on the way to it is followed.
+def read_file_in_tree(tree: str, path: str, display_name: str) -> bytes:
+    """Read a regular file under `tree` without following any symlink.
 
-    Folder by folder from an open handle: the agent may put a link in place of a folder meanwhile.
-    Raises `not_found`, with the name that the caller gave it, or `limit`.
+    Each directory is opened relative to its parent's descriptor, because the agent may replace a
+    directory with a symlink at any time. Raises `not_found`, naming `display_name`, or `limit`.
     """
-    *folders, last = path.split(os.sep)
-    handle = os.open(tree, os.O_RDONLY | os.O_DIRECTORY)
+    *directories, file_name = path.split(os.sep)
+    dir_fd = os.open(tree, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        for name in folders:
-            inner = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=handle)
-            os.close(handle)
-            handle = inner
-        # Not to wait for whoever writes into a pipe.
-        file = os.open(last, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=handle)
+        for name in directories:
+            child_fd = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=dir_fd)
+            os.close(dir_fd)
+            dir_fd = child_fd
+        # O_NONBLOCK avoids waiting for a writer if the file is a FIFO.
+        file_fd = os.open(file_name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=dir_fd)
     except OSError as error:
         raise WaggleError(
-            "not_found", f"cannot read {named}: {error.strerror}", "Give a plain file, not a link."
+            "not_found",
+            f"cannot read {display_name}: {error.strerror}",
+            "Specify a regular file, not a symlink.",
         ) from error
     finally:
-        os.close(handle)
+        os.close(dir_fd)
     try:
-        if not stat.S_ISREG(os.fstat(file).st_mode):
-            raise WaggleError("not_found", f"{named} is no plain file", "Give a plain file.")
-        with open(file, "rb", closefd=False) as source:
+        if not stat.S_ISREG(os.fstat(file_fd).st_mode):
+            raise WaggleError(
+                "not_found", f"{display_name} is not a regular file", "Specify a regular file."
+            )
+        with open(file_fd, "rb", closefd=False) as source:
             data = source.read(CONTENT_BYTES_HARD_MAX + 1)
     finally:
-        os.close(file)
+        os.close(file_fd)
     if len(data) > CONTENT_BYTES_HARD_MAX:
-        raise WaggleError("limit", f"{named} is too large for a candidate", "Leave it out.")
+        raise WaggleError("limit", f"{display_name} is too large for a candidate", "Leave it out.")
     return data
 
 
-ADDED_MAX = 20
-"""How many open tasks an agent may have added while it works on one."""
+ADDED_TASKS_MAX = 20
+"""The maximum number of open tasks that an agent may add during one run."""
 
 
-# --- what there is for a guest -----------------------------------------------------------------
+# --- --- permission checks ---------------------------------------------------------------------------
 
-_GO_ON = "Go on with the race's task; `waggle prime` says where you stand."
+_CONTINUE_HINT = "Continue with the race's task. Run `waggle prime` to see your current state."
 
 
-def _its_task(visit: Visit, request: Any) -> None:  # noqa: ANN401 - of several operations
-    """Allow work on the race's task alone."""
-    if request.task is not None and visit.task(request.task).id != visit.guest.task:
-        raise _refused(
-            f"task {request.task} is not this race's", f"Yours is {short(visit.guest.task)}."
+def _require_race_task(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - several request types
+    """Refuse a request for any task other than the race's."""
+    if (
+        request.task is not None
+        and context.resolve_task(request.task).id != context.sandboxed_agent.task
+    ):
+        raise _build_not_allowed_error(
+            f"task {request.task} is not the task of this race",
+            f"Your task is {shorten_id(context.sandboxed_agent.task)}.",
         )
 
 
-def _published(visit: Visit, request: Any) -> None:  # noqa: ANN401 - PublishRequest
-    """Allow the work tree as it is, before the others' results were seen."""
+def _check_publish(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - PublishRequest
+    """Allow publishing only the working tree, and only before seeing the other candidates."""
     if request.commit is not None:
-        raise _refused(
-            "in a race the work tree is published as it is, no commit", "Leave --commit out."
+        raise _build_not_allowed_error(
+            "in a race you can publish only your working tree, not a commit", "Omit --commit."
         )
-    if os.path.exists(visit.guest.looked):
-        raise _refused(
-            "you have seen the others' results, so yours stands as it was",
+    if os.path.exists(context.sandboxed_agent.seen_others_path):
+        raise _build_not_allowed_error(
+            "you have seen the other candidates, so you can no longer change yours",
             "Vote on theirs: `waggle vote CANDIDATE --up` or `--down`.",
         )
 
 
-def _added(visit: Visit, request: Any) -> None:  # noqa: ANN401 - TaskAddRequest
-    """Allow a new task that says nothing of how it is tested, set up or decided.
+def _check_task_add(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - TaskAddRequest
+    """Allow a new task unless it specifies how it is tested, set up or decided.
 
-    And only so many: an agent that hands on more than others can do would fill all nights to come.
+    The number of tasks is limited too, because an agent that adds more than the others can finish
+    would fill every future queue run.
     """
-    db, guest = visit.space.fresh(), visit.guest
-    since = runs.planned_at(db, guest.task, visit.space.replica, guest.slot)
-    if task_lists.count_open_by(db, visit.writer, since) >= ADDED_MAX:
+    db, agent = context.space.refresh_view(), context.sandboxed_agent
+    since = runs.get_plan_timestamp(db, agent.task, context.space.replica, agent.slot)
+    if task_lists.count_open_added_by(db, context.writer, since) >= ADDED_TASKS_MAX:
         raise WaggleError(
             "limit",
-            f"you have added {ADDED_MAX} tasks that are open still; this one was not added",
-            "Do your own task; what else there is belongs into your result's summary.",
+            f"this task was not added, because {ADDED_TASKS_MAX} tasks that you added are still "
+            "open",
+            "Finish your own task, and list any remaining work in your candidate's summary.",
         )
-    given = [
+    forbidden = [
         name
         for name in ("base", "rule", "test", "setup", "work", "protect", "results", "voter")
         if getattr(request, name)
     ]
-    if given:
-        raise _refused(
-            f"an agent in a race gives a task no --{given[0]}",
-            "Leave it out, and say in --prompt what you propose.",
+    if forbidden:
+        raise _build_not_allowed_error(
+            f"an agent in a race cannot set --{forbidden[0]} on a task",
+            "Omit it, and describe your proposal in --prompt.",
         )
 
 
-def _own_task(visit: Visit, request: Any) -> None:  # noqa: ANN401 - of several operations
-    """Allow writes to a task that the guest added itself."""
-    task = visit.task(request.task)
-    if task.id == visit.guest.task:
-        raise _refused(
-            "the race's task is yours and your rivals' already: nobody takes, edits or ends it",
-            "Do it in your work tree; what is there when you end is your result.",
+def _require_own_task(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - several request types
+    """Allow writes only to a task that this agent added."""
+    task = context.resolve_task(request.task)
+    if task.id == context.sandboxed_agent.task:
+        raise _build_not_allowed_error(
+            "the race's task is already assigned to all its agents; it cannot be taken, edited "
+            "or closed",
+            "Work on it in your working tree. Its contents become your candidate when you exit.",
         )
-    if task.by != visit.writer:
-        raise _refused(f"task {short(task.id)} is not for agents of this race", _GO_ON)
+    if task.by != context.writer:
+        raise _build_not_allowed_error(
+            f"task {shorten_id(task.id)} is not available to agents in this race", _CONTINUE_HINT
+        )
 
 
-def _edited(visit: Visit, request: Any) -> None:  # noqa: ANN401 - EditRequest
-    """Allow edits that leave alone how a task is tested."""
-    del visit
+def _check_task_edit(context: BrokerContext, request: Any) -> None:  # noqa: ANN401 - EditRequest
+    """Refuse edits that change how a task is tested."""
+    del context
     if request.work or request.protect or request.no_globs:
-        raise _refused(
-            "an agent in a race does not say what tests take from results", "Leave that out."
+        raise _build_not_allowed_error(
+            "an agent in a race cannot change which of a candidate's files the tests use",
+            "Omit --work, --protect and --no-globs.",
         )
 
 
-Judge = Callable[[Visit, Any], None]
-"""Raises `not_allowed` for a request that is not for a guest."""
-_BY_RULE: Mapping[InRace, Judge] = {"its task": _its_task, "own tasks": _own_task}
-_BESIDES: Mapping[str, Judge] = {"publish": _published, "task add": _added, "task edit": _edited}
-"""What there is to say of some operations besides what they declare."""
+PermissionCheck = Callable[[BrokerContext, Any], None]
+"""Raises `not_allowed` for a request that a sandboxed agent may not make."""
+_CHECKS_BY_RULE: Mapping[RaceAccess, PermissionCheck] = {
+    "its task": _require_race_task,
+    "own tasks": _require_own_task,
+}
+_CHECKS_BY_COMMAND: Mapping[str, PermissionCheck] = {
+    "publish": _check_publish,
+    "task add": _check_task_add,
+    "task edit": _check_task_edit,
+}
+"""Extra checks for some commands, in addition to their `in_race` rule."""
 INSTRUCTIONS = """\
-You are an agent in a race: others do the same task, each in a work tree of its own. Do the task;
-what is in your work tree when you end is your result, and is tested then. checkpoint saves how far
-you are. fact_get and fact_search tell what is known, fact_add tells others. To judge the others'
-results, publish yours first: then candidates and diff show theirs, and you can vote.
-An error says what happened and the safe next step; `waggle X` in it is a command for a shell."""
+\
+You are in a race: other agents do the same task, each in its own working tree. Do the task; when
+you exit, your working tree becomes your candidate and is tested. checkpoint saves your progress.
+fact_get and fact_search read shared facts; fact_add shares one. To review the other candidates,
+publish yours first: then candidates and diff show them, and you can vote.
+Errors say what happened and give a safe next step; `waggle X` in one is a shell command."""
 
 
-class GuestCalls(Calls):
-    """What a guest is offered over MCP."""
+class BrokerDispatcher(Dispatcher):
+    """The MCP tools and resources that a sandboxed agent may use."""
 
     instructions = INSTRUCTIONS
 
-    def __init__(self, guest: Guest, kept: SpaceHandle) -> None:
-        super().__init__(Visit(guest, kept, cwd=guest.tree))
-        self.kept = kept
-        self._guest = guest
+    def __init__(self, agent: SandboxedAgent, space_handle: SpaceHandle) -> None:
+        super().__init__(BrokerContext(agent, space_handle, cwd=agent.tree))
+        self.space_handle = space_handle
+        self._agent = agent
 
-    def another(self) -> Calls:
-        return GuestCalls(self._guest, keep(self._guest))
+    def clone(self) -> Dispatcher:
+        return BrokerDispatcher(self._agent, create_space_handle(self._agent))
 
-    def tools(self) -> Sequence[Tool]:
-        return [one for one in super().tools() if find(one.operation).in_race]
+    def list_tools(self) -> Sequence[Tool]:
+        return [tool for tool in super().list_tools() if load_command(tool.operation).in_race]
 
-    def resources(self) -> Sequence[Resource]:
-        return [one for one in super().resources() if find(one.operation).in_race]
+    def list_resources(self) -> Sequence[Resource]:
+        return [
+            resource
+            for resource in super().list_resources()
+            if load_command(resource.operation).in_race
+        ]
 
-    def call(
+    def create_context(
         self,
         client: str | None,
-        said: str | None = None,
+        acting: str | None = None,
         key: str | None = None,
-        listen: Listen = unheard,
-    ) -> Call:
-        """Context of one call; how the client names itself does not matter."""
+        on_event: EventListener = ignore_event,
+    ) -> Context:
+        """Return the context for one call. The client's own name is ignored."""
         del client
-        return Visit(
-            self._guest, self.kept, cwd=self._guest.tree, acting=said, key=key, listen=listen
+        return BrokerContext(
+            self._agent,
+            self.space_handle,
+            cwd=self._agent.tree,
+            acting=acting,
+            key=key,
+            listen=on_event,
         )

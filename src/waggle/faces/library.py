@@ -1,4 +1,4 @@
-"""The library's own face: a space with every operation as a method, a race, a node beside it."""
+"""The Python API: a space with a method for every command, races, and an embedded sync daemon."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from weakref import WeakSet
 
 from waggle import space
 from waggle.base.errors import WaggleError
-from waggle.base.files import is_unwritable
+from waggle.base.files import is_unwritable_error
 from waggle.faces import machine
-from waggle.faces.cancellable import CancellableThread, heed
+from waggle.faces.cancellable import CancellableThread, bind_stop_future
 from waggle.faces.earlier import Entries
-from waggle.faces.elsewhere import named_folder
-from waggle.faces.forking import ForkGate
-from waggle.faces.function_agents import AgentLike, commands
-from waggle.faces.methods import MethodGroup, request_of
-from waggle.faces.python_words import speaking_python
+from waggle.faces.elsewhere import get_repo_dir_from_env
+from waggle.faces.forking import ForkGuard
+from waggle.faces.function_agents import AgentLike, build_agent_commands
+from waggle.faces.methods import MethodGroup, build_request
+from waggle.faces.python_words import translate_errors
 from waggle.faces.running_race import RunningRace
 from waggle.faces.space_handle import SpaceHandle
 from waggle.git.locate import Repository
 from waggle.log.entry import Agent, Entry
-from waggle.ops.call import Call
-from waggle.ops.operation import find
+from waggle.ops.call import Context
+from waggle.ops.operation import load_command
 from waggle.space import Runtime
 from waggle.state.folds import FOLDS
-from waggle.store.identity import acting
+from waggle.store.identity import resolve_agent_fields
 
 if TYPE_CHECKING:
     from waggle.agents.events import Event
@@ -41,11 +41,11 @@ if TYPE_CHECKING:
     from waggle.ops.race.result import RaceResult
 
 R = TypeVar("R")
-IDLE_MAX = 4
-"""How many connections a space keeps open for the next calls; each takes three files."""
+IDLE_HANDLES_MAX = 4
+"""The most idle connections that a space keeps for reuse. Each holds three open files."""
 _LOG = logging.getLogger("waggle")
-_LOG.addHandler(logging.NullHandler())  # silent until the program wants it
-_LEVELS = {
+_LOG.addHandler(logging.NullHandler())  # silent unless the program configures logging
+_LOG_LEVELS = {
     "warning": logging.WARNING,
     "trouble": logging.WARNING,
     "doing": logging.DEBUG,
@@ -54,44 +54,44 @@ _LEVELS = {
 
 
 class Space(Entries, MethodGroup):
-    """A space, open in this process, with every operation as a method.
+    """A space that is open in this process, with a method for every command.
 
-    with waggle.open("repository") as space:
-        task = space.task.add("name the bees")
-        space.publish(task, text="Bea")
-        print(space.choose(task).winner)
+      with waggle.open("repository") as space:
+          task = space.task.add("name the bees")
+          space.publish(task, text="Bea")
+          print(space.choose(task).winner)
 
-    Use it from any thread, from several at once, and on in a forked process. Every method returns
-    when it is done: on an event loop, what takes long goes to a thread:
-    `await asyncio.to_thread(space.sync)`. Relative paths start at the top of the repository. `by`
-    is a name, or an `Agent` with its model, which tells relatives.
+    A space is thread-safe and remains usable in a forked process. Every method blocks, so on an
+    event loop run slow ones in a thread: `await asyncio.to_thread(space.sync)`. Relative paths
+    start at the repository root. `by` is a name, or an `Agent` whose model identifies related
+    voters.
 
-    With `async with` this replica's node runs beside it, for all spaces that are here: what is
-    written goes out at once, and what others write comes in. `async for entry in space.follow()`
-    gives it, also beside `waggle up`.
+    `async with` also runs this replica's sync daemon for all local spaces, so that writes are sent
+    immediately and other devices' writes are received. `async for entry in space.follow()` yields
+    new entries, and also works alongside `waggle up`.
     """
 
     _stack: AsyncExitStack
     _closed = False
 
-    def __init__(self, repository: Repository, name: str, outside: Runtime) -> None:
-        super().__init__(self._opening)
+    def __init__(self, repository: Repository, name: str, runtime: Runtime) -> None:
+        super().__init__(self._open_context)
         self.name = name
         self._repository = repository
-        self._outside = outside
-        self._idle: dict[int, list[SpaceHandle]] = {}
-        """By process: SQLite's files do not go along into a forked one."""
-        self._held: space.LocalSpace | None = None
-        self._stops: set[Future[None]] = set()
-        """Of each operation that is under way, what stops it if it takes long."""
-        with _GATE.call():  # no fork goes through them meanwhile
+        self._runtime = runtime
+        self._idle_handles: dict[int, list[SpaceHandle]] = {}
+        """Idle handles by process id, because SQLite connections must not cross a fork."""
+        self._pinned_space: space.LocalSpace | None = None
+        self._stop_futures: set[Future[None]] = set()
+        """The stop future of each running command."""
+        with _FORK_GUARD.guard_call():  # so that no fork iterates over _SPACES meanwhile
             _SPACES.add(self)
-        with self._opening():  # raises where it cannot even be read
+        with self._open_context():  # fail early if the space cannot be read
             pass
 
     def __repr__(self) -> str:
-        place = self._repository.work_tree or self._repository.git_dir
-        return f"waggle.open({place!r}, {self.name!r})"
+        path = self._repository.work_tree or self._repository.git_dir
+        return f"waggle.open({path!r}, {self.name!r})"
 
     def __enter__(self) -> Self:
         return self
@@ -100,92 +100,100 @@ class Space(Entries, MethodGroup):
         self.close()
 
     def close(self) -> None:
-        """Close the files; what was acknowledged is durable already.
+        """Close the space's files. Acknowledged writes are already durable.
 
-        A `check` or `sync` that is under way in another thread is stopped, and raises an error.
+        A `check` or `sync` that is running in another thread is stopped and raises an error.
         """
         self._closed = True
-        for stopped in tuple(self._stops):
+        for stopped in tuple(self._stop_futures):
             stopped.cancel()
-        with _GATE.call():
-            self._let_go(0)
-            if self._held is not None:
-                self._held.close()
-                self._held = None
+        with _FORK_GUARD.guard_call():
+            self._close_idle_handles(0)
+            if self._pinned_space is not None:
+                self._pinned_space.close()
+                self._pinned_space = None
 
-    def _let_go(self, most: int) -> None:
-        idle = self._idle.get(os.getpid(), [])
-        with suppress(IndexError):  # another thread may take one in the same moment
-            while len(idle) > most:
+    def _close_idle_handles(self, keep: int) -> None:
+        idle = self._idle_handles.get(os.getpid(), [])
+        with suppress(IndexError):  # another thread may take a handle concurrently
+            while len(idle) > keep:
                 idle.pop().close()
 
-    def _need_open(self) -> None:
+    def _require_open(self) -> None:
         if self._closed:
-            raise WaggleError("usage", "this space is closed", "Open it again: `waggle.open()`.")
+            raise WaggleError(
+                "usage", "this space is closed", "Open it again with `waggle.open()`."
+            )
 
     def held_open(self) -> space.LocalSpace:
-        """Space as it lies on the disk, open until this one is closed."""
-        self._need_open()
-        if self._held is None:
-            self._held = self._again(self.name)
-        return self._held
+        """Return the local space, which stays open until this object is closed."""
+        self._require_open()
+        if self._pinned_space is None:
+            self._pinned_space = self._open_local_space(self.name)
+        return self._pinned_space
 
     @contextmanager
     def stored(self) -> Iterator[space.LocalSpace]:
-        """Space as it lies on the disk, to this thread alone; errors speak Python."""
-        self._need_open()
-        with _GATE.call():
-            idle = self._idle.setdefault(os.getpid(), [])
+        """Yield the local space for this thread's exclusive use. Errors use Python syntax."""
+        self._require_open()
+        with _FORK_GUARD.guard_call():
+            idle = self._idle_handles.setdefault(os.getpid(), [])
             try:
-                kept = idle.pop()
+                handle = idle.pop()
             except IndexError:
-                folder = self._repository.store_dir
-                kept = SpaceHandle(partial(self._again, self.name), lambda: folder)
+                store_dir = self._repository.store_dir
+                handle = SpaceHandle(partial(self._open_local_space, self.name), lambda: store_dir)
             try:
-                with speaking_python():
-                    yield kept.space()
+                with translate_errors():
+                    yield handle.get_space()
             finally:
-                idle.append(kept)
-                self._let_go(0 if self._closed else IDLE_MAX)
+                idle.append(handle)
+                self._close_idle_handles(0 if self._closed else IDLE_HANDLES_MAX)
 
-    def _again(self, name: str) -> space.LocalSpace:
-        return space.LocalSpace(self._repository, name, FOLDS, self._outside)
+    def _open_local_space(self, name: str) -> space.LocalSpace:
+        return space.LocalSpace(self._repository, name, FOLDS, self._runtime)
 
     @contextmanager
-    def _opening(
+    def _open_context(
         self, by: str | Agent | None = None, key: str | None = None, *, reads: bool = True
-    ) -> Iterator[Call]:
-        """The call of an operation; what only reads does so on a disk that takes no writes."""
-        call = _call(self._repository.work_tree or self._repository.git_dir, self.name, by, key)
+    ) -> Iterator[Context]:
+        """Yield a command's context. A read-only command also works on an unwritable disk."""
+        context = _create_context(
+            self._repository.work_tree or self._repository.git_dir, self.name, by, key
+        )
         with ExitStack() as stack:
             try:
-                call.lend(stack.enter_context(self.stored()))
+                context.borrow_space(stack.enter_context(self.stored()))
             except WaggleError as error:
-                if not (reads and is_unwritable(error)):
+                if not (reads and is_unwritable_error(error)):
                     raise
-                call.read_copy()
-                stack.callback(call.close)
+                context.switch_to_memory_copy()
+                stack.callback(context.close)
             stopped: Future[None] = Future()
-            heed(call, stopped)
-            self._stops.add(stopped)
-            stack.callback(self._stops.remove, stopped)
+            bind_stop_future(context, stopped)
+            self._stop_futures.add(stopped)
+            stack.callback(self._stop_futures.remove, stopped)
             try:
-                yield call
+                yield context
             except asyncio.CancelledError as error:
-                what = "the space was closed before this had ended"
-                raise WaggleError("interrupted", what, "Open it again and repeat this.") from error
+                message = "the space was closed while this call was running"
+                raise WaggleError(
+                    "interrupted", message, "Open it again and repeat the call."
+                ) from error
 
     async def __aenter__(self) -> Self:
-        """Run the node; raise `busy` where another process runs it, `invalid` for bad settings."""
-        from waggle.sync.node import open_node  # it loads Zenoh
+        """Start the sync daemon. Raise `busy` if one is running, `invalid` for bad settings."""
+        from waggle.sync.node import create_daemon  # imported lazily because it loads Zenoh
 
         async with AsyncExitStack() as stack:
             stack.callback(self.close)
-            with self.stored() as one:
-                here = one.config.spaces or one.journal.spaces()
-            spaces = list(dict.fromkeys((self.name, *here)))  # a replica has one node for all
-            node = open_node(self._again, spaces, self._repository.git_dir, os.environ)
-            await stack.enter_async_context(node.running())
+            with self.stored() as local_space:
+                local_names = local_space.config.spaces or local_space.journal.list_spaces()
+            spaces = list(dict.fromkeys((self.name, *local_names)))  # one daemon serves all spaces
+            daemon = create_daemon(
+                self._open_local_space, spaces, self._repository.git_dir, os.environ
+            )
+            await stack.enter_async_context(daemon.serve())
             self._stack = stack.pop_all()
         return self
 
@@ -193,135 +201,142 @@ class Space(Entries, MethodGroup):
         await self._stack.aclose()
 
     def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
-        """Call a function at most once, on all devices; later calls give its recorded result.
+        """Call `function` at most once across all devices. Later calls return the same result.
 
-        See `waggle.ledger.saga.call_once`; `waggle once` does the same for commands.
+        See `waggle.ledger.saga.call_once`. `waggle once` does the same for commands.
         """
         from waggle.ledger.saga import call_once
 
-        with self.stored() as here:
-            return call_once(here, key, function, *args, **given)
+        with self.stored() as local_space:
+            return call_once(local_space, key, function, *args, **given)
 
     @contextmanager
     def saga(self, name: str) -> Iterator[Saga]:
-        """Sequence of effects of which what was done is undone where a later one fails."""
+        """Yield a sequence of effects in which completed steps are undone if a later one fails."""
         from waggle.ledger.saga import Saga
 
-        with self.stored() as here, Saga(here, name) as steps:
+        with self.stored() as local_space, Saga(local_space, name) as steps:
             yield steps
 
     @contextmanager
     def lock(self, name: str, *, lease: float = 1800.0, wait: float = 0.0) -> Iterator[int]:
-        """Hold a lock that one on all devices has at a time; gives its fence."""
+        """Hold a lock that is exclusive across all devices, and yield its fencing token."""
         from waggle.ledger import opening
         from waggle.ledger.locks import Lock
 
-        with self.stored() as here:
-            held = Lock(here, opening.find(here), name, acting(os.environ)["name"])
-            fence = held.take(lease, wait)
+        with self.stored() as local_space:
+            lock = Lock(
+                local_space,
+                opening.open_ledger(local_space),
+                name,
+                resolve_agent_fields(os.environ)["name"],
+            )
+            fence = lock.acquire(lease, wait)
             try:
                 yield fence
             finally:
-                held.give()
+                lock.release()
 
     def token(self) -> str:
-        """A token of all that is seen here now, own writes among it (log/vector.py)."""
-        with self.stored() as here:
-            return space.token(here)
+        """Return a session token for everything visible here now, including local writes."""
+        with self.stored() as local_space:
+            return space.get_view_token(local_space)
 
     def wait_for(self, token: str, seconds: float = 10.0) -> None:
-        """Return once what a token names is seen here; raise `behind` after so many seconds."""
-        with self.stored() as here:
-            space.wait_for(here, token, seconds, machine.monotonic_s, machine.sleep_s)
+        """Wait until the entries in `token` are visible here. Raise `behind` after `seconds`."""
+        with self.stored() as local_space:
+            space.wait_for_token(local_space, token, seconds, machine.monotonic_s, machine.sleep_s)
 
     def follow(self) -> AsyncIterator[Entry]:
-        """Every entry that comes to count here from this call on, each once, own ones too.
+        """Yield each entry that is accepted after this call once, including local writes.
 
-        The entries of one log come in order. Whoever is slow loses nothing: they wait in the logs.
-        Ends when the space is closed.
+        The entries of each log arrive in order. A slow consumer loses nothing, because entries stay
+        in the logs. Iteration ends when the space is closed.
         """
-        with self.stored() as here:
-            here.fresh()
-            return self._after(here.view.admitted())
+        with self.stored() as local_space:
+            local_space.refresh_view()
+            return self._iter_entries_after(local_space.view.get_accepted_heads())
 
-    async def _after(self, seen: dict[str, Head]) -> AsyncIterator[Entry]:
+    async def _iter_entries_after(self, seen: dict[str, Head]) -> AsyncIterator[Entry]:
         while not self._closed:
-            with self.stored() as here:
-                entries = here.counted().fresh(seen)
+            with self.stored() as local_space:
+                entries = local_space.get_accepted_entries().read_new_entries(seen)
             for entry in entries:
                 yield entry
-            await asyncio.sleep(space.LOOK_S)
+            await asyncio.sleep(space.POLL_INTERVAL_S)
 
 
 _SPACES: WeakSet[Space] = WeakSet()
 
 
-def _close_idle() -> None:
-    for one in _SPACES:
-        one._let_go(0)  # noqa: SLF001 - of this file
+def _close_all_idle_handles() -> None:
+    for open_space in _SPACES:
+        open_space._close_idle_handles(0)  # noqa: SLF001 - same module
 
 
-_GATE = ForkGate(_close_idle)
+_FORK_GUARD = ForkGuard(_close_all_idle_handles)
 
 
-def _log(event: Event) -> None:
-    """Tell the program's log what happens, where it wants to know."""
-    level = _LEVELS.get(event.event, logging.INFO)
+def _log_event(event: Event) -> None:
+    """Send `event` to the `waggle` logger if its level is enabled."""
+    level = _LOG_LEVELS.get(event.event, logging.INFO)
     if _LOG.isEnabledFor(level):
-        said = filter(None, (event.agent, event.event, event.status, event.message))
-        _LOG.log(level, "%s", ": ".join(said), extra={"event": event})
+        parts = filter(None, (event.agent, event.event, event.status, event.message))
+        _LOG.log(level, "%s", ": ".join(parts), extra={"event": event})
 
 
-def _call(
+def _create_context(
     path: str | os.PathLike[str],
     space: str | None,
     by: str | Agent | None = None,
     key: str | None = None,
     listen: Callable[[Event], None] = lambda _event: None,
-) -> Call:
-    """Context of a call from Python; the program may go to another folder meanwhile."""
+) -> Context:
+    """Create the context for an API call. The path is resolved now, in case of a later chdir."""
 
-    def tell(event: Event) -> None:
-        _log(event)
+    def log_and_forward_event(event: Event) -> None:
+        _log_event(event)
         listen(event)
 
-    folder, named = os.fspath(path), named_folder()
-    if not os.path.isabs(folder):
-        folder = os.path.join(os.path.abspath(named) if named else machine.folder(), folder)
-    who = by.fields() if isinstance(by, Agent) else {"name": by}
-    # A git hook has GIT_DIR, which would beat the path that the program names.
-    elsewhere = {"GIT_DIR", "GIT_WORK_TREE"}
-    return Call(
-        cwd=folder,
-        environ={name: text for name, text in os.environ.items() if name not in elsewhere},
-        outside=machine.outside(),
+    directory, env_dir = os.fspath(path), get_repo_dir_from_env()
+    if not os.path.isabs(directory):
+        directory = os.path.join(
+            os.path.abspath(env_dir) if env_dir else machine.get_cwd(), directory
+        )
+    identity = by.fields() if isinstance(by, Agent) else {"name": by}
+    # Git hooks set GIT_DIR, which would override the path that the caller passed.
+    ignored_variables = {"GIT_DIR", "GIT_WORK_TREE"}
+    return Context(
+        cwd=directory,
+        environ={name: text for name, text in os.environ.items() if name not in ignored_variables},
+        runtime=machine.create_runtime(),
         space=space,
         key=key,
-        acting=who["name"],
-        model=who.get("model"),
-        vendor=who.get("vendor"),
-        session=who.get("session"),
-        listen=tell,
+        acting=identity["name"],
+        model=identity.get("model"),
+        vendor=identity.get("vendor"),
+        session=identity.get("session"),
+        on_event=log_and_forward_event,
     )
 
 
 def open(  # noqa: A001 - waggle.open reads well
     path: str | os.PathLike[str] = ".", space: str | None = None, *, init: bool = False
 ) -> Space:
-    """Open a space of the repository that `path` lies in; close it, or use it with `with`.
+    """Open a space of the repository that contains `path`. Close it, or use it in a `with`.
 
-    A path is taken from WAGGLE_REPO, else from here. The space is WAGGLE_SPACE, else main, where
-    none is named. With `async with` this replica's node runs as long as the context lasts. With
-    `init`, the store is made where there is none. Raises WaggleError: `no_repository`,
-    `not_initialised`, `environment`, `damaged`.
+    A relative path starts at WAGGLE_REPO, or else at the current directory. The default space is
+    WAGGLE_SPACE, or else main. `async with` also runs this replica's sync daemon for the duration
+    of the block. With `init`, the store is created if it does not exist. Raises WaggleError with
+    the code `no_repository`, `not_initialised`, `environment` or `damaged`.
     """
-    with speaking_python():
-        call = _call(path, space)
+    with translate_errors():
+        context = _create_context(path, space)
         if init:
-            from waggle.ops.device.setup import initialise  # it loads libgit2
+            from waggle.ops.device.setup import initialize_store  # it loads libgit2
 
-            initialise(call.here, call.outside)
-        return Space(call.here, call.space_name, call.outside)
+            initialize_store(context.current_repository, context.runtime)
+        return Space(context.current_repository, context.space_name, context.runtime)
 
 
 async def race(
@@ -335,37 +350,39 @@ async def race(
     listen: Callable[[Event], None] = lambda _event: None,
     **options: Unpack[RaceOptions],
 ) -> RaceResult:
-    """Race agents on a task in the repository at `path`, and give what came of it.
+    """Race agents on a task in the repository at `path`, and return the result.
 
-    An agent is a client's name, a command line, or a function that takes the prompt; see
-    docs/PYTHON.md. `options` are those of `waggle race`: test, n, jobs, timeout and so on. `listen`
-    is told what happens, from another thread; `start_race` is for `async for`. The race stops when
-    nobody waits for it any more, or when `listen` raises an error; what agents did is kept, and
-    `await waggle.race(resume=True)` goes on. Raises WaggleError as the command does.
+    An agent is a client name, a command line, or a function that takes the prompt; see
+    docs/how-to/python.md. `options` are those of `waggle race`: test, n, jobs, timeout and so on.
+    `listen` receives events from another thread; use `start_race` to read them with `async for`.
+    The race stops if this coroutine is cancelled or `listen` raises. The agents' work is kept, and
+    `await waggle.race(resume=True)` resumes it. Raises the same errors as the command.
     """
 
-    def run(stopped: Future[None]) -> RaceResult:
-        def tell(event: Event) -> None:
+    def run_race(stopped: Future[None]) -> RaceResult:
+        def forward_event(event: Event) -> None:
             try:
                 listen(event)
-            except Exception as error:  # noqa: BLE001 - the caller's own: it comes out at the end
-                with suppress(InvalidStateError):  # the race is being stopped already
+            except Exception as error:  # noqa: BLE001 - re-raised when the race ends
+                with suppress(InvalidStateError):  # the race is already stopping
                     stopped.set_exception(error)
 
-        call = _call(path, space, by, key, tell)
-        heed(call, stopped)
-        operation = find("race")
-        request = request_of(operation, [prompt], {"agent": commands(agents), **options})
+        context = _create_context(path, space, by, key, forward_event)
+        bind_stop_future(context, stopped)
+        operation = load_command("race")
+        request = build_request(
+            operation, [prompt], {"agent": build_agent_commands(agents), **options}
+        )
         try:
-            with speaking_python(operation):
-                result: RaceResult = call.do(operation, request)
+            with translate_errors(operation):
+                result: RaceResult = context.execute(operation, request)
                 return result
         finally:
-            call.close()
+            context.close()
             if stopped.done():
                 stopped.result()
 
-    return await CancellableThread().do(run)
+    return await CancellableThread().run_job(run_race)
 
 
 def start_race(
@@ -378,11 +395,11 @@ def start_race(
     key: str | None = None,
     **options: Unpack[RaceOptions],
 ) -> RunningRace:
-    """Start a race, on an event loop, and go on: `async for event in race`, then `await race`."""
+    """Start a race on the running loop. Use `async for event in race`, then `await race`."""
 
-    def begin(listen: Callable[[Event], None]) -> Coroutine[Any, Any, RaceResult]:
+    def create_race_coroutine(listen: Callable[[Event], None]) -> Coroutine[Any, Any, RaceResult]:
         return race(
             prompt, agents=agents, path=path, space=space, by=by, key=key, listen=listen, **options
         )
 
-    return RunningRace(begin)
+    return RunningRace(create_race_coroutine)

@@ -1,6 +1,6 @@
-"""This machine: its clock, its randomness, the folder here, standard output.
+"""The process environment: clock, randomness, working directory and stdout.
 
-Nothing below the faces asks for them.
+Only the interfaces use this module. Lower layers receive these as arguments.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import os
 import sys
 import time
 
-from waggle.base.errors import KINDS, WaggleError
+from waggle.base.errors import ERROR_KINDS, WaggleError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def now_ms() -> int:
-    """Wall clock in milliseconds since 1970."""
+    """Return the wall-clock time in milliseconds since the Unix epoch."""
     return time.time_ns() // 1_000_000
 
 
@@ -29,33 +29,33 @@ def sleep_s(seconds: float) -> None:
     time.sleep(seconds)
 
 
-def clock_time() -> str:
+def format_clock_time() -> str:
     return time.strftime("%H:%M:%S")
 
 
-def outside() -> Runtime:
-    from waggle.space import Runtime  # here, since a vote opens no space
+def create_runtime() -> Runtime:
+    from waggle.space import Runtime  # imported lazily because a fast vote opens no space
 
     return Runtime(now_ms=now_ms, entropy=os.urandom)
 
 
-def folder() -> str:
-    """Folder that this process stands in; raise `no_repository` where it is gone."""
+def get_cwd() -> str:
+    """Return the working directory, or raise `no_repository` if it has been deleted."""
     try:
         return os.getcwd()
     except FileNotFoundError as error:
         raise WaggleError(
             "no_repository",
-            "the folder that this was called in was removed",
-            "Go into a repository, then repeat the command.",
+            "the current directory has been deleted",
+            "Change to a git repository, then repeat the command.",
         ) from error
 
 
-def say(text: str) -> None:
-    """Write a line to standard output at once.
+def print_line(text: str) -> None:
+    """Write a line to stdout and flush it.
 
-    Where that cannot be, the work goes on: it is worth having. A reader that has gone away
-    (`| head`) is no error; for others `arrived` gives the status.
+    A write error does not stop the command, whose work is still useful. A closed pipe (`| head`) is
+    ignored; `finalize_exit_status` reports any other error.
     """
     raw = text.encode(errors="replace") + b"\n"
     try:
@@ -63,27 +63,30 @@ def say(text: str) -> None:
         sys.stdout.buffer.write(raw)
         sys.stdout.buffer.flush()
     except OSError as error:
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, sys.stdout.fileno())
-        os.close(nowhere)
+        devnull = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(devnull, sys.stdout.fileno())
+        os.close(devnull)
         if not isinstance(error, BrokenPipeError):
-            _unsaid.append(error)
+            _output_errors.append(error)
 
 
-_unsaid: list[OSError] = []
+_output_errors: list[OSError] = []
 
 
-def arrived(status: int) -> int:
-    """A command's exit status: what was done and could not be told is no success."""
-    if not _unsaid:
+def finalize_exit_status(status: int) -> int:
+    """Return `status`, changing success to `list_effects_in_doubt` if the output could not be written."""
+    if not _output_errors:
         return status
-    what = f"waggle: its output could not be written: {_unsaid[0].strerror}. It may have happened."
-    sys.stderr.write(f"{what}\nMake room, and look with `waggle log` what was done.\n")
-    return status or KINDS["in_doubt"].status
+    message = (
+        f"waggle: cannot write the output: {_output_errors[0].strerror}. The command may have "
+        "completed."
+    )
+    sys.stderr.write(f"{message}\nFree some space, then run `waggle log` to see what was done.\n")
+    return status or ERROR_KINDS["in_doubt"].status
 
 
-def hand_on(stream: int, piece: bytes) -> None:
-    """Print what a command prints, as it is: 1 is its output, 2 its errors."""
+def forward_output(stream: int, chunk: bytes) -> None:
+    """Write a child process's output unchanged to stdout (`stream` 1) or stderr (2)."""
     file = (sys.stdout if stream == 1 else sys.stderr).buffer
-    file.write(piece)
+    file.write(chunk)
     file.flush()

@@ -1,4 +1,4 @@
-"""`mcp`: serve agents over the Model Context Protocol, on standard input and output."""
+"""The `mcp` command, which serves the Model Context Protocol on stdin and stdout."""
 
 from __future__ import annotations
 
@@ -11,95 +11,101 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from waggle.base.process import ending, handled
+from waggle.base.process import get_termination_signals, use_signal_handler
 from waggle.faces import stdio
-from waggle.faces.calls import Caller, Calls
+from waggle.faces.calls import Caller, Dispatcher
 from waggle.faces.stdio import StdioClient
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.operation import operation, opt
 
 
 class ServerEnd(Struct, frozen=True, kw_only=True):
-    """The client has left, or a signal ended the server."""
+    """The result of `waggle mcp` after the client disconnects or a signal stops the server."""
 
     calls: int
-    """How many calls and reads were answered."""
+    """The number of tool calls and resource reads handled."""
 
 
-def _show(_result: ServerEnd) -> Iterator[str]:
-    yield from ()  # standard output belongs to the protocol
+def _format_nothing(_result: ServerEnd) -> Iterator[str]:
+    yield from ()  # stdout is reserved for the protocol
 
 
-@operation("mcp", example="waggle mcp --as ann --model m1", show=_show)
+@operation("mcp", example="waggle mcp --as ann --model m1", show=_format_nothing)
 def mcp(
-    call: Call,
+    context: Context,
     *,
     as_: Annotated[
-        str | None, opt("who acts where a call names nobody; default WAGGLE_AGENT", "NAME")
+        str | None, opt("default agent name for calls (default: WAGGLE_AGENT)", "NAME")
     ] = None,
-    model: Annotated[str | None, opt("the agent's model; default WAGGLE_MODEL", "NAME")] = None,
-    vendor: Annotated[str | None, opt("the model's vendor; default WAGGLE_VENDOR", "NAME")] = None,
+    model: Annotated[str | None, opt("the agent's model (default: WAGGLE_MODEL)", "NAME")] = None,
+    vendor: Annotated[
+        str | None, opt("the model's vendor (default: WAGGLE_VENDOR)", "NAME")
+    ] = None,
 ) -> ServerEnd:
-    """Serve an agent over MCP (stdio): the same operations as tools, the state as resources."""
-    calls = Calls(call, Caller(name=as_, model=model, vendor=vendor))
-    run(calls)
-    return ServerEnd(calls=calls.count)
+    """Run an MCP server on stdio.
+
+    The server offers waggle's commands as tools and its state as resources.
+    """
+    dispatcher = Dispatcher(context, Caller(name=as_, model=model, vendor=vendor))
+    run_server(dispatcher)
+    return ServerEnd(calls=dispatcher.call_count)
 
 
 # --- running -------------------------------------------------------------------------------------
-# The server as a process, and how it ends.
+# The server process and its shutdown.
 #
-# It ends when the client closes standard input, and on a signal. What is under way then is answered
-# first, if need be by saying that it is stopped, as by Ctrl-C: a test that `check` runs ends, too.
+# The server exits when the client closes stdin or a signal arrives. Running calls are answered
+# first, if necessary by interrupting them as Ctrl-C would. That also ends any test run that `check`
+# started.
 
 GRACE_S = 0.1
-"""How long what nobody waits for any more may take to end by itself."""
+"""How long a call may keep running after the client has disconnected."""
 
 
-def run(calls: Calls) -> None:
-    """Serve until the client leaves or a signal comes; use from the main thread."""
-    client, over = stdio.begin(), threading.Event()
-    client.session.calls = calls
-    watcher = threading.Thread(target=_end, args=(client, over), daemon=True)
-    # Interrupted by a signal, or because the client left amid a call: this is the end.
-    with contextlib.suppress(KeyboardInterrupt), _signals_end():
+def run_server(dispatcher: Dispatcher) -> None:
+    """Serve until the client disconnects or a signal arrives. Call from the main thread."""
+    client, finished = stdio.start_stdio_client(), threading.Event()
+    client.session.dispatcher = dispatcher
+    watcher = threading.Thread(target=_stop_on_disconnect, args=(client, finished), daemon=True)
+    # KeyboardInterrupt means a signal, or that the client disconnected during a call.
+    with contextlib.suppress(KeyboardInterrupt), _interrupt_on_first_signal():
         try:
             watcher.start()
-            client.queue.serve()
+            client.queue.run_until_closed()
         finally:
-            over.set()
-            calls.close()
+            finished.set()
+            dispatcher.close()
 
 
-def _end(client: StdioClient, over: threading.Event) -> None:
-    """End the server when its client has left."""
-    client.left.wait()
+def _stop_on_disconnect(client: StdioClient, finished: threading.Event) -> None:
+    """Wait for the client to disconnect, then stop the server."""
+    client.disconnected.wait()
     client.session.finish()
     client.queue.close()
-    if not over.wait(GRACE_S):
-        _interrupt()
+    if not finished.wait(GRACE_S):
+        _interrupt_main_thread()
 
 
-def _interrupt() -> None:
-    """Do to the main thread what Ctrl-C does."""
-    main = threading.main_thread().ident
-    if sys.platform == "win32" or main is None:
+def _interrupt_main_thread() -> None:
+    """Interrupt the main thread as Ctrl-C would."""
+    main_thread_id = threading.main_thread().ident
+    if sys.platform == "win32" or main_thread_id is None:
         import _thread
 
         _thread.interrupt_main()
     else:
-        signal.pthread_kill(main, signal.SIGINT)
+        signal.pthread_kill(main_thread_id, signal.SIGINT)
 
 
 @contextlib.contextmanager
-def _signals_end() -> Iterator[None]:
-    """Let the first signal end what is under way, and no second one disturb the end."""
+def _interrupt_on_first_signal() -> Iterator[None]:
+    """Raise KeyboardInterrupt on the first signal, and ignore later ones during shutdown."""
 
-    def end(_number: int, _frame: object) -> None:
-        for number in numbers:
-            signal.signal(number, signal.SIG_IGN)
+    def handle_signal(_number: int, _frame: object) -> None:
+        for signal_number in signal_numbers:
+            signal.signal(signal_number, signal.SIG_IGN)
         raise KeyboardInterrupt
 
-    numbers = (signal.SIGINT, *ending())
-    with handled(numbers, end):
+    signal_numbers = (signal.SIGINT, *get_termination_signals())
+    with use_signal_handler(signal_numbers, handle_signal):
         yield

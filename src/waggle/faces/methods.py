@@ -1,7 +1,7 @@
-"""Operations as methods, for Python: `space.vote("8c1d22aa", up=True)`, `space.task.take()`.
+"""Commands as Python methods: `space.vote("8c1d22aa", up=True)`, `space.task.take()`.
 
-What there is comes from the catalogue. Editors read methods.pyi, which tools/methods.py writes from
-the same signatures.
+The methods come from the command registry. Editors read methods.pyi, which tools/methods.py
+generates from the same signatures.
 """
 
 from __future__ import annotations
@@ -19,171 +19,213 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.faces import earlier, references
-from waggle.faces.arguments import Parameter, own_words
-from waggle.faces.python_words import ELSEWHERE, python_name, speaking_python
+from waggle.faces.arguments import Parameter, list_request_parameters
+from waggle.faces.python_words import NON_METHOD_COMMANDS, to_python_name, translate_errors
 from waggle.log.entry import Agent
-from waggle.ops.call import Call
-from waggle.ops.operation import NAMES, AnyOperation, bounded, find
+from waggle.ops.call import Context
+from waggle.ops.operation import COMMAND_NAMES, AnyOperation, build_validation_type, load_command
 
 
-class Opening(Protocol):
-    """Opens a space for a call."""
+class ContextOpener(Protocol):
+    """Opens a space for one call."""
 
     def __call__(
         self, by: str | Agent | None, key: str | None, *, reads: bool
-    ) -> AbstractContextManager[Call]:
-        """The call, for who acts and an idempotency key; `reads`: it writes nothing."""
+    ) -> AbstractContextManager[Context]:
+        """Return the context for an agent and an idempotency key. `reads` means read-only."""
 
 
-METHODS = tuple(name for name in NAMES if name not in ELSEWHERE)
+METHODS = tuple(name for name in COMMAND_NAMES if name not in NON_METHOD_COMMANDS)
 
 
 class MethodGroup:
-    """The operations whose names begin with the same words."""
+    """The commands whose names start with the same words."""
 
-    _words = ""
+    _prefix = ""
 
-    def __init__(self, opening: Opening, words: str = "") -> None:
-        self._opening = opening
-        self._words = words
+    def __init__(self, open_context: ContextOpener, prefix: str = "") -> None:
+        self._opening = open_context
+        self._words = prefix
 
     def __getattr__(self, name: str) -> MethodGroup:
-        """Operation, or those that begin with its word."""
-        words = f"{self._words} {name.rstrip('_')}".strip()
-        if words in ELSEWHERE:
-            raise AttributeError(f"{words!r} is no method; use {ELSEWHERE[words]}")
-        if name.startswith("_") or not any(f"{one} ".startswith(f"{words} ") for one in METHODS):
-            raise AttributeError(f"waggle has no operation {words!r}")
-        found = MethodGroup(self._opening, words)
-        if words in METHODS:
-            found.__doc__ = find(words).about
-        return found
+        """Return the command or command group called `name`."""
+        full_name = f"{self._words} {name.rstrip('_')}".strip()
+        if full_name in NON_METHOD_COMMANDS:
+            raise AttributeError(
+                f"{full_name!r} is not a method; use {NON_METHOD_COMMANDS[full_name]}"
+            )
+        if name.startswith("_") or not any(
+            f"{method} ".startswith(f"{full_name} ") for method in METHODS
+        ):
+            raise AttributeError(f"waggle has no command {full_name!r}")
+        group = MethodGroup(self._opening, full_name)
+        if full_name in METHODS:
+            group.__doc__ = load_command(full_name).description
+        return group
 
     def __repr__(self) -> str:
-        about = find(self._words).about if self._words in METHODS else ", ".join(self._following())
-        return f"<{self._words}: {about}>"
+        description = (
+            load_command(self._words).description
+            if self._words in METHODS
+            else ", ".join(self._following())
+        )
+        return f"<{self._words}: {description}>"
 
-    def _following(self) -> list[str]:
-        before = f"{self._words} ".lstrip()
-        following = {
-            one.removeprefix(before).split()[0] for one in METHODS if one.startswith(before)
+    def _list_subcommands(self) -> list[str]:
+        prefix = f"{self._words} ".lstrip()
+        names = {
+            method.removeprefix(prefix).split()[0]
+            for method in METHODS
+            if method.startswith(prefix)
         }
-        return sorted(map(python_name, following))
+        return sorted(map(to_python_name, names))
 
     def __dir__(self) -> list[str]:
         return [*super().__dir__(), *self._following()]
 
     @property
     def __signature__(self) -> inspect.Signature:
-        """What notebooks show; editors read methods.pyi."""
+        """The signature that notebooks show. Editors read methods.pyi instead."""
         if self._words not in METHODS:
             raise AttributeError
-        return signature(find(self._words))
+        return build_signature(load_command(self._words))
 
     def __call__(
         self, *args: object, by: str | Agent | None = None, key: str | None = None, **given: object
     ) -> Struct:
-        """Do it; `by` says who acts, and a repeated `key` gives the first result again."""
+        """Run the command as the agent `by`. Repeating a `key` returns the first result."""
         if self._words not in METHODS:
-            raise TypeError(f"{self._words!r} is no operation: {', '.join(self._following())}")
-        operation = find(self._words)
-        request = request_of(operation, args, given)
+            raise TypeError(
+                f"{self._words!r} is a command group; call one of: {', '.join(self._following())}"
+            )
+        operation = load_command(self._words)
+        request = build_request(operation, args, given)
 
-        def done() -> Struct:
-            with speaking_python(operation), self._opening(by, key, reads=operation.reads) as call:
-                result: Struct = call.do(operation, request)
+        def run_command() -> Struct:
+            with translate_errors(operation), self._opening(by, key, reads=operation.reads) as call:
+                result: Struct = call.execute(operation, request)
                 return result
 
-        if operation.tells == "nothing" or not _in_loop():
-            return done()
-        # It runs a loop of its own, which a notebook's or a program's thread cannot.
-        with ThreadPoolExecutor(1) as apart:
-            return apart.submit(done).result()
+        if operation.progress_style == "nothing" or not _is_loop_running():
+            return run_command()
+        # The command runs its own event loop, which a thread with a running loop cannot do.
+        with ThreadPoolExecutor(1) as executor:
+            return executor.submit(run_command).result()
 
 
-def _in_loop() -> bool:
+def _is_loop_running() -> bool:
     try:
         asyncio.get_running_loop()
-    except RuntimeError:  # raised where no loop runs, which is the answer
+    except RuntimeError:  # raised when no loop is running
         return False
     return True
 
 
-def request_of(operation: AnyOperation, args: Sequence[object], given: dict[str, object]) -> Struct:
-    """What a call asks for; raise TypeError for wrong words, `invalid` for wrong values."""
-    words = {word.name: word for word in own_words(operation)}
-    placed = [word.name for word in words.values() if not word.flag]
-    named = dict(zip(placed, args, strict=False))
-    if len(args) > len(named) or named.keys() & given.keys():
-        raise TypeError(f"{operation.name} takes {', '.join(placed) or 'no'} by place")
-    before = earlier.ARGUMENTS.get(operation.name, {})
-    said = {name.rstrip("_"): value for name, value in given.items()}
-    fields = {**named, **{before.get(name, name): value for name, value in said.items()}}
-    wrong = [name for name in fields if name not in words]
-    if wrong:
+def build_request(
+    operation: AnyOperation, args: Sequence[object], kwargs: dict[str, object]
+) -> Struct:
+    """Build a command's request. Raise TypeError for bad arguments, `invalid` for bad values."""
+    parameters = {parameter.name: parameter for parameter in list_request_parameters(operation)}
+    positional_names = [parameter.name for parameter in parameters.values() if not parameter.flag]
+    positionals = dict(zip(positional_names, args, strict=False))
+    if len(args) > len(positionals) or positionals.keys() & kwargs.keys():
         raise TypeError(
-            f"{operation.name} takes no {', '.join(wrong)}; it takes {', '.join(words)}"
+            f"{operation.name} takes these positional arguments: "
+            f"{', '.join(positional_names) or 'none'}"
         )
-    return operation.request(
-        **{name: _checked(operation, words[name], value) for name, value in fields.items()}
+    renamed = earlier.RENAMED_ARGUMENTS.get(operation.name, {})
+    keywords = {name.rstrip("_"): value for name, value in kwargs.items()}
+    fields = {**positionals, **{renamed.get(name, name): value for name, value in keywords.items()}}
+    unknown = [name for name in fields if name not in parameters]
+    if unknown:
+        raise TypeError(
+            f"{operation.name} does not accept {', '.join(unknown)}; it accepts "
+            f"{', '.join(parameters)}"
+        )
+    return operation.request_type(
+        **{
+            name: _convert_argument(operation, parameters[name], value)
+            for name, value in fields.items()
+        }
     )
 
 
-def _checked(operation: AnyOperation, word: Parameter, value: object) -> object:
-    """Argument as its operation takes it; one thing may stand for a list of one."""
-    if value is None and not word.required:
+def _convert_argument(operation: AnyOperation, parameter: Parameter, value: object) -> object:
+    """Convert `value` to the parameter's type. A single item is accepted for a list."""
+    if value is None and not parameter.required:
         return None
-    if word.many:
-        alone = isinstance(value, str) or not isinstance(value, Iterable)
-        said: object = [_text(one, word) for one in ([value] if alone else value)]
+    if parameter.multiple:
+        is_single = isinstance(value, str) or not isinstance(value, Iterable)
+        raw: object = [
+            _to_plain_value(item, parameter) for item in ([value] if is_single else value)
+        ]
     else:
-        said = _text(value, word)
+        raw = _to_plain_value(value, parameter)
     try:
-        return msgspec.convert(said, bounded(word.hint))
+        return msgspec.convert(raw, build_validation_type(parameter.annotation))
     except msgspec.ValidationError as error:
         raise WaggleError(
             "invalid",
-            f"{word.name} of {operation.name}: {str(error).replace('`null`', '`None`')}",
+            f"invalid {parameter.name} for {operation.name}: "
+            f"{str(error).replace('`null`', '`None`')}",
             "Nothing was done; correct that argument.",
         ) from error
 
 
-def _text(value: object, word: Parameter) -> object:
-    """Path as text, a result as the id that it stands for, and all else as it is."""
-    return os.fspath(value) if isinstance(value, os.PathLike) else references.id_of(value, word)
+def _to_plain_value(value: object, parameter: Parameter) -> object:
+    """Convert a path to a string and a result object to its id. Return other values unchanged."""
+    return (
+        os.fspath(value)
+        if isinstance(value, os.PathLike)
+        else references.resolve_reference(value, parameter)
+    )
 
 
-# --- what editors and notebooks show -------------------------------------------------------------
+# --- --- signatures for editors and notebooks --------------------------------------------------------
 
 
-def signature(operation: AnyOperation) -> inspect.Signature:
-    """Signature of an operation as a method, its types as methods.pyi has them."""
+def build_signature(operation: AnyOperation) -> inspect.Signature:
+    """Return a command's method signature, with the same types as methods.pyi."""
     parameters = [
         inspect.Parameter(
-            python_name(word.name),
+            to_python_name(parameter.name),
             inspect.Parameter.KEYWORD_ONLY
-            if word.flag
+            if parameter.flag
             else inspect.Parameter.POSITIONAL_OR_KEYWORD,
-            default=inspect.Parameter.empty if word.required else word.default,
-            annotation=_type(word),
+            default=inspect.Parameter.empty if parameter.required else parameter.default,
+            annotation=_format_annotation(parameter),
         )
-        for word in sorted(own_words(operation), key=lambda word: bool(word.flag))
+        for parameter in sorted(
+            list_request_parameters(operation), key=lambda parameter: bool(parameter.flag)
+        )
     ]
-    for name, kind in (("by", "str | Agent | None"), ("key", "str | None")):
+    for name, annotation in (("by", "str | Agent | None"), ("key", "str | None")):
         parameters.append(
-            inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=kind)
+            inspect.Parameter(
+                name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=annotation
+            )
         )
-    result = operation.result
-    kinds = " | ".join(one.__name__ for one in get_args(result)) or result.__name__
-    return inspect.Signature(parameters, return_annotation=kinds)
+    result = operation.result_type
+    return_type = (
+        " | ".join(result_type.__name__ for result_type in get_args(result)) or result.__name__
+    )
+    return inspect.Signature(parameters, return_annotation=return_type)
 
 
-def _type(word: Parameter) -> str:
-    kind = word.kind
-    words = f"Literal[{', '.join(map(repr, kind))}]" if isinstance(kind, tuple) else kind.__name__
-    if (word.metavar or "").strip("[]") in {"PATH", "DIR", "FILE"}:
-        words = "str | PathLike[str]"
-    words = " | ".join(references.kinds(word)) or words
-    if word.many:
-        return f"{words} | Sequence[{words}]"
-    return words if word.required or word.default is not None else f"{words} | None"
+def _format_annotation(parameter: Parameter) -> str:
+    value_type = parameter.value_type
+    annotation = (
+        f"Literal[{', '.join(map(repr, value_type))}]"
+        if isinstance(value_type, tuple)
+        else value_type.__name__
+    )
+    if (parameter.metavar or "").strip("[]") in {"PATH", "DIR", "FILE"}:
+        annotation = "str | PathLike[str]"
+    annotation = " | ".join(references.list_reference_types(parameter)) or annotation
+    if parameter.multiple:
+        return f"{annotation} | Sequence[{annotation}]"
+    return (
+        annotation
+        if parameter.required or parameter.default is not None
+        else f"{annotation} | None"
+    )

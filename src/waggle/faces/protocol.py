@@ -1,8 +1,9 @@
-"""The Model Context Protocol, from a server's side: a client's lines, and the answers to them.
+"""The server side of the Model Context Protocol: JSON-RPC messages and their responses.
 
-Clients of both kinds are served: those that shake hands (`initialize`), and those that say in every
-request what they are (2026-07-28). They ask long before all of waggle is loaded, so this loads next
-to nothing and answers by itself what needs no store; the rest waits until `calls` is set.
+It serves both clients that start with an `initialize` handshake and clients that identify
+themselves in every request (2026-07-28). Clients send requests long before waggle has finished
+importing, so this module imports almost nothing and directly answers requests that need no store.
+Other requests wait until `Session.dispatcher` is set.
 
 https://modelcontextprotocol.io/specification
 """
@@ -23,23 +24,23 @@ if TYPE_CHECKING:
     from typing import Any
 
     from waggle.agents.events import Event
-    from waggle.faces.calls import Calls, ToolResult
+    from waggle.faces.calls import Dispatcher, ToolResult
     from waggle.faces.tools import Resource
 
     Message = dict[str, Any]
     Reply = Callable[[Message | None], object]
-    """Takes the answer to a message; None where it gets none."""
+    """Receives the response to a message, or None if the message needs no response."""
 
-VERSIONS = ("2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25")
-"""Those that begin with `initialize`."""
-BATCHED = VERSIONS[:2]
-"""Those with several messages in one line."""
-NEWEST = "2026-07-28"
-"""The one in which each request says what its client is, in `_meta`."""
-_META = "io.modelcontextprotocol/"
-_SERVER = {"name": "waggle", "version": __version__}
+HANDSHAKE_VERSIONS = ("2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25")
+"""The protocol versions that start with `initialize`."""
+BATCH_VERSIONS = HANDSHAKE_VERSIONS[:2]
+"""The versions that allow several messages in one line."""
+NEWEST_VERSION = "2026-07-28"
+"""The version in which each request identifies its client in `_meta`."""
+_META_PREFIX = "io.modelcontextprotocol/"
+_SERVER_INFO = {"name": "waggle", "version": __version__}
 _CAPABILITIES = {"resources": {"listChanged": False, "subscribe": False}, "tools": {"listChanged": False}}  # fmt: skip  # noqa: E501
-_WITH_STORE = {
+_STORE_METHODS = {
     "tools/call", "resources/list", "resources/templates/list", "resources/read",
 }  # fmt: skip
 
@@ -51,32 +52,32 @@ PARSE_ERROR, INVALID_REQUEST, METHOD_NOT_FOUND, INVALID_PARAMS, INTERNAL_ERROR =
     -32603,
 )
 UNSUPPORTED_VERSION, STOPPED = -32022, -32000
-ANSWER_S = 1.5
-"""How long calls that are under way may go on when the client has left: clients wait 2 s."""
-ALIVE_S = 20.0
-"""How often a client that wants to hear of progress does so at least: some wait a minute."""
-_STOPPED = (
-    "you closed your end before the answer, so this was stopped; look whether it was done before"
-    " you repeat it, and then keep your end open until the answer comes"
+SHUTDOWN_GRACE_S = 1.5
+"""How long running calls may continue after the client disconnects. Clients wait 2 s."""
+KEEPALIVE_S = 20.0
+"""The longest interval between progress notifications. Some clients time out after 60 s."""
+_STOPPED_MESSAGE = (
+    "this call was stopped because you closed the connection; check whether it completed before "
+    "you repeat it, and keep the connection open until the response arrives"
 )
 
 
-def offer() -> Message:
-    """Instructions and tools as clients get them, written by `make docs`."""
+def load_schema_cache() -> Message:
+    """Return the server instructions and tool schemas that `make generate` wrote."""
     with open(os.path.join(os.path.dirname(__file__), "offer.json"), encoding="utf-8") as file:
-        found: Message = json.load(file)
-    return found
+        cache: Message = json.load(file)
+    return cache
 
 
-class _RefusedError(Exception):
-    """A request is answered with an error of the protocol."""
+class _ProtocolError(Exception):
+    """A request must be answered with a JSON-RPC error."""
 
     def __init__(self, code: int, message: str, data: object = None) -> None:
         self.error = {"code": code, "message": message, **({"data": data} if data else {})}
 
 
 class _Request:
-    """What waits for its answer."""
+    """A request that has not been answered yet."""
 
     def __init__(self, message: Message, reply: Reply) -> None:
         self.id = message["id"]
@@ -85,16 +86,16 @@ class _Request:
         self.reply = reply
         meta = self.params.get("_meta") if isinstance(self.params, dict) else None
         self.meta: Message = meta if isinstance(meta, dict) else {}
-        """Who asks, and whether it wants to hear of progress."""
-        self.token = self.meta.get("progressToken")
-        self.steps = count(1)
+        """The client's identity and its progress token, if any."""
+        self.progress_token = self.meta.get("progressToken")
+        self.progress_counter = count(1)
         self.client: str | None = None
         self.stop: Callable[[], object] = lambda: None
-        """Ends work on it early, if it is of the kind that takes long."""
+        """Cancels the request if it is a long-running call."""
 
 
 class Session:
-    """A client's conversation; its lines may come, and its calls be done, in any thread."""
+    """One client's session. Any thread may deliver its messages or run its calls."""
 
     def __init__(
         self,
@@ -102,258 +103,281 @@ class Session:
         enqueue: Callable[[Callable[[], object]], object],
         instructions: str,
         tools: Callable[[], Sequence[Message]],
-        alive_s: float = ALIVE_S,
+        keepalive_s: float = KEEPALIVE_S,
     ) -> None:
-        """`enqueue` has work done by the thread that has the store, once `calls` is set."""
-        self.calls: Calls | None = None
+        """Create a session. `enqueue` runs work on the store's thread once `dispatcher` is set."""
+        self.dispatcher: Dispatcher | None = None
         self._write = send
         self._enqueue = enqueue
         self._instructions = instructions
-        self._tools = tools
-        self._alive_s = alive_s
+        self._list_tools = tools
+        self._keepalive_s = keepalive_s
         self._version: str | None = None
         self._client = ""
         self._pending: set[_Request] = set()
-        self._changed = threading.Condition(threading.RLock())
-        """Held while a line is written, and while `_pending` changes."""
-        self._over = threading.Event()
-        self._alive: threading.Thread | None = None
+        self._condition = threading.Condition(threading.RLock())
+        """Held while writing a line and while changing `_pending`."""
+        self._finished = threading.Event()
+        self._keepalive_thread: threading.Thread | None = None
 
-    # --- lines ---------------------------------------------------------------------------------
+    # --- --- messages ------------------------------------------------------------------------------
 
-    def receive(self, line: bytes) -> None:
-        """Take in a line; all but calls and resources is answered at once."""
+    def receive_line(self, line: bytes) -> None:
+        """Handle one line. Everything except tool calls and resources is answered immediately."""
         try:
-            said = json.loads(line.decode("utf-8-sig", "replace"))
-            if b"\\ud" in line.lower():  # half a character, as JavaScript cuts them: unreadable
-                raw = json.dumps(said, ensure_ascii=False).encode("utf-16", "surrogatepass")
-                said = json.loads(raw.decode("utf-16", "replace"))
+            payload = json.loads(line.decode("utf-8-sig", "replace"))
+            if b"\\ud" in line.lower():  # JavaScript can cut a surrogate pair in half
+                raw = json.dumps(payload, ensure_ascii=False).encode("utf-16", "surrogatepass")
+                payload = json.loads(raw.decode("utf-16", "replace"))
         except (ValueError, RecursionError):
-            self._send(_error(None, PARSE_ERROR, "this is no JSON that can be read"))
+            self._send_message(_build_error_response(None, PARSE_ERROR, "invalid JSON"))
             return
-        if isinstance(said, list) and said and self._version in BATCHED:
-            reply = self._batch(len(said))
-            for message in said:
-                self._handle(message, reply)
+        if isinstance(payload, list) and payload and self._version in BATCH_VERSIONS:
+            reply = self._create_batch_reply(len(payload))
+            for message in payload:
+                self._handle_message(message, reply)
         else:
-            self._handle(said, self._send)
+            self._handle_message(payload, self._send_message)
 
-    def _batch(self, left: int) -> Reply:
-        """Send the answers to so many messages in one line, when the last is there."""
-        answers: list[Message] = []
+    def _create_batch_reply(self, remaining: int) -> Reply:
+        """Return a callback that collects `remaining` responses and sends them in one line."""
+        responses: list[Message] = []
 
-        def reply(answer: Message | None) -> None:
-            nonlocal left
-            left -= 1
-            answers.extend([answer] if answer else [])
-            if not left and answers:
-                self._send(answers)
+        def collect_response(response: Message | None) -> None:
+            nonlocal remaining
+            remaining -= 1
+            responses.extend([response] if response else [])
+            if not remaining and responses:
+                self._send_message(responses)
 
-        return reply
+        return collect_response
 
-    def _handle(self, message: Any, reply: Reply) -> None:  # noqa: ANN401 - any JSON value
+    def _handle_message(self, message: Any, reply: Reply) -> None:  # noqa: ANN401 - any JSON value
         is_message = isinstance(message, dict) and message.get("jsonrpc") == "2.0"
-        asked = message.get("id", 0) if is_message else None
-        if not isinstance(asked, int | str) or not isinstance(message.get("method", ""), str):
-            reply(_error(None, INVALID_REQUEST, "this is no request of JSON-RPC 2.0"))
+        request_id = message.get("id", 0) if is_message else None
+        if not isinstance(request_id, int | str) or not isinstance(message.get("method", ""), str):
+            reply(_build_error_response(None, INVALID_REQUEST, "not a JSON-RPC 2.0 request"))
         elif "id" in message and "method" in message:
-            self._begin(_Request(message, reply))
+            self._start_request(_Request(message, reply))
         elif "method" in message or "result" in message or "error" in message:
             if message.get("method") == "notifications/cancelled":
-                self._cancel(message.get("params"))
+                self._cancel_request(message.get("params"))
             reply(None)
         else:
-            reply(_error(None, INVALID_REQUEST, "this is no request: it has no method"))
+            reply(
+                _build_error_response(None, INVALID_REQUEST, "invalid request: `method` is missing")
+            )
 
-    def _send(self, answer: Message | list[Message] | None) -> None:
-        if answer is None:
+    def _send_message(self, response: Message | list[Message] | None) -> None:
+        if response is None:
             return
-        text = json.dumps(answer, ensure_ascii=False, separators=(",", ":"))
-        with self._changed:
-            if not self._over.is_set():
+        text = json.dumps(response, ensure_ascii=False, separators=(",", ":"))
+        with self._condition:
+            if not self._finished.is_set():
                 self._write(text.encode("utf-8", "replace") + b"\n")
 
     # --- requests --------------------------------------------------------------------------------
 
-    def _begin(self, request: _Request) -> None:
-        with self._changed:
+    def _start_request(self, request: _Request) -> None:
+        with self._condition:
             self._pending.add(request)
         try:
-            result = self._result_without_store(request)
+            result = self._answer_without_store(request)
             if result is not None:
-                self._answer(request, result)
+                self._send_result(request, result)
                 return
             _check_params(request)
-        except _RefusedError as error:
-            self._reply(request, {"error": error.error})
+        except _ProtocolError as error:
+            self._complete_request(request, {"error": error.error})
             return
-        if request.token is not None and self._alive is None:
-            self._alive = threading.Thread(target=self._keep_alive, daemon=True)
-            self._alive.start()
-        self._enqueue(lambda: self._do(request))
+        if request.progress_token is not None and self._keepalive_thread is None:
+            self._keepalive_thread = threading.Thread(target=self._send_keepalives, daemon=True)
+            self._keepalive_thread.start()
+        self._enqueue(lambda: self._run_store_request(request))
 
-    def _result_without_store(self, request: _Request) -> Message | None:
-        """The answer, if it needs no store."""
+    def _answer_without_store(self, request: _Request) -> Message | None:
+        """Return the result if the request needs no store, and None otherwise."""
         if not isinstance(request.params, dict):
-            raise _RefusedError(INVALID_PARAMS, "`params` is no object")
+            raise _ProtocolError(INVALID_PARAMS, "`params` must be an object")
         if request.method == "initialize":
-            return self._initialize(request.params)
+            return self._handle_initialize(request.params)
         if request.method == "ping":
             return {}
-        self._identify(request)
-        about = {"capabilities": _CAPABILITIES, "instructions": self._instructions}
+        self._identify_client(request)
+        server_details = {"capabilities": _CAPABILITIES, "instructions": self._instructions}
         if request.method == "server/discover":
-            return {**about, "supportedVersions": [NEWEST]}
+            return {**server_details, "supportedVersions": [NEWEST_VERSION]}
         if request.method == "tools/list":
-            return {"tools": self._tools()}
-        if request.method not in _WITH_STORE:
-            raise _RefusedError(METHOD_NOT_FOUND, "Method not found", request.method)
+            return {"tools": self._list_tools()}
+        if request.method not in _STORE_METHODS:
+            raise _ProtocolError(METHOD_NOT_FOUND, "Method not found", request.method)
         return None
 
-    def _initialize(self, params: Message) -> Message:
+    def _handle_initialize(self, params: Message) -> Message:
         match params:
             case {"protocolVersion": str(version), "clientInfo": {"name": str(name)}}:
                 self._client = name
-                self._version = version if version in VERSIONS else VERSIONS[-1]
+                self._version = version if version in HANDSHAKE_VERSIONS else HANDSHAKE_VERSIONS[-1]
             case _:
-                raise _RefusedError(INVALID_PARAMS, "it takes `protocolVersion` and `clientInfo`")
+                raise _ProtocolError(
+                    INVALID_PARAMS, "`protocolVersion` and `clientInfo` are required"
+                )
         return {
             "protocolVersion": self._version,
             "capabilities": _CAPABILITIES,
             "instructions": self._instructions,
-            "serverInfo": _SERVER,
+            "serverInfo": _SERVER_INFO,
         }
 
-    def _identify(self, request: _Request) -> None:
-        """Learn who asks, from the request or from the handshake."""
-        version = request.meta.get(f"{_META}protocolVersion")
+    def _identify_client(self, request: _Request) -> None:
+        """Set the request's client name from its metadata or from the handshake."""
+        version = request.meta.get(f"{_META_PREFIX}protocolVersion")
         if version is None and self._version is None:
-            raise _RefusedError(
-                INVALID_PARAMS, f"begin with `initialize`, or say {_META}protocolVersion in `_meta`"
+            raise _ProtocolError(
+                INVALID_PARAMS,
+                f"send `initialize` first, or set {_META_PREFIX}protocolVersion in `_meta`",
             )
-        if version not in (None, NEWEST):
-            known = {"supported": [NEWEST], "requested": version}
-            raise _RefusedError(UNSUPPORTED_VERSION, "Unsupported protocol version", known)
-        client = request.meta.get(f"{_META}clientInfo")
+        if version not in (None, NEWEST_VERSION):
+            details = {"supported": [NEWEST_VERSION], "requested": version}
+            raise _ProtocolError(UNSUPPORTED_VERSION, "Unsupported protocol version", details)
+        client = request.meta.get(f"{_META_PREFIX}clientInfo")
         name = client.get("name") if isinstance(client, dict) else None
         request.client = name if isinstance(name, str) else self._client
 
-    def _answer(self, request: _Request, result: Message) -> None:
-        if request.meta.get(f"{_META}protocolVersion") == NEWEST:
-            result = {**result, "resultType": "complete", "_meta": {f"{_META}serverInfo": _SERVER}}
+    def _send_result(self, request: _Request, result: Message) -> None:
+        if request.meta.get(f"{_META_PREFIX}protocolVersion") == NEWEST_VERSION:
+            result = {
+                **result,
+                "resultType": "complete",
+                "_meta": {f"{_META_PREFIX}serverInfo": _SERVER_INFO},
+            }
             if request.method != "tools/call":
                 result |= {"ttlMs": 0, "cacheScope": "private"}
-        self._reply(request, {"result": result})
+        self._complete_request(request, {"result": result})
 
-    def _reply(self, request: _Request, outcome: Message | None) -> None:
-        """Answer a request that still waits; with None it gets no answer."""
-        with self._changed:
+    def _complete_request(self, request: _Request, outcome: Message | None) -> None:
+        """Respond to a pending request. If `outcome` is None, drop it without a response."""
+        with self._condition:
             if request in self._pending:
                 self._pending.remove(request)
-                head = {"jsonrpc": "2.0", "id": request.id}
-                request.reply(outcome and {**head, **outcome})
-                self._changed.notify_all()
+                envelope = {"jsonrpc": "2.0", "id": request.id}
+                request.reply(outcome and {**envelope, **outcome})
+                self._condition.notify_all()
 
     # --- calls -----------------------------------------------------------------------------------
 
-    def _do(self, request: _Request) -> None:
-        """Answer what needs the store, in its thread."""
-        calls, params = self.calls, request.params
-        assert calls is not None  # noqa: S101 - `enqueue` waits for it
+    def _run_store_request(self, request: _Request) -> None:
+        """Answer a request that needs the store. Runs on the store's thread."""
+        dispatcher, params = self.dispatcher, request.params
+        assert dispatcher is not None  # noqa: S101 - `enqueue` waits for it
         if request not in self._pending:
-            return  # it was called off
+            return  # it was cancelled
         if request.method == "tools/call" and params["name"] in LONG:
-            self._do_long(request, calls)
+            self._start_long_call(request, dispatcher)
         elif request.method == "tools/call":
-            given, listen = params.get("arguments") or {}, self._listener(request)
-            done = calls.tool(params["name"], given, request.client, listen)
-            self._answer(request, _tool_result(done))
+            arguments, on_event = (
+                params.get("arguments") or {},
+                self._create_progress_listener(request),
+            )
+            result = dispatcher.call_tool(params["name"], arguments, request.client, on_event)
+            self._send_result(request, _format_tool_result(result))
         elif request.method == "resources/read":
-            self._read(request, calls)
+            self._read_resource(request, dispatcher)
         else:
-            templates = request.method == "resources/templates/list"
-            offered = [one for one in calls.resources() if one.is_template == templates]
-            name = "resourceTemplates" if templates else "resources"
-            self._answer(request, {name: [*map(_resource_entry, offered)]})
+            wants_templates = request.method == "resources/templates/list"
+            resources = [
+                resource
+                for resource in dispatcher.list_resources()
+                if resource.is_template == wants_templates
+            ]
+            name = "resourceTemplates" if wants_templates else "resources"
+            self._send_result(request, {name: [*map(_describe_resource, resources)]})
 
-    def _do_long(self, request: _Request, calls: Calls) -> None:
-        """Have done what takes long: it holds up nobody, and can be stopped."""
-        name, given = request.params["name"], request.params.get("arguments") or {}
-        done, stopped = calls.long(name, given, request.client, self._listener(request))
+    def _start_long_call(self, request: _Request, dispatcher: Dispatcher) -> None:
+        """Start a long-running call in the background, where it can be cancelled."""
+        name, arguments = request.params["name"], request.params.get("arguments") or {}
+        result_future, stopped = dispatcher.start_background_tool(
+            name, arguments, request.client, self._create_progress_listener(request)
+        )
         request.stop = stopped.cancel
-        if request not in self._pending:  # it was called off meanwhile
+        if request not in self._pending:  # it was cancelled in the meantime
             stopped.cancel()
 
-        def tell(_done: object) -> None:
-            if done.exception() is None:  # else it was stopped
-                self._answer(request, _tool_result(done.result()))
+        def send_result(_future: object) -> None:
+            if result_future.exception() is None:  # otherwise it was stopped
+                self._send_result(request, _format_tool_result(result_future.result()))
 
-        done.add_done_callback(tell)
+        result_future.add_done_callback(send_result)
 
-    def _read(self, request: _Request, calls: Calls) -> None:
+    def _read_resource(self, request: _Request, dispatcher: Dispatcher) -> None:
         uri = request.params["uri"]
-        answer = calls.resource(uri, request.client)
-        if answer.error is None:
-            content = {"uri": uri, "mimeType": "application/json", "text": answer.text}
-            self._answer(request, {"contents": [content]})
+        result = dispatcher.read_resource(uri, request.client)
+        if result.error is None:
+            content = {"uri": uri, "mimeType": "application/json", "text": result.text}
+            self._send_result(request, {"contents": [content]})
             return
-        code = INVALID_PARAMS if answer.error.kind.fault == "caller" else INTERNAL_ERROR
-        error = {"code": code, "message": answer.text, "data": answer.fields["error"]}
-        self._reply(request, {"error": error})
+        code = INVALID_PARAMS if result.error.kind.fault == "caller" else INTERNAL_ERROR
+        error = {"code": code, "message": result.text, "data": result.fields["error"]}
+        self._complete_request(request, {"error": error})
 
-    def _cancel(self, params: Any) -> None:  # noqa: ANN401 - any JSON value
-        """Let nobody wait for a call any more: what has not begun is not done."""
-        asked = params.get("requestId") if isinstance(params, dict) else None
-        for request in [one for one in self._waiting() if one.id == asked]:
-            self._reply(request, None)
+    def _cancel_request(self, params: Any) -> None:  # noqa: ANN401 - any JSON value
+        """Cancel a request without responding. If it has not started, it never runs."""
+        request_id = params.get("requestId") if isinstance(params, dict) else None
+        for request in [pending for pending in self._list_pending() if pending.id == request_id]:
+            self._complete_request(request, None)
             request.stop()
 
-    def _waiting(self) -> list[_Request]:
-        with self._changed:
+    def _list_pending(self) -> list[_Request]:
+        with self._condition:
             return [*self._pending]
 
     # --- progress --------------------------------------------------------------------------------
 
-    def _listener(self, request: _Request) -> Callable[[Event], None]:
-        return lambda event: self._report(request, event.message or event.event)
+    def _create_progress_listener(self, request: _Request) -> Callable[[Event], None]:
+        return lambda event: self._send_progress(request, event.message or event.event)
 
-    def _keep_alive(self) -> None:
-        while not self._over.wait(self._alive_s):
-            for request in self._waiting():
-                self._report(request, "still under way")
+    def _send_keepalives(self) -> None:
+        while not self._finished.wait(self._keepalive_s):
+            for request in self._list_pending():
+                self._send_progress(request, "still running")
 
-    def _report(self, request: _Request, message: str) -> None:
-        """Say how far a call is to a client that asked; how far it has to go nobody knows."""
-        with self._changed:
-            if request.token is not None and request in self._pending:
-                said = {"progressToken": request.token, "progress": next(request.steps)}
-                params = {**said, "message": message}
+    def _send_progress(self, request: _Request, message: str) -> None:
+        """Send a progress notification if the client asked for them. The total is unknown."""
+        with self._condition:
+            if request.progress_token is not None and request in self._pending:
+                progress = {
+                    "progressToken": request.progress_token,
+                    "progress": next(request.progress_counter),
+                }
+                params = {**progress, "message": message}
                 method = "notifications/progress"
-                self._send({"jsonrpc": "2.0", "method": method, "params": params})
+                self._send_message({"jsonrpc": "2.0", "method": method, "params": params})
 
-    # --- the end ---------------------------------------------------------------------------------
+    # --- --- shutdown --------------------------------------------------------------------------------
 
     def finish(self) -> None:
-        """Wait until all is answered; what takes longer than ANSWER_S is told that it was stopped.
+        """Wait SHUTDOWN_GRACE_S for pending requests, then stop the rest with an error.
 
-        Nothing is sent any more after that.
+        Nothing is sent after this returns.
         """
-        with self._changed:
-            self._changed.wait_for(lambda: not self._pending, ANSWER_S)
-            late = self._waiting()
-            for request in late:
-                self._reply(request, {"error": {"code": STOPPED, "message": _STOPPED}})
-            self._over.set()
-        for request in late:
+        with self._condition:
+            self._condition.wait_for(lambda: not self._pending, SHUTDOWN_GRACE_S)
+            unanswered = self._list_pending()
+            for request in unanswered:
+                self._complete_request(
+                    request, {"error": {"code": STOPPED, "message": _STOPPED_MESSAGE}}
+                )
+            self._finished.set()
+        for request in unanswered:
             request.stop()
 
 
-def _error(asked: int | str | None, code: int, message: str) -> Message:
-    return {"jsonrpc": "2.0", "id": asked, "error": {"code": code, "message": message}}
+def _build_error_response(request_id: int | str | None, code: int, message: str) -> Message:
+    return {"jsonrpc": "2.0", "id": request_id, "error": {"code": code, "message": message}}
 
 
 def _check_params(request: _Request) -> None:
-    """Refuse a call or a reading whose parameters are none."""
+    """Raise a protocol error if a tool call or resource read has invalid parameters."""
     match request.method, request.params:
         case "tools/call", {"name": str()}:
             if isinstance(request.params.get("arguments"), dict | None):
@@ -362,18 +386,21 @@ def _check_params(request: _Request) -> None:
             return
         case (("resources/list" | "resources/templates/list"), _):
             return
-    wanted = "`name` and `arguments`" if request.method == "tools/call" else "`uri`"
-    raise _RefusedError(INVALID_PARAMS, f"{request.method} takes {wanted}")
+    required = "`name` and `arguments`" if request.method == "tools/call" else "`uri`"
+    raise _ProtocolError(INVALID_PARAMS, f"{request.method} requires {required}")
 
 
-def _tool_result(answer: ToolResult) -> Message:
-    content = [{"type": "text", "text": answer.text}]
-    failed = answer.error is not None
-    return {"content": content, "structuredContent": answer.fields, "isError": failed}
+def _format_tool_result(result: ToolResult) -> Message:
+    content = [{"type": "text", "text": result.text}]
+    failed = result.error is not None
+    return {"content": content, "structuredContent": result.fields, "isError": failed}
 
 
-def _resource_entry(one: Resource) -> Message:
-    address = "uriTemplate" if one.is_template else "uri"
+def _describe_resource(resource: Resource) -> Message:
+    uri_key = "uriTemplate" if resource.is_template else "uri"
     return {
-        address: one.uri, "name": one.name, "description": one.about, "mimeType": "application/json"
-    }  # fmt: skip
+        uri_key: resource.uri,
+        "name": resource.name,
+        "description": resource.description,
+        "mimeType": "application/json",
+    }

@@ -1,6 +1,6 @@
-"""Errors as a caller of Python reads them: `up=True` for `--up`, calls for commands.
+"""Rewrites error messages for Python callers: `--up` becomes `up=True`, commands become calls.
 
-Below the faces they name commands, which is what most of their readers have.
+Lower layers write their messages for the command line, which most users use.
 """
 
 from __future__ import annotations
@@ -12,95 +12,121 @@ from contextlib import contextmanager
 from keyword import iskeyword
 
 from waggle.base.errors import WaggleError
-from waggle.faces.arguments import Parameter, ParsedCommand, own_words, read, words_of
+from waggle.faces.arguments import (
+    Parameter,
+    ParsedCommand,
+    list_parameters,
+    list_request_parameters,
+    parse_fast,
+)
 from waggle.ops.operation import AnyOperation
 
-ELSEWHERE = {
+NON_METHOD_COMMANDS = {
     "race": "`await waggle.race()`",
     "up": "`async with waggle.open()`",
-    "demo": "the command",
-    "mcp": "the command: it takes the standard input and output of its process",
-    "completion": "the command",
+    "demo": "the command line",
+    "mcp": "the command line, because it takes over stdin and stdout",
+    "completion": "the command line",
 }
-"""Operations that are no methods, and what there is in their place."""
-_CALLS = {"race": "await waggle.race"}
-"""Operations that are no methods of an open space."""
-_NAMES = {"acting": "by"}
+"""The commands that have no method, and what to use instead."""
+_MODULE_FUNCTIONS = {"race": "await waggle.race"}
+"""The commands that are module-level functions rather than methods of a space."""
+_PYTHON_NAMES = {"acting": "by"}
 _FLAG = re.compile(r"(--[a-z]+(?:-[a-z]+)*)(?: ([A-Z][A-Z_]*\b|\d[\d.]*\d|\d))?")
 
 
-def python_name(name: str) -> str:
-    """Name as Python can have it: `import_`."""
+def to_python_name(name: str) -> str:
+    """Append an underscore to `name` if it is a Python keyword, as in `import_`."""
     return f"{name}_" if iskeyword(name) else name
 
 
 @contextmanager
-def speaking_python(operation: AnyOperation | None = None) -> Iterator[None]:
-    """Let errors of an operation speak of its method."""
+def translate_errors(operation: AnyOperation | None = None) -> Iterator[None]:
+    """Rewrite the commands and options in any WaggleError raised inside as Python calls."""
     try:
         yield
     except WaggleError as error:
-        words = own_words(operation) if operation else []
-        message, step = (_in_python(text, words) for text in (error.message, error.next_step))
-        error.message, error.next_step, error.args = message, step, (message,)
-        error.__notes__ = [step]
+        parameters = list_request_parameters(operation) if operation else []
+        message, next_step = (
+            _translate_text(text, parameters) for text in (error.message, error.next_step)
+        )
+        error.message, error.next_step, error.args = message, next_step, (message,)
+        error.__notes__ = [next_step]
         raise
 
 
-def _in_python(text: str, words: list[Parameter]) -> str:
-    parts = re.split(r"`(waggle [^`]+)`", text)  # every other one is a command
-    # Options that stand alone are the operation's own, or go with a command that is named.
-    named = [own_words(line.operation) for line in map(_read, parts[1::2]) if line]
-    flags = {word.flag: word for one in (*named, words) for word in one if word.flag}
+def _translate_text(text: str, parameters: list[Parameter]) -> str:
+    parts = re.split(r"`(waggle [^`]+)`", text)  # the odd-numbered parts are commands
+    # A bare option belongs to the failed command or to a command that the text mentions.
+    mentioned = [
+        list_request_parameters(parsed.operation)
+        for parsed in map(_parse_command, parts[1::2])
+        if parsed
+    ]
+    flags = {
+        parameter.flag: parameter
+        for group in (*mentioned, parameters)
+        for parameter in group
+        if parameter.flag
+    }
 
-    def argument(found: re.Match[str]) -> str:
-        word = flags.get(found[1])
-        if word is None:
-            return found[0]
-        value = "True" if word.kind is bool else found[2]
-        return f"{python_name(word.name)}={value}" if value else python_name(word.name)
+    def replace_option(match: re.Match[str]) -> str:
+        parameter = flags.get(match[1])
+        if parameter is None:
+            return match[0]
+        value = "True" if parameter.value_type is bool else match[2]
+        return (
+            f"{to_python_name(parameter.name)}={value}" if value else to_python_name(parameter.name)
+        )
 
     return "".join(
-        f"`{as_python(part)}`" if at % 2 else _FLAG.sub(argument, part)
-        for at, part in enumerate(parts)
+        f"`{format_python_call(part)}`" if index % 2 else _FLAG.sub(replace_option, part)
+        for index, part in enumerate(parts)
     )
 
 
-def as_python(command: str) -> str:
-    """A command line as the call that does the same; as it is where none does.
+def format_python_call(command: str) -> str:
+    """Return the Python call for a command line, or the command line if there is none.
 
-    `waggle vote 8c1d22aa --up` is `space.vote('8c1d22aa', up=True)`.
+    `waggle vote 8c1d22aa --up` becomes `space.vote('8c1d22aa', up=True)`.
     """
-    line = _read(command)
-    if line is None or (line.operation.name in ELSEWHERE and line.operation.name not in _CALLS):
+    parsed = _parse_command(command)
+    if parsed is None or (
+        parsed.operation.name in NON_METHOD_COMMANDS
+        and parsed.operation.name not in _MODULE_FUNCTIONS
+    ):
         return command
-    said = {
-        word.name: (word, line.values[word.name])
-        for word in words_of(line.operation)
-        if line.values[word.name] != word.default
+    values = {
+        parameter.name: (parameter, parsed.values[parameter.name])
+        for parameter in list_parameters(parsed.operation)
+        if parsed.values[parameter.name] != parameter.default
     }
-    takes = {*(word.name for word in own_words(line.operation)), "acting", "key"}
-    if not said.keys() <= takes:
+    accepted = {
+        *(parameter.name for parameter in list_request_parameters(parsed.operation)),
+        "acting",
+        "key",
+    }
+    if not values.keys() <= accepted:
         return command
-    name = line.operation.name
-    given = [_argument(name, word, value) for word, value in said.values()]
-    if name == "init" and not given:
+    name = parsed.operation.name
+    arguments = [_format_argument(name, parameter, value) for parameter, value in values.values()]
+    if name == "init" and not arguments:
         return "waggle.open(init=True)"
-    method = "space." + ".".join(map(python_name, name.split()))
-    return f"{_CALLS.get(name, method)}({', '.join(given)})"
+    method = "space." + ".".join(map(to_python_name, name.split()))
+    return f"{_MODULE_FUNCTIONS.get(name, method)}({', '.join(arguments)})"
 
 
-def _read(command: str) -> ParsedCommand | None:
+def _parse_command(command: str) -> ParsedCommand | None:
     try:
-        return read(shlex.split(command)[1:])
-    except ValueError:  # a quote that nothing closes
+        return parse_fast(shlex.split(command)[1:])
+    except ValueError:  # an unclosed quote
         return None
 
 
-def _argument(operation: str, word: Parameter, value: object) -> str:
+def _format_argument(operation: str, parameter: Parameter, value: object) -> str:
     if isinstance(value, tuple):
         value = value[0] if len(value) == 1 else [*value]
-    if not word.flag:
+    if not parameter.flag:
         return repr(value)
-    name = "agents" if (operation, word.name) == ("race", "agent") else word.name
-    return f"{_NAMES.get(name, python_name(name))}={value!r}"
+    name = "agents" if (operation, parameter.name) == ("race", "agent") else parameter.name
+    return f"{_PYTHON_NAMES.get(name, to_python_name(name))}={value!r}"

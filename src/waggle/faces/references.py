@@ -1,6 +1,7 @@
-"""Results as arguments: `space.vote(result.winner, up=True)`, `space.choose(added)`.
+"""Result objects as arguments: `space.vote(result.winner, up=True)`, `space.choose(added)`.
 
-A name means the newest task's candidate of that name; what came from a result is never mistaken.
+An agent's name refers to its candidate for the newest task, whereas a result object is always
+unambiguous.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from waggle.ops.task.shapes import TaskShape
 
 
 class OfTask(Protocol):
-    """What says which task it is about, as most results do."""
+    """A result that refers to a task, as most results do."""
 
     @property
     def task(self) -> str | TaskShape:
@@ -24,7 +25,7 @@ class OfTask(Protocol):
 
 
 class OfCandidate(Protocol):
-    """What came of one candidate."""
+    """A result that refers to one candidate."""
 
     @property
     def candidate(self) -> str | CandidateShape:
@@ -32,53 +33,55 @@ class OfCandidate(Protocol):
 
 
 class WithWinner(Protocol):
-    """What came of a choice."""
+    """The result of ranking candidates."""
 
     @property
     def winner(self) -> CandidateShape | None:
-        """Who leads, if anybody does."""
+        """The leading candidate, if there is one."""
 
 
 TaskLike: TypeAlias = str | TaskShape | OfTask
-"""An id, or any result that is a task or is about one."""
+"""A task id, a task, or any result that refers to a task."""
 CandidateLike: TypeAlias = str | CandidateShape | OfCandidate | WithWinner
-"""An id, an agent's name, or any result that is a candidate, is about one, or has a winner."""
-_KINDS = {"CANDIDATE": "CandidateLike", "RESULT": "CandidateLike", "TASK": "TaskLike"}
-"""What the words that stand for arguments in `--help` mean."""
-_OWN = {
+"""An id, an agent's name, a candidate, or any result that has a candidate or a winner."""
+_TYPE_BY_METAVAR = {"CANDIDATE": "CandidateLike", "RESULT": "CandidateLike", "TASK": "TaskLike"}
+"""The type alias that each metavar accepts."""
+_MODEL_BY_TYPE = {
     "CandidateLike": CandidateShape,
     "TaskLike": TaskShape,
 }
-_FIELDS = {"CandidateLike": ("winner", "candidate"), "TaskLike": ("task",)}
-"""Where results of other types have one."""
+_FIELDS_BY_TYPE = {"CandidateLike": ("winner", "candidate"), "TaskLike": ("task",)}
+"""The fields in which other results refer to a candidate or a task."""
 
 
-def kinds(word: Parameter) -> tuple[str, ...]:
-    """What can stand for an argument besides text, as the names of the types above."""
-    said = (word.metavar or "").strip("[.]").split("|")
-    return tuple(sorted({_KINDS[one] for one in said if one in _KINDS}))
+def list_reference_types(parameter: Parameter) -> tuple[str, ...]:
+    """Return the names of the type aliases above that `parameter` accepts."""
+    metavars = (parameter.metavar or "").strip("[.]").split("|")
+    return tuple(
+        sorted({_TYPE_BY_METAVAR[metavar] for metavar in metavars if metavar in _TYPE_BY_METAVAR})
+    )
 
 
-def id_of(value: object, word: Parameter) -> object:
-    """The id for which a result stands as this argument; all else as it is.
+def resolve_reference(value: object, parameter: Parameter) -> object:
+    """Return the id that a result object refers to. Return any other value unchanged.
 
-    Raises `not_found` for a result without a winner.
+    Raises `not_found` for a result that has no winner.
     """
-    wanted = kinds(word)
+    type_names = list_reference_types(parameter)
     if not isinstance(value, Struct):
         return value
-    for field in (field for kind in wanted for field in _FIELDS[kind]):
+    for field in (field for type_name in type_names for field in _FIELDS_BY_TYPE[type_name]):
         if hasattr(value, field):
-            found = getattr(value, field)
-            if found is None:
+            referenced = getattr(value, field)
+            if referenced is None:
                 raise WaggleError(
                     "not_found",
                     f"this {type(value).__name__} has no {field}",
-                    f"Nothing was done. Look at its `{field}` before, which is None.",
+                    f"Nothing was done. Check that its `{field}` is not None first.",
                 )
-            return id_of(found, word)
+            return resolve_reference(referenced, parameter)
     if isinstance(value, CandidateShape | TaskShape) and any(
-        isinstance(value, _OWN[kind]) for kind in wanted
+        isinstance(value, _MODEL_BY_TYPE[type_name]) for type_name in type_names
     ):
         return value.id
     return value

@@ -1,4 +1,4 @@
-"""A race that tells what happens while it runs: `async for event in race`, then `await race`."""
+"""A handle on a running race: `async for event in race`, then `await race`."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 
 class RunningRace:
-    """A race under way; `await` gives its result, `async for` each event from the first one on.
+    """A running race. `await` returns its result, and `async for` yields all of its events.
 
-    The events end with the race, by its error if it has one. It stops when whoever reads its events
-    or waits for its result is cancelled, and by `stop`.
+    Iteration ends when the race does, and raises the race's error if it failed. The race stops on
+    `stop`, or when a task that iterates over it or awaits it is cancelled.
     """
 
     def __init__(
@@ -24,15 +24,15 @@ class RunningRace:
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._events: asyncio.Queue[Event | None] = asyncio.Queue()
-        self._going = self._loop.create_task(begin(self._tell))
-        self._going.add_done_callback(lambda _: self._events.put_nowait(None))
+        self._task = self._loop.create_task(begin(self._queue_event))
+        self._task.add_done_callback(lambda _: self._events.put_nowait(None))
 
-    def _tell(self, event: Event) -> None:
-        """Bring an event from the race's thread to the loop's."""
+    def _queue_event(self, event: Event) -> None:
+        """Pass an event from the race's thread to the event loop."""
         self._loop.call_soon_threadsafe(self._events.put_nowait, event)
 
     def __await__(self) -> Generator[Any, None, RaceResult]:
-        return self._going.__await__()
+        return self._task.__await__()
 
     def __aiter__(self) -> Self:
         return self
@@ -41,15 +41,15 @@ class RunningRace:
         try:
             event = await self._events.get()
         except asyncio.CancelledError:
-            self._going.cancel()
+            self._task.cancel()
             raise
         if event is None:
-            self._events.put_nowait(None)  # for whoever asks again
-            await self._going  # raises what the race has raised
+            self._events.put_nowait(None)  # so that later calls also end
+            await self._task  # re-raises the race's error
             raise StopAsyncIteration
         return event
 
     async def stop(self) -> None:
-        """Stop it, and return when its agents have ended; what they did is kept."""
-        self._going.cancel()
-        await asyncio.wait({self._going})
+        """Stop the race and wait for its agents to exit. Their work is kept."""
+        self._task.cancel()
+        await asyncio.wait({self._task})

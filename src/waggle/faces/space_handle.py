@@ -1,9 +1,9 @@
 """A store that stays open between calls.
 
-A process of the command line opens the store, does one thing and ends; a server or a library keeps
-it open, which makes a call about as cheap as what it does. So before each call it looks whether
-what it holds open is still what lies on the disk: a store may be made, replaced, or rebuilt
-meanwhile, and what is written into a deleted file is lost without a word.
+A CLI process opens the store, runs one command and exits. A server or the Python API keeps it open,
+which removes most of the overhead of a call. Before each call it must check that the open files are
+still the ones on disk: the store may have been created, replaced or rebuilt, and writes to a
+deleted file are silently lost.
 """
 
 from __future__ import annotations
@@ -17,45 +17,49 @@ from waggle.view.glance import VIEW_DIR
 
 
 class SpaceHandle:
-    """A space, as it lies on the disk at each call."""
+    """Keeps a space open, and reopens it when its files on disk are replaced."""
 
-    def __init__(self, make: Callable[[], LocalSpace], folder: Callable[[], str]) -> None:
-        self._make = make
-        self._folder = folder
+    def __init__(
+        self, open_space: Callable[[], LocalSpace], get_store_dir: Callable[[], str]
+    ) -> None:
+        self._open_space = open_space
+        self._get_store_dir = get_store_dir
         self._space: LocalSpace | None = None
-        self._stamp: object = None
+        self._fingerprint: object = None
 
     def close(self) -> None:
-        """Close the store; what was acknowledged is durable already."""
+        """Close the store. Acknowledged writes are already durable."""
         if self._space is not None:
             self._space.close()
             self._space = None
 
-    def space(self) -> LocalSpace:
-        """Space as it lies on the disk now."""
-        stamp = self._look()
-        if self._space is None or stamp != self._stamp:
+    def get_space(self) -> LocalSpace:
+        """Return the open space, reopening it first if its files have changed."""
+        fingerprint = self._compute_fingerprint()
+        if self._space is None or fingerprint != self._fingerprint:
             self.close()
-            self._space = self._make()
-            self._space.fresh()  # makes the view where there is none: its file is looked at, too
-            self._stamp = self._look()
+            self._space = self._open_space()
+            self._space.refresh_view()  # creates a missing view, which the fingerprint covers
+            self._fingerprint = self._compute_fingerprint()
         return self._space
 
-    def _look(self) -> object:
-        """What tells this store, its view and its settings from any other."""
-        folder = self._folder()
-        view = os.path.join(folder, VIEW_DIR, f"{self._space.name}.db") if self._space else ""
+    def _compute_fingerprint(self) -> object:
+        """Return a value that changes when the journal, view or settings file is replaced."""
+        store_dir = self._get_store_dir()
+        view_path = (
+            os.path.join(store_dir, VIEW_DIR, f"{self._space.name}.db") if self._space else ""
+        )
         return (
-            _mark(os.path.join(folder, JOURNAL_FILE)),
-            _mark(view),
-            _mark(os.path.join(folder, "config.toml"), changes=True),
+            _get_file_identity(os.path.join(store_dir, JOURNAL_FILE)),
+            _get_file_identity(view_path),
+            _get_file_identity(os.path.join(store_dir, "config.toml"), track_changes=True),
         )
 
 
-def _mark(path: str, *, changes: bool = False) -> tuple[int, ...] | None:
+def _get_file_identity(path: str, *, track_changes: bool = False) -> tuple[int, ...] | None:
     try:
-        found = os.stat(path)
+        stat_result = os.stat(path)
     except FileNotFoundError:
         return None
-    which = (found.st_dev, found.st_ino)
-    return (*which, found.st_mtime_ns, found.st_size) if changes else which
+    identity = (stat_result.st_dev, stat_result.st_ino)
+    return (*identity, stat_result.st_mtime_ns, stat_result.st_size) if track_changes else identity

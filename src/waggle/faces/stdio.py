@@ -1,7 +1,7 @@
-"""Standard input and output as a client of MCP has them, from the first moment of the process.
+"""The stdio transport of the MCP server, which starts as soon as the process does.
 
-A thread of its own reads what the client sends. Operations block, so the main thread works off
-calls, where signals arrive. Loads next to nothing, since the client waits for it.
+A dedicated thread reads the client's messages. Commands block, so they run on the main thread,
+where signals are delivered. This module imports almost nothing because the client is waiting.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import sys
 import threading
 from _queue import Empty, SimpleQueue
 
-from waggle.faces.protocol import Session, offer
+from waggle.faces.protocol import Session, load_schema_cache
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,84 +19,88 @@ if TYPE_CHECKING:
     from typing import BinaryIO
 
 OPTIONS = frozenset({"--as", "--model", "--vendor", "--space"})
-HEED_S = 1.0
-"""How long a signal may go unheard that came in the moment before the thread began to wait: Python
-hands signals to waiting threads only if they come during the wait."""
+SIGNAL_POLL_S = 1.0
+"""The longest delay in handling a signal that arrives just before a wait starts. Python interrupts
+a waiting thread only for signals that arrive during the wait.
+"""
 
 
 class WorkQueue:
-    """Work for one thread, given by others, done in order."""
+    """A queue of jobs that any thread can add to and one thread runs in order."""
 
     def __init__(self) -> None:
-        self._waiting: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
+        self._queue: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
 
     def enqueue(self, work: Callable[[], object]) -> None:
-        """Have work done, from any thread."""
-        self._waiting.put(work)
+        """Add a job. Any thread may call this."""
+        self._queue.put(work)
 
-    def serve(self) -> None:
-        """Do what is given, until it is closed."""
+    def run_until_closed(self) -> None:
+        """Run queued jobs until the queue is closed."""
         while True:
             try:
-                work = self._waiting.get(timeout=HEED_S)
+                work = self._queue.get(timeout=SIGNAL_POLL_S)
             except Empty:
-                continue  # a signal's handler has run by now
+                continue  # any pending signal handler has now run
             if work is None:
                 return
             work()
 
     def close(self) -> None:
-        """Let `serve` return after what it has at hand; may be called from any thread."""
-        self._waiting.put(None)
+        """Make `run_until_closed` return after the queued jobs. Any thread may call this."""
+        self._queue.put(None)
 
 
 class StdioClient:
-    """Who started this process, to serve it."""
+    """The MCP client that started this process."""
 
     def __init__(self, source: BinaryIO, sink: BinaryIO) -> None:
-        offered = offer()
+        schema_cache = load_schema_cache()
         self.queue = WorkQueue()
         self.session = Session(
-            self._write, self.queue.enqueue, offered["instructions"], lambda: offered["tools"]
+            self._write_all,
+            self.queue.enqueue,
+            schema_cache["instructions"],
+            lambda: schema_cache["tools"],
         )
-        self.left = threading.Event()
-        """Set when it has closed its end."""
+        self.disconnected = threading.Event()
+        """Set when the client closes stdin."""
         self._source = source
         self._sink = sink
 
-    def read(self) -> None:
-        """Take in its lines until it leaves."""
+    def read_messages(self) -> None:
+        """Pass the client's lines to the session until it disconnects."""
         for line in self._source:
-            self.session.receive(line)
-        self.left.set()
+            self.session.receive_line(line)
+        self.disconnected.set()
 
-    def _write(self, data: bytes) -> None:
+    def _write_all(self, data: bytes) -> None:
         try:
             while data:
                 data = data[self._sink.write(data) :]
         except BrokenPipeError:
-            return  # it reads no more: nobody is left to tell
+            return  # the client has stopped reading
 
 
-_begun: StdioClient | None = None
+_client: StdioClient | None = None
 
 
-def begin() -> StdioClient:
-    """Serve the client of this process, on its standard input and output; again, give the same.
+def start_stdio_client() -> StdioClient:
+    """Start serving the client on stdin and stdout. Later calls return the same client.
 
-    What else this process and its children print goes to standard error, and they read nothing.
+    Any other output of this process or its children goes to stderr, and their stdin is empty.
     """
-    global _begun  # noqa: PLW0603 - a process has one standard input
-    if _begun is None:
+    global _client  # noqa: PLW0603 - a process has only one stdin
+    if _client is None:
         source, sink = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb", buffering=0)
-        with open(os.devnull, "rb") as nothing:
-            os.dup2(nothing.fileno(), 0)
+        with open(os.devnull, "rb") as devnull:
+            os.dup2(devnull.fileno(), 0)
         os.dup2(2, 1)
-        _begun = StdioClient(source, sink)
-        threading.Thread(target=_begun.read, daemon=True).start()
-    return _begun
+        _client = StdioClient(source, sink)
+        threading.Thread(target=_client.read_messages, daemon=True).start()
+    return _client
 
 
-def is_plain(arguments: Sequence[str]) -> bool:
-    """Whether a command line starts the server for sure: no help, no mistake in it."""
+def is_plain_invocation(arguments: Sequence[str]) -> bool:
+    """Return whether `arguments` will certainly start the server: no help and no errors."""
     return len(arguments) % 2 == 0 and OPTIONS.issuperset(arguments[::2]) and sys.stdin is not None

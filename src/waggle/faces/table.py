@@ -1,4 +1,4 @@
-"""Showing a race while it runs: a live table on a terminal, plain lines elsewhere."""
+"""Race progress: a live table on a terminal, and plain lines otherwise."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from rich.table import Table
 from rich.text import Text
 
 from waggle.agents.events import Event
-from waggle.base.words import printable, visible
-from waggle.faces.machine import say
+from waggle.base.words import replace_control_chars, sanitize_line
+from waggle.faces.machine import print_line
 
 _STYLES = {
     "working": "cyan",
@@ -31,104 +31,104 @@ _STYLES = {
 
 _PHASES = {
     "set_up": "set-up",
-    "rehearsal": "tests, no change yet",
-    "finals": "last checks",
-    "asking": "where they differ",
+    "rehearsal": "baseline tests",
+    "finals": "final checks",
+    "asking": "comparing candidates",
 }
-"""What concerns all agents and takes time, by its event."""
+"""The titles of the slow phases that apply to the whole race, by event."""
 
 
 class RunRow:
-    """One run, or a phase of the race, as the table shows it."""
+    """A table row for one run or one phase of the race."""
 
     def __init__(self, agent: str) -> None:
         self.agent = agent
         self.state = "waiting"
-        self.since: float | None = None
-        self.took: float | None = None
+        self.started_s: float | None = None
+        self.duration_s: float | None = None
         self.checks: list[Event] = []
-        self.now = ""
-        """What it is doing, or why it ended as it did."""
+        self.activity = ""
+        """What the agent is doing, or why it ended."""
 
-    def take(self, event: Event, now: float) -> None:
-        """Take in an event of this run at monotonic time `now` in seconds."""
+    def apply_event(self, event: Event, now: float) -> None:
+        """Update the row for an event at `now`, in monotonic seconds."""
         if event.event == "started":
-            self.state, self.since = "working", now
+            self.state, self.started_s = "working", now
         elif event.event == "doing":
-            self.now = event.message or ""
+            self.activity = event.message or ""
         elif event.event == "ended":
             self.state = event.status or "done"
-            self.took = (event.duration_ms or 0) / 1000
-            self.now = event.message or ""
+            self.duration_s = (event.duration_ms or 0) / 1000
+            self.activity = event.message or ""
         elif event.event == "checking":
-            self.state, self.now = "testing", ""
+            self.state, self.activity = "testing", ""
         elif event.event == "check":
             self.checks.append(event)
             self.state = "done"
-            self.now = "" if event.exit == 0 else f"fails {event.command}"
+            self.activity = "" if event.exit == 0 else f"failed: {event.command}"
         elif event.event == "unfinished":
-            self.state, self.now = "unfinished", event.message or ""
+            self.state, self.activity = "unfinished", event.message or ""
 
-    def seconds(self, now: float) -> str:
-        """How long the agent has worked."""
-        if self.took is not None:
-            return f"{self.took:.0f} s"
-        return "" if self.since is None else f"{now - self.since:.0f} s"
+    def format_elapsed(self, now: float) -> str:
+        """Return how long the agent has been working."""
+        if self.duration_s is not None:
+            return f"{self.duration_s:.0f} s"
+        return "" if self.started_s is None else f"{now - self.started_s:.0f} s"
 
     @property
-    def tests(self) -> str:
+    def test_summary(self) -> str:
         if not self.checks:
             return ""
-        failed = [one for one in self.checks if one.exit]
-        single = sum(one.fails or 0 for one in failed)
-        if single:
-            return f"{single} of {sum(one.tests or 0 for one in self.checks)} fail"
+        failed = [check for check in self.checks if check.exit]
+        failed_count = sum(check.fails or 0 for check in failed)
+        if failed_count:
+            return f"{failed_count}/{sum(check.tests or 0 for check in self.checks)} failed"
         return "pass" if not failed else "fail"
 
 
 class LiveTable:
-    """The table of a race on a terminal: a line for each agent."""
+    """A live terminal table of a race, with one row for each agent."""
 
     def __init__(self, console: Console) -> None:
         self.rows: dict[int, RunRow] = {}
         self.phases: list[RunRow] = []
         self.console = console
-        # What comes of the race repeats all that is worth keeping, on one screen.
+        # The table is transient because the final report repeats what matters on one screen.
         self.live = Live(
-            get_renderable=self.render, console=console, refresh_per_second=4, transient=True
+            get_renderable=self.render_table, console=console, refresh_per_second=4, transient=True
         )
         self.live.start()
 
-    def listen(self, event: Event) -> None:
-        """Take in an event; what concerns no single agent is printed above the table."""
+    def handle_event(self, event: Event) -> None:
+        """Update the table. Events that belong to no agent are printed above it."""
         if event.event in {*_PHASES, "started"}:
-            self._enter(event, time.monotonic())
+            self._advance_phase(event, time.monotonic())
         if event.event in _PHASES:
             return
         if event.slot is None:
-            for line in _plain(event):
+            for line in _format_event_lines(event):
                 self.console.print(Text(line, style=_STYLES.get(event.event, "")))
             return
         row = self.rows.setdefault(event.slot, RunRow(event.agent or ""))
         if event.event == "planned" and event.status:
             row.state = event.status
-        row.take(event, time.monotonic())
+        row.apply_event(event, time.monotonic())
 
-    def _enter(self, event: Event, now: float) -> None:
-        """End the phase that was, and begin the one that an event tells of."""
+    def _advance_phase(self, event: Event, now: float) -> None:
+        """End the current phase, and start the one that `event` announces."""
         title = _PHASES.get(event.event)
         last = self.phases[-1] if self.phases else None
-        if last is not None and last.took is None and last.agent != title:
-            last.state, last.took, last.now = "done", now - (last.since or now), ""
+        if last is not None and last.duration_s is None and last.agent != title:
+            last.state, last.duration_s, last.activity = "done", now - (last.started_s or now), ""
         if title is not None and (last is None or last.agent != title):
             last = RunRow(title)
-            last.state, last.since = "working", now
+            last.state, last.started_s = "working", now
             self.phases.append(last)
         if title is not None and last is not None:
-            last.now = event.command or event.message or ""
+            last.activity = event.command or event.message or ""
 
-    def render(self) -> Table:
-        # The `^C` that a terminal writes behind the last row must fit, or a row more is left there.
+    def render_table(self) -> Table:
+        # Leave room for the `^C` that the terminal echoes, or a stale row stays on the screen.
         width = self.console.width - len("^C")
         table = Table(box=None, pad_edge=False, width=width)
         for heading in ("agent", "state", "time", "tests"):
@@ -137,64 +137,64 @@ class LiveTable:
         now = time.monotonic()
         for row in (*self.phases, *(row for _, row in sorted(self.rows.items()))):
             table.add_row(
-                Text(printable(row.agent, 24)),  # as text: brackets in it are no styles
+                Text(sanitize_line(row.agent, 24)),  # Text keeps brackets from being read as markup
                 Text(row.state, style=_STYLES.get(row.state, "")),
-                row.seconds(now),
-                row.tests,
-                Text(printable(row.now)),
+                row.format_elapsed(now),
+                row.test_summary,
+                Text(sanitize_line(row.activity)),
             )
         return table
 
     def finish(self) -> None:
-        """Leave the table as it is and give the terminal back."""
+        """Stop the live display and release the terminal."""
         self.live.stop()
 
 
-def _plain(event: Event) -> Iterator[str]:
-    message, command = event.message or "", printable(event.command or "", 100)
+def _format_event_lines(event: Event) -> Iterator[str]:
+    message, command = event.message or "", sanitize_line(event.command or "", 100)
     if event.event == "tests":
-        yield f"tests: {command} ({printable(message)})"
+        yield f"tests: {command} ({sanitize_line(message)})"
     elif event.event == "set_up":
-        yield f"set-up: {command}"
+        yield f"setup: {command}"
     elif event.event == "output":
-        yield from (f"    {printable(row)}" for row in message.splitlines())
-        yield f"the whole output: {event.log}"
+        yield from (f"    {sanitize_line(row)}" for row in message.splitlines())
+        yield f"full output: {event.log}"
     elif event.event == "page":
-        yield f"watch it: {message}"
+        yield f"watch in the browser: {message}"
     elif event.event == "warning":
-        yield f"note: {printable(message, 1000)}"
+        yield f"note: {sanitize_line(message, 1000)}"
     elif event.slot is None:
-        yield printable(message) or event.event
+        yield sanitize_line(message) or event.event
     else:
-        yield f"{event.agent}: {' '.join(_words(event))}"
+        yield f"{event.agent}: {' '.join(_describe_agent_event(event))}"
 
 
-def _words(event: Event) -> Iterator[str]:
+def _describe_agent_event(event: Event) -> Iterator[str]:
     if event.event == "check":
         yield "passes" if event.exit == 0 else "fails"
-        yield printable(event.command or "", 100)
+        yield sanitize_line(event.command or "", 100)
         return
     if event.event == "planned" and event.status:
-        yield f"was {event.status}"
+        yield f"previously {event.status}"
         return
-    yield {"ended": event.status, "checkpoint": "saved", "checking": "is tested"}.get(
+    yield {"ended": event.status, "checkpoint": "saved", "checking": "running tests"}.get(
         event.event, event.event
     ) or "ended"
     if event.n is not None:
         yield f"({event.size} bytes)"
     if event.message:
-        yield printable(event.message)
+        yield sanitize_line(event.message)
 
 
-def plain(event: Event) -> None:
-    for row in _plain(event):
-        say(visible(row))
+def print_plain_event(event: Event) -> None:
+    for row in _format_event_lines(event):
+        print_line(replace_control_chars(row))
 
 
-def plain_or_live() -> tuple[Callable[[Event], None], Callable[[], None]]:
-    """Listener and what ends it."""
+def create_race_listener() -> tuple[Callable[[Event], None], Callable[[], None]]:
+    """Return an event listener suited to stdout, and the function that finishes it."""
     console = Console()
     if not console.is_terminal:
-        return plain, lambda: None
+        return print_plain_event, lambda: None
     table = LiveTable(console)
-    return table.listen, table.finish
+    return table.handle_event, table.finish

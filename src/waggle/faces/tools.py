@@ -1,7 +1,7 @@
-"""What agents are offered: the tools that operations declare, and resources.
+"""The MCP tools that commands declare, and the MCP resources.
 
-Few and short on purpose: the whole list is read into every session's context, so it is at most
-TOOLS_MAX tools and TOOLS_TOKENS_MAX tokens (held by tests/mcp/test_list.py).
+The list is deliberately short because every agent session reads all of it into its context. A test
+limits it to TOOLS_MAX tools and TOOLS_TOKENS_MAX tokens.
 """
 
 from __future__ import annotations
@@ -15,124 +15,132 @@ from msgspec import Struct
 
 from waggle.faces import arguments
 from waggle.ops.catalogue import TOOLS
-from waggle.ops.operation import Tool, find
+from waggle.ops.operation import Tool, load_command
 
 TOOLS_MAX = 23
 TOOLS_TOKENS_MAX = 4000
 INSTRUCTIONS = """\
+\
 waggle shares tasks, facts, candidates and votes with other agents through this git repository.
-Begin with prime. Usual course: join; task_take; work, checkpoint now and then; publish; look at
-candidates and diff, vote on others' and check them; choose shows the winner; task_done. fact_get
-what is known before you find it out, fact_add what others will need. Ids may be abbreviated.
-Say the same `as` in each call, a name that is yours alone: else all who use your client are one.
-Give each write a `key` of its own and repeat it when you repeat the write: it is done once.
-An error says what happened and the safe next step; `waggle X` in it is a command for a shell."""
+Start with prime. Typical flow: join; task_take; work and checkpoint regularly; publish; review
+with candidates and diff, then vote on and check others' work; choose shows the winner; task_done.
+Try fact_get before researching; fact_add what others will need. Ids may be abbreviated.
+Pass the same unique name as `as` in every call, or all users of your client are one agent.
+Give each write its own `key` and reuse it when you retry, so that it is applied once.
+Errors say what happened and give a safe next step; `waggle X` in one is a shell command."""
 
 
-def as_call(command: str) -> str:
-    """A command line as the call of the tool that does the same; as it is where none does.
+def format_tool_call(command: str) -> str:
+    """Return the tool call for a command line, or the command line if there is none.
 
-    `waggle task take 3fa2b1c0` is `task_take {"task":"3fa2b1c0"}`.
+    `waggle task take 3fa2b1c0` becomes `task_take {"task":"3fa2b1c0"}`.
     """
     try:
-        line = arguments.read(shlex.split(command)[1:])
-    except ValueError:  # a quote that nothing closes
+        parsed = arguments.parse_fast(shlex.split(command)[1:])
+    except ValueError:  # an unclosed quote
         return command
-    if line is None:
+    if parsed is None:
         return command
-    wanted = line.operation.name
-    name = next((one for one, operation in TOOLS.items() if wanted in {operation, one}), None)
+    command_name = parsed.operation.name
+    name = next(
+        (
+            tool_name
+            for tool_name, operation in TOOLS.items()
+            if command_name in {operation, tool_name}
+        ),
+        None,
+    )
     if name is None:
         return command
-    fixed = dict(tool(name).fixed)
-    said = {
-        word.name: line.values[word.name]
-        for word in arguments.words_of(line.operation)
-        if word.name not in fixed and line.values[word.name] != word.default
+    fixed = dict(load_tool(name).fixed)
+    values = {
+        parameter.name: parsed.values[parameter.name]
+        for parameter in arguments.list_parameters(parsed.operation)
+        if parameter.name not in fixed and parsed.values[parameter.name] != parameter.default
     }
-    takes = {**{arg.field: arg.shown for arg in tool(name).takes}, "acting": "as"}
-    if not said.keys() <= takes.keys():
+    accepted = {**{arg.field: arg.public_name for arg in load_tool(name).arguments}, "acting": "as"}
+    if not values.keys() <= accepted.keys():
         return command
-    given = {takes[field]: value for field, value in said.items()}
-    return f"{name} {msgspec.json.encode(given).decode()}" if given else name
+    tool_arguments = {accepted[field]: value for field, value in values.items()}
+    return f"{name} {msgspec.json.encode(tool_arguments).decode()}" if tool_arguments else name
 
 
-def with_calls(text: str) -> str:
-    """A text of ours with calls of tools in place of the commands that stand in it."""
-    return re.sub(r"`(waggle [^`]+)`", lambda found: f"`{as_call(found[1])}`", text)
+def replace_commands_with_calls(text: str) -> str:
+    """Replace the `waggle` commands quoted in `text` with the equivalent tool calls."""
+    return re.sub(r"`(waggle [^`]+)`", lambda match: f"`{format_tool_call(match[1])}`", text)
 
 
 class Resource(Struct, frozen=True, kw_only=True):
-    """A part of the state, as JSON text; a `{name}` at its address's end is a request's field."""
+    """An MCP resource, served as JSON. A `{name}` at the end of its URI is a request field."""
 
     name: str
     uri: str
     operation: str
-    about: str
+    description: str
     fixed: tuple[tuple[str, object], ...] = ()
     hidden: tuple[str, ...] = ()
 
     @property
     def is_template(self) -> bool:
-        """Whether its address says which one is meant."""
+        """Whether the URI ends with a parameter."""
         return self.uri.endswith("}")
 
 
 @cache
-def tool(name: str) -> Tool:
-    """Load a tool by its name; raise KeyError where there is none."""
-    found = find(TOOLS[name]).tool
-    assert found is not None  # noqa: S101 - the catalogue is made of those that have one
-    return found
+def load_tool(name: str) -> Tool:
+    """Return the tool called `name`, or raise KeyError."""
+    declared = load_command(TOOLS[name]).tool
+    assert declared is not None  # noqa: S101 - TOOLS lists only commands with a tool
+    return declared
 
 
-def named(name: str) -> Tool | None:
-    """Tool that a call means, an earlier version's too; None where there is none."""
+def find_tool(name: str) -> Tool | None:
+    """Return the current or legacy tool called `name`, or None."""
     if name in TOOLS:
-        return tool(name)
-    from waggle.faces import earlier  # here: few ask for what is not offered
+        return load_tool(name)
+    from waggle.faces import earlier  # imported lazily: legacy tools are rarely called
 
-    return earlier.TOOLS.get(name)
+    return earlier.LEGACY_TOOLS.get(name)
 
 
-def every() -> tuple[Tool, ...]:
-    return tuple(tool(name) for name in TOOLS)
+def load_all_tools() -> tuple[Tool, ...]:
+    return tuple(load_tool(name) for name in TOOLS)
 
 
 RESOURCES = (
     Resource(
         name="tasks", uri="waggle://tasks", operation="task list",
-        about="All open tasks, the most urgent first.",
+        description="All open tasks, most urgent first.",
         fixed=(("limit", 0),),
     ),
     Resource(
         name="task", uri="waggle://task/{id}", operation="show",
-        about="A task or candidate, shown blindly: no authors, models or votes.",
+        description="A task or candidate for blind review: no authors, models or votes.",
         fixed=(("blind", True),), hidden=("runs", "checkpoints"),
     ),
     Resource(
         name="ready", uri="waggle://ready", operation="task ready",
-        about="Tasks to work on: open, waiting for no other, claimed by nobody.",
+        description="Open tasks that are unblocked and unclaimed.",
         fixed=(("limit", 0),),
     ),
     Resource(
         name="facts", uri="waggle://facts/{entity}", operation="fact get",
-        about="What is known of an entity.",
+        description="The facts about an entity.",
     ),
     Resource(
         name="conflicts", uri="waggle://conflicts", operation="fact conflicts",
-        about="Facts on which agents disagree.", fixed=(("limit", 0),),
+        description="Facts on which agents disagree.", fixed=(("limit", 0),),
     ),
     Resource(
         name="members", uri="waggle://members", operation="members",
-        about="Who takes part: devices and their agents.",
+        description="The participating devices and their agents.",
     ),
     Resource(
         name="status", uri="waggle://status", operation="status",
-        about="This store at a glance: which entries are on how many remotes and devices.",
+        description="Store summary: which entries have reached how many remotes and devices.",
     ),
     Resource(
         name="stats", uri="waggle://stats", operation="stats",
-        about="How often things went wrong here, beside what keeps each from doing harm.",
+        description="Counts of problems in this store, and the safeguard for each.",
     ),
 )  # fmt: skip

@@ -1,10 +1,15 @@
-"""The git repository that a store lives in, and the hosts that it is exchanged with.
+"""Access to the git repository that contains a store, and to its remotes.
 
-locate    the repository that a path belongs to, found without starting git
-repo      objects and refs, as waggle needs them; real: on the disk; private: refs that stay here
-pack      many objects in one file; trees: those of commits that differ little
-scratch   git's merge in a temporary repository; fsck: files that git would refuse
-program   the git program
-remote    which places logs are exchanged with, and what was seen there
-host      one fetch, one push; trouble: what went wrong there, and what helps
+locate          find the repository of a path without running git
+repo            the interface for objects and refs
+libgit2         its on-disk implementation
+subprocess_git  run the git executable
+private_refs    refs that are never pushed
+pack            write packfiles
+trees           build trees for commits that differ little
+scratch         run git's merge in a temporary repository
+fsck            find files that git would reject
+remote          choose the remotes to sync with, and cache their refs
+transport       fetch and push
+remote_errors   classify fetch and push failures and suggest a fix
 """

@@ -1,4 +1,4 @@
-"""Find files that git would refuse to check out, or that a host would refuse in a push."""
+"""Find files that git would refuse to check out, or that a host would reject in a push."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from collections.abc import Collection
 from waggle.git.pack import Pack
 from waggle.git.program import TooLargeError
 from waggle.git.real import Objects
-from waggle.git.scratch import open_scratch
-from waggle.git.trees import Folder
+from waggle.git.scratch import open_scratch_repository
+from waggle.git.trees import TreeBuilder
 
 GITLINK = "160000"
 """The mode of a submodule."""
 CHECKED_BYTES_MAX = 8 * 1024 * 1024
 """A larger .gitmodules or .gitattributes file is refused without being read."""
 
-# The names that git refuses on one system or another (read-cache.c, verify_path).
+# Names that git rejects on at least one platform (read-cache.c, verify_path).
 _IGNORED_BY_HFS = re.compile("[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]")
 _GIT_DIRECTORY = re.compile(r"(?is)(\.git|git~1)[ .]*(:.*)?")
 _READ_BY_FSCK = re.compile(r"(?i)\.gitmodules|\.gitattributes|~\d")
@@ -26,7 +26,7 @@ _READ_BY_FSCK = re.compile(r"(?i)\.gitmodules|\.gitattributes|~\d")
 
 
 def is_forbidden_path(path: str) -> bool:
-    """Tell whether some system would take a part of `path` for `.git` or for a way up."""
+    """Return whether any platform would treat a component of `path` as `.git` or `..`."""
     visible = _IGNORED_BY_HFS.sub("", path)
     return any(name in {"", ".", ".."} for name in visible.split("/")) or any(
         map(_GIT_DIRECTORY.fullmatch, re.split(r"[/\\]", visible))
@@ -34,28 +34,28 @@ def is_forbidden_path(path: str) -> bool:
 
 
 def needs_fsck(path: str) -> bool:
-    """Tell whether fsck may have rules for the type or content of the file at `path`."""
+    """Return whether fsck may have rules for the type or content of the file at `path`."""
     return _READ_BY_FSCK.search(_IGNORED_BY_HFS.sub("", path)) is not None
 
 
 def passes_fsck(objects: Objects, path: str, mode: str, oid: str, data: bytes | None) -> bool:
-    """Ask git whether a tree may have this file; `data` is its content if it is not yet written."""
-    pack, root = Pack(), Folder(objects)
+    """Return whether git accepts this file in a tree. Pass `data` if the blob is not written yet."""
+    pack, root = Pack(), TreeBuilder(objects)
     if mode != GITLINK:
         try:
-            pack.add("blob", objects.raw(oid, CHECKED_BYTES_MAX) if data is None else data)
+            pack.add("blob", objects.read_bytes(oid, CHECKED_BYTES_MAX) if data is None else data)
         except TooLargeError:  # an ordinary large file may merely have "~1" in its name
             return ".git" not in path.lower()
-    root.put(path.encode(errors="surrogateescape"), mode.encode(), oid)
+    root.set_entry(path.encode(errors="surrogateescape"), mode.encode(), oid)
     root.write(pack)
-    with open_scratch(objects.common_dir) as scratch:
+    with open_scratch_repository(objects.common_dir) as scratch:
         return scratch.passes_fsck(pack)
 
 
 def find_missing_blobs(objects: Objects, oids: Collection[str]) -> set[str]:
-    """Return those of `oids` that name no blob in the repository.
+    """Return the ids in `oids` that are not blobs in the repository.
 
-    A partial clone may lack blobs, and asking for them would fetch them, so it is not checked.
+    A partial clone is not checked, because it may lack blobs and querying them would fetch them.
     """
     packs = os.path.join(objects.common_dir, "objects", "pack")
     if not oids or glob.glob("*.promisor", root_dir=packs):

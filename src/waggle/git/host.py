@@ -1,10 +1,9 @@
-"""git's network side: one fetch, one push, by the user's own git program.
+"""Fetch and push with the user's git executable.
 
-Every call ends within a time limit, with all that it started. May be used from several threads at
-once.
+Every call has a timeout that also terminates its child processes. All functions are thread-safe.
 
-Credentials, proxies, ssh and hosts work as the user has set them up. Nobody is asked for anything,
-and no hook of the user's runs.
+The user's credentials, proxies, ssh and host settings apply. Git never prompts, and the user's
+hooks do not run.
 """
 
 from __future__ import annotations
@@ -23,31 +22,36 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.process import Job, ProcessResult
-from waggle.git.locate import PREFIX
-from waggle.git.program import EMPTY_TREE, Git, no_git
-from waggle.git.remote import LocalState, Mirror, RefusedRef, Remote, logs, plan
-from waggle.git.trouble import WHOLE, Trouble, classify, trouble
-from waggle.log.frame import commit_bytes
+from waggle.git.locate import LOG_REF_PREFIX
+from waggle.git.program import EMPTY_TREE, Git, make_git_unavailable_error
+from waggle.git.remote import LocalState, Mirror, RejectedRef, Remote, list_log_refs, plan_fetch
+from waggle.git.trouble import (
+    REMOTE_WIDE_KINDS,
+    Trouble,
+    classify_remote_failure,
+    make_remote_failure,
+)
+from waggle.log.frame import encode_commit
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
 
 
-_SETTINGS = (
+_CONFIG_ARGS = (
     "-c",
     "fetch.fsckObjects=true",
-    # git holds larger files in memory piece by piece: 100 MB of zeros are 100 KB on the way.
+    # Make git stream larger files: 100 MB of zeros take only 100 KB to transfer.
     "-c",
     "core.bigFileThreshold=16m",
-    # A minute of silence from a host is a line that is dead: git and its hosts keep a connection
-    # alive every 5 s (uploadpack.keepAlive, receive.keepAlive). It ends a git that waggle, killed
-    # meanwhile, could not end.
+    # A minute of silence means a dead connection, because git hosts send a keepalive every 5 s
+    # (uploadpack.keepAlive, receive.keepAlive). This also stops a git process that was orphaned
+    # when waggle was killed.
     "-c",
     "http.lowSpeedLimit=1",
     "-c",
     "http.lowSpeedTime=60",
 )
-FETCH = (
+FETCH_ARGS = (
     "fetch",
     "--quiet",
     "--no-prune",
@@ -55,10 +59,10 @@ FETCH = (
     "--no-write-fetch-head",
     "--no-auto-maintenance",
     "--no-recurse-submodules",
-    "--no-filter",  # a partial clone has to have our files whole
-    "--refmap=",  # what the user's settings map stays as it is
+    "--no-filter",  # a partial clone needs waggle's files in full
+    "--refmap=",  # do not update the user's remote-tracking refs
 )
-PUSH = (
+PUSH_ARGS = (
     "push",
     "--porcelain",
     "--no-verify",
@@ -68,155 +72,164 @@ PUSH = (
 )
 
 
-def unattended(environ: Mapping[str, str]) -> dict[str, str]:
-    """Environment for a git that nobody sits at.
+def build_noninteractive_env(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return an environment in which git and ssh never prompt for credentials.
 
-    It has no terminal (base/process.py), so neither git nor ssh can ask there. Without this, both
-    would open a dialog where there is a display, once a minute. ssh's own `BatchMode` would do the
-    same, but only by replacing the user's `core.sshCommand`. Programs that hand out credentials
-    (credential helpers, ssh-agent, GIT_ASKPASS) work on; so does SSH_ASKPASS, where the user's
-    SSH_ASKPASS_REQUIRE says that it is such a program.
+    Git has no terminal (utils/process.py), but with a display both programs would open a dialog on
+    every sync, once a minute. ssh's `BatchMode` would prevent that too, but only by overriding the
+    user's `core.sshCommand`. Credential helpers, ssh-agent and GIT_ASKPASS keep working, and so
+    does SSH_ASKPASS if the user has set SSH_ASKPASS_REQUIRE.
     """
-    quiet = {"GCM_INTERACTIVE": "never", **environ}
-    if "SSH_ASKPASS_REQUIRE" not in quiet:
-        quiet.pop("SSH_ASKPASS", None)
-        quiet["SSH_ASKPASS_REQUIRE"] = "never"
-    return quiet
+    env = {"GCM_INTERACTIVE": "never", **environ}
+    if "SSH_ASKPASS_REQUIRE" not in env:
+        env.pop("SSH_ASKPASS", None)
+        env["SSH_ASKPASS_REQUIRE"] = "never"
+    return env
 
 
-def settings(remote: Remote) -> list[str]:
-    """Settings for a remote: one that git's own settings name, or an address.
+def build_config_args(remote: Remote) -> list[str]:
+    """Return the `-c` options for a remote, which is either configured in git or a URL.
 
-    An address comes from elsewhere, so it must not be a command (`ext::sh -c ...`), whatever the
-    user allows for the remotes in git's settings.
+    A URL may come from an untrusted source, so it must never run a command (`ext::sh -c ...`),
+    whatever the user allows for configured remotes.
     """
-    named = remote.where == remote.name and not os.path.isabs(remote.where)
-    if not named or set(remote.where) & set(":="):
-        return [*_SETTINGS, "-c", "protocol.ext.allow=never"]
-    return [*_SETTINGS, "-c", f"remote.{remote.name}.mirror=false"]
+    is_named_remote = remote.location == remote.name and not os.path.isabs(remote.location)
+    if not is_named_remote or set(remote.location) & set(":="):
+        return [*_CONFIG_ARGS, "-c", "protocol.ext.allow=never"]
+    return [*_CONFIG_ARGS, "-c", f"remote.{remote.name}.mirror=false"]
 
 
-def read_porcelain(out: str, said: str) -> dict[str, Trouble | None]:
-    """Read `git push --porcelain`: for each ref there, why it was not moved, if it was not."""
+def parse_push_porcelain(stdout: str, stderr: str) -> dict[str, Trouble | None]:
+    """Parse `git push --porcelain` into a map from remote ref to its failure, or None if pushed."""
     outcomes: dict[str, Trouble | None] = {}
-    for row in out.split("\n"):
+    for row in stdout.split("\n"):
         flag, tab, rest = row.partition("\t")
         if not tab or flag not in {" ", "*", "=", "!", "+", "-"}:
             continue
-        names, _, summary = rest.partition("\t")
-        name = names.partition(":")[2]
+        refspec, _, summary = rest.partition("\t")
+        name = refspec.partition(":")[2]
         if flag == "!":
-            outcomes[name] = classify(f"{said}\n{summary}" if _vague(summary) else summary, 1)
+            outcomes[name] = classify_remote_failure(
+                f"{stderr}\n{summary}" if _is_vague_summary(summary) else summary, 1
+            )
         else:
             outcomes[name] = None
     return outcomes
 
 
-def _vague(summary: str) -> bool:
-    """Tell whether the reason stands elsewhere, in what the host said."""
+def _is_vague_summary(summary: str) -> bool:
+    """Return whether the actual reason for a rejection is in the host's stderr output."""
     return "declined" in summary or "remote rejected" in summary or "failure" in summary
 
 
-BLOCK_BYTES = 512
-"""What `ulimit -f` counts in (POSIX, "ulimit")."""
+ULIMIT_BLOCK_BYTES = 512
+"""The unit of `ulimit -f` (POSIX, "ulimit")."""
 
 
-def limited(argv: Sequence[str], file_bytes_max: int) -> list[str]:
-    """The command that runs another one and lets it write no longer file; not on Windows."""
+def wrap_with_file_size_limit(argv: Sequence[str], file_bytes_max: int) -> list[str]:
+    """Wrap `argv` so that it cannot write files above `file_bytes_max`, except on Windows."""
     if sys.platform == "win32":
         return [*argv]
-    blocks = str(file_bytes_max // BLOCK_BYTES)
+    blocks = str(file_bytes_max // ULIMIT_BLOCK_BYTES)
     return ["sh", "-c", 'ulimit -f "$0" && exec "$@"', blocks, *argv]
 
 
-def clear_cut_packs(common_dir: str, file_bytes_max: int) -> None:
-    """Remove the packs that a git began and that ended at its limit, to the byte."""
-    cut = file_bytes_max // BLOCK_BYTES * BLOCK_BYTES
-    for one in os.scandir(os.path.join(common_dir, "objects", "pack")):
-        if one.name.startswith("tmp_pack_") and one.stat().st_size == cut:
-            os.remove(one.path)
+def remove_truncated_packs(common_dir: str, file_bytes_max: int) -> None:
+    """Remove temporary packs whose size is exactly the file size limit."""
+    truncated_size = file_bytes_max // ULIMIT_BLOCK_BYTES * ULIMIT_BLOCK_BYTES
+    for entry in os.scandir(os.path.join(common_dir, "objects", "pack")):
+        if entry.name.startswith("tmp_pack_") and entry.stat().st_size == truncated_size:
+            os.remove(entry.path)
 
 
-# Every fetch leaves a pack, and every git here looks through all of them: a night of syncs would
-# leave thousands. Git's own `gc --auto` sees to that where the user commits; it also packs loose
-# objects, among which an agent in a race must not find its rivals' work (box/bubblewrap.py). Here
-# nothing but packs is touched, and no object goes.
+# Every fetch creates a pack and every git command searches all of them, so syncing overnight would
+# leave thousands. `git gc --auto` handles this when the user commits, but it also packs loose
+# objects, and an agent in a race must not be able to find other candidates' objects in a pack
+# (sandbox/bubblewrap.py). The code below touches only packs and never deletes an object.
 
-PACKS_MAX = 50
-"""So many small ones may lie there, as git's `gc.autoPackLimit` has it."""
-SMALL_BYTES = 1024 * 1024
-"""From this size on a pack is left as it is, so that no sync writes much anew."""
+SMALL_PACKS_MAX = 50
+"""The number of small packs that is tolerated, the same as git's `gc.autoPackLimit`."""
+SMALL_PACK_BYTES = 1024 * 1024
+"""Packs of this size or more are not repacked, so that no sync rewrites much data."""
 
-_NOTES = (".keep", ".promisor", ".mtimes")
+_PACK_MARKER_SUFFIXES = (".keep", ".promisor", ".mtimes")
 
 
-def join_small(git: Git) -> None:
-    """Put small packs into one where there are too many; raise `environment` where git fails."""
-    small = _small(os.path.join(git.git_dir, "objects", "pack"))
-    if len(small) <= PACKS_MAX:
+def consolidate_small_packs(git: Git) -> None:
+    """Combine small packs if there are too many. Raise `environment` if git fails."""
+    small_packs = _list_small_packs(os.path.join(git.git_dir, "objects", "pack"))
+    if len(small_packs) <= SMALL_PACKS_MAX:
         return
-    into = os.path.join(git.git_dir, "objects", "pack", "pack")
-    packs = "\n".join(small).encode()
-    name = git.run("pack-objects", "--quiet", "--stdin-packs", into, data=packs).decode().strip()
-    # An index of all packs finds each object in one of them; the others are not needed any more.
+    base_name = os.path.join(git.git_dir, "objects", "pack", "pack")
+    packs = "\n".join(small_packs).encode()
+    name = (
+        git.run("pack-objects", "--quiet", "--stdin-packs", base_name, data=packs).decode().strip()
+    )
+    # The multi-pack index maps each object to one pack, so the other packs can be expired.
     git.run("multi-pack-index", "write", f"--preferred-pack=pack-{name}.pack")
     git.run("multi-pack-index", "expire")
 
 
-def _small(folder: str) -> list[str]:
-    """Small packs of which git keeps no note beside them that holds for them alone."""
-    names = set(os.listdir(folder))
+def _list_small_packs(pack_dir: str) -> list[str]:
+    """Return the small packs that have no `.keep`, `.promisor` or `.mtimes` file."""
+    names = set(os.listdir(pack_dir))
     stems = [name.removesuffix(".pack") for name in names if name.endswith(".pack")]
-    plain = [stem for stem in stems if not names & {stem + kind for kind in _NOTES}]
-    return [f"{stem}.pack" for stem in plain if _size(f"{folder}/{stem}.pack") < SMALL_BYTES]
+    unmarked = [
+        stem for stem in stems if not names & {stem + suffix for suffix in _PACK_MARKER_SUFFIXES}
+    ]
+    return [
+        f"{stem}.pack"
+        for stem in unmarked
+        if _get_pack_size(f"{pack_dir}/{stem}.pack") < SMALL_PACK_BYTES
+    ]
 
 
-def _size(path: str) -> int:
+def _get_pack_size(path: str) -> int:
     try:
         return os.path.getsize(path)
     except FileNotFoundError:
-        return SMALL_BYTES  # a `git gc` has taken it meanwhile
+        return SMALL_PACK_BYTES  # `git gc` has just removed it
 
 
-FETCH_ENTRIES = 10
-"""One fetch may bring as much as so many of the largest entries."""
+FETCH_SIZE_FACTOR = 10
+"""One fetch may transfer this many times the size limit of an entry's content."""
 REFS_MAX = 1000
-"""Refs that one fetch or push names; the command line has its limits."""
+"""The maximum number of refs per fetch or push, because command lines are limited in length."""
 
 
-LATE_S = 5.0
-"""For how long a host may go on to show an older state than it told of before."""
-LOOKS = 10
-"""So often it is asked meanwhile."""
+HOST_LAG_S = 5.0
+"""How long a host may keep serving stale refs after acknowledging a push."""
+HOST_LAG_POLLS = 10
+"""How many times the host is polled during that time."""
 
 
 class FetchResult(Struct, frozen=True, kw_only=True):
-    """What a fetch came to: the mirror is the remote's state, or there is trouble."""
+    """The result of a fetch. The mirror reflects the remote unless there is a failure."""
 
-    trouble: Trouble | None
+    failure: Trouble | None
     mirror: Mirror = Mirror()
-    elsewhere: str = ""
-    """Where the remote has logs, if there are none where this device looks for them."""
+    other_prefix: str = ""
+    """The prefix under which the remote has logs, if it has none under the configured prefix."""
 
 
 class RefPushResult(Struct, frozen=True, kw_only=True):
-    """What a push did to one ref."""
+    """The result of pushing one ref."""
 
     oid: str
-    """What it was to point at; empty where it was to go."""
-    trouble: Trouble | None
-    """Why it does not; None where it does, or did already."""
+    """The object that was pushed, or "" for a deletion."""
+    failure: Trouble | None
+    """Why the ref was not updated, or None if it was updated or already up to date."""
 
 
 class PushResult(Struct, frozen=True, kw_only=True):
-    """What a push came to: for each ref of the remote, or trouble with all of it."""
+    """The result of a push: an outcome for each ref, or a failure of the whole push."""
 
-    trouble: Trouble | None
+    failure: Trouble | None
     refs: Mapping[str, RefPushResult]
 
 
 class Transport:
-    """git's network side at one repository; each call has `timeout_s` seconds."""
+    """Fetches and pushes for one repository, with a timeout of `timeout_s` seconds per call."""
 
     def __init__(
         self,
@@ -224,161 +237,203 @@ class Transport:
         environ: Mapping[str, str],
         timeout_s: float,
     ) -> None:
-        self._git = Git(common_dir, environ=unattended(environ))
+        self._git = Git(common_dir, environ=build_noninteractive_env(environ))
         self._timeout_s = timeout_s
         self._jobs: set[Job] = set()
         self._lock = threading.Lock()
         self._cancelled = False
 
-    def fetch(self, remote: Remote, folders: Sequence[str], known: LocalState) -> FetchResult:
-        """Fetch what changed in these folders of a remote's refs, as far as a look takes it in.
+    def fetch(
+        self, remote: Remote, ref_dirs: Sequence[str], local_state: LocalState
+    ) -> FetchResult:
+        """Fetch the refs under `ref_dirs` that have changed, up to the limits for one fetch.
 
-        Writes no refs. Objects are checked by git itself; where one fails, is missing or is too
-        much, the refs that it spoils are found and left out, and the rest is fetched.
+        No local refs are written. Git verifies the objects. If one is invalid, missing or too
+        large, the affected refs are identified and skipped, and the rest are fetched.
         """
-        with self._job() as job:
-            shown = self._refs(job, remote, folders)
-            if isinstance(shown, Trouble):
-                return FetchResult(trouble=shown, mirror=known.mirror)
-            elsewhere = "" if shown else self._elsewhere(job, remote, folders)
-            now = plan(known, shown, folders)
-            wanted = self._lacking(known.mirror, now, folders)
-            bytes_max = FETCH_ENTRIES * known.entry_bytes
-            took = take_apart(partial(self._fetch, job, remote, bytes_max), wanted)
-        with suppress(WaggleError):  # no room, or another sync is at it: the next one does it
-            join_small(self._git)
-        bad = {name: RefusedRef(now.refs[name], why) for name, why in took.bad.items()}
-        lost = {name: known.mirror.refs.get(name, "") for name in {*wanted} - took.whole - {*bad}}
-        mirror = now.leave_out(bad).moved(lost)
-        return FetchResult(trouble=took.trouble, mirror=mirror, elsewhere=elsewhere)
+        with self._open_job() as job:
+            advertised = self._list_refs(job, remote, ref_dirs)
+            if isinstance(advertised, Trouble):
+                return FetchResult(failure=advertised, mirror=local_state.mirror)
+            other_prefix = "" if advertised else self._find_other_prefix(job, remote, ref_dirs)
+            planned = plan_fetch(local_state, advertised, ref_dirs)
+            wanted = self._find_refs_to_fetch(local_state.mirror, planned, ref_dirs)
+            bytes_max = FETCH_SIZE_FACTOR * local_state.entry_bytes
+            outcome = fetch_with_bisection(
+                partial(self._fetch_refs, job, remote, bytes_max), wanted
+            )
+        with suppress(WaggleError):  # disk full or concurrent sync; the next sync retries
+            consolidate_small_packs(self._git)
+        rejected = {
+            name: RejectedRef(planned.refs[name], reason)
+            for name, reason in outcome.rejected.items()
+        }
+        unfetched = {
+            name: local_state.mirror.refs.get(name, "")
+            for name in {*wanted} - outcome.fetched - {*rejected}
+        }
+        mirror = planned.with_rejected(rejected).with_updated_refs(unfetched)
+        return FetchResult(failure=outcome.failure, mirror=mirror, other_prefix=other_prefix)
 
-    def _elsewhere(self, job: Job, remote: Remote, folders: Sequence[str]) -> str:
-        """The other prefix below which a remote has logs, if any."""
-        for prefix in PREFIXES:
-            inside = [one.replace(f"{remote.prefix}/", f"{prefix}/") for one in folders]
-            there = {} if prefix == remote.prefix else self._refs(job, remote, inside)
-            if not isinstance(there, Trouble) and logs(Mirror(refs=there), inside):
+    def _find_other_prefix(self, job: Job, remote: Remote, ref_dirs: Sequence[str]) -> str:
+        """Return the other prefix under which the remote has logs, or ""."""
+        for prefix in LOG_REF_PREFIXES:
+            other_dirs = [
+                ref_dir.replace(f"{remote.prefix}/", f"{prefix}/") for ref_dir in ref_dirs
+            ]
+            remote_refs = (
+                {} if prefix == remote.prefix else self._list_refs(job, remote, other_dirs)
+            )
+            if not isinstance(remote_refs, Trouble) and list_log_refs(
+                Mirror(refs=remote_refs), other_dirs
+            ):
                 return prefix
         return ""
 
-    def _lacking(self, before: Mirror, now: Mirror, folders: Sequence[str]) -> list[str]:
-        """Refs that have changed, and those whose commits git has lost here since."""
-        names = logs(now, folders)
-        same = [now.refs[name] for name in names if before.refs.get(name) == now.refs[name]]
-        here = self._here(same) if same else frozenset()
-        return [name for name in names if now.refs[name] not in here]
+    def _find_refs_to_fetch(
+        self, before: Mirror, planned: Mirror, ref_dirs: Sequence[str]
+    ) -> list[str]:
+        """Return the refs that have changed or whose commits are no longer present locally."""
+        names = list_log_refs(planned, ref_dirs)
+        unchanged_oids = [
+            planned.refs[name] for name in names if before.refs.get(name) == planned.refs[name]
+        ]
+        present_oids = (
+            self._filter_present_objects(unchanged_oids) if unchanged_oids else frozenset()
+        )
+        return [name for name in names if planned.refs[name] not in present_oids]
 
-    def _here(self, oids: Sequence[str]) -> frozenset[str]:
-        """Which of these objects are in this repository."""
-        asked = "".join(f"{oid}\n" for oid in oids).encode()
-        # A damaged object may end git before it has answered; in a partial clone git would fetch.
-        out = self._git.call(
-            "cat-file", "--batch-check", data=asked, env={"GIT_NO_LAZY_FETCH": "1"}, ok=(0, 128)
+    def _filter_present_objects(self, oids: Sequence[str]) -> frozenset[str]:
+        """Return the objects among `oids` that exist in this repository."""
+        query = "".join(f"{oid}\n" for oid in oids).encode()
+        # A corrupt object may make git exit early, and in a partial clone git would try to fetch.
+        stdout = self._git.run_with_status(
+            "cat-file",
+            "--batch-check",
+            data=query,
+            env={"GIT_NO_LAZY_FETCH": "1"},
+            ok_statuses=(0, 128),
         )[1]
         return frozenset(
-            row[:40].decode() for row in out.splitlines() if not row.endswith(b" missing")
+            row[:40].decode() for row in stdout.splitlines() if not row.endswith(b" missing")
         )
 
-    def _fetch(
+    def _fetch_refs(
         self, job: Job, remote: Remote, bytes_max: int, names: Sequence[str]
     ) -> Trouble | None:
-        args = (*FETCH, "--", remote.where, *names)
-        status, _, said = self._run(job, remote, args, bytes_max)
-        found = None if status == 0 else classify(said, status)
-        if found is None or found.kind != "large":
-            return found
-        clear_cut_packs(self._git.git_dir, bytes_max)
-        return trouble("large", f"it brings more than {bytes_max} bytes at once")
+        args = (*FETCH_ARGS, "--", remote.location, *names)
+        status, _, stderr = self._run_git(job, remote, args, bytes_max)
+        failure = None if status == 0 else classify_remote_failure(stderr, status)
+        if failure is None or failure.kind != "large":
+            return failure
+        remove_truncated_packs(self._git.git_dir, bytes_max)
+        return make_remote_failure("large", f"the fetch exceeds the limit of {bytes_max} bytes")
 
-    def refs(self, remote: Remote, folders: Sequence[str]) -> dict[str, str] | Trouble:
-        """A remote's refs in these folders, name to object id; names are printable ASCII."""
-        with self._job() as job:
-            return self._refs(job, remote, folders)
+    def list_refs(self, remote: Remote, ref_dirs: Sequence[str]) -> dict[str, str] | Trouble:
+        """Return the remote's refs under `ref_dirs`, mapping printable ASCII names to object ids."""
+        with self._open_job() as job:
+            return self._list_refs(job, remote, ref_dirs)
 
-    def _refs(self, job: Job, remote: Remote, folders: Sequence[str]) -> dict[str, str] | Trouble:
-        asked = [f"{folder}*" for folder in folders]
-        status, out, said = self._run(
-            job, remote, ("ls-remote", "--refs", "--quiet", "--", remote.where, *asked)
+    def _list_refs(
+        self, job: Job, remote: Remote, ref_dirs: Sequence[str]
+    ) -> dict[str, str] | Trouble:
+        patterns = [f"{ref_dir}*" for ref_dir in ref_dirs]
+        status, stdout, stderr = self._run_git(
+            job, remote, ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns)
         )
         if status != 0:
-            return classify(said, status)
-        # A ref's name may hold any byte above the controls: only \n ends a row.
-        rows = (row.partition(b"\t") for row in out.split(b"\n"))
+            return classify_remote_failure(stderr, status)
+        # A ref name may contain any non-control byte, so split only on \n.
+        rows = (row.partition(b"\t") for row in stdout.split(b"\n"))
         names = ((name.decode("ascii", "backslashreplace"), oid) for oid, _, name in rows)
-        return {name: oid.decode() for name, oid in names if name.startswith(tuple(folders))}
+        return {name: oid.decode() for name, oid in names if name.startswith(tuple(ref_dirs))}
 
     def push(
-        self, remote: Remote, refs: Mapping[str, str], over: Mapping[str, str] | None = None
+        self,
+        remote: Remote,
+        refs: Mapping[str, str],
+        expected_oids: Mapping[str, str] | None = None,
     ) -> PushResult:
-        """Point refs of a remote (name to commit) at commits, forward only, each for itself.
+        """Push `refs` (ref name to commit id), each independently and fast-forward only.
 
-        A commit with a plus sign before it replaces what is there; none deletes the ref. `over`
-        names refs that may be replaced or deleted as long as they point at what is given.
-        Takes REFS_MAX of them; the rest is for the next time.
+        A commit id prefixed with `+` is force-pushed, and an empty one deletes the ref. Refs in
+        `expected_oids` may be replaced or deleted as long as they still have the given value. At
+        most REFS_MAX refs are pushed; the rest are left for the next call.
         """
         wanted = dict(list(refs.items())[:REFS_MAX])
-        specs = [f"{oid}:{name}" for name, oid in wanted.items()]
+        refspecs = [f"{oid}:{name}" for name, oid in wanted.items()]
         leases = [
             f"--force-with-lease={name}:{oid}"
-            for name, oid in (over or {}).items()
+            for name, oid in (expected_oids or {}).items()
             if name in wanted
         ]
-        args = (*PUSH, *leases, "--", remote.where, *specs)
-        with self._job() as job:
-            pushed = self._push(job, remote, args, wanted)
-            if self._clear_way(job, remote, pushed):
-                pushed = self._push(job, remote, args, wanted)
-        return pushed
+        args = (*PUSH_ARGS, *leases, "--", remote.location, *refspecs)
+        with self._open_job() as job:
+            result = self._push_refs(job, remote, args, wanted)
+            if self._delete_blocking_refs(job, remote, result):
+                result = self._push_refs(job, remote, args, wanted)
+        return result
 
-    def _push(
+    def _push_refs(
         self, job: Job, remote: Remote, args: Sequence[str], wanted: Mapping[str, str]
     ) -> PushResult:
-        status, out, said = self._run(job, remote, args)
+        status, stdout, stderr = self._run_git(job, remote, args)
         outcomes = {
-            name: RefPushResult(oid=wanted[name], trouble=trouble)
-            for name, trouble in read_porcelain(out.decode(errors="replace"), said).items()
+            name: RefPushResult(oid=wanted[name], failure=failure)
+            for name, failure in parse_push_porcelain(
+                stdout.decode(errors="replace"), stderr
+            ).items()
             if name in wanted
         }
-        trouble = classify(said, status) if status != 0 and not outcomes else None
-        return PushResult(trouble=trouble, refs=outcomes)
+        failure = classify_remote_failure(stderr, status) if status != 0 and not outcomes else None
+        return PushResult(failure=failure, refs=outcomes)
 
-    def _clear_way(self, job: Job, remote: Remote, pushed: PushResult) -> bool:
-        """Delete a ref that has the name of a space, where no log could lie; tell whether one was.
+    def _delete_blocking_refs(self, job: Job, remote: Remote, result: PushResult) -> bool:
+        """Delete remote refs named like a space, which block its logs. Return whether any were.
 
-        Whoever may push could shut everybody out with it. Among branches it is the user's own.
+        Anyone with push access could otherwise lock everyone out with such a ref. Branches are
+        never deleted, because they belong to the user.
         """
-        refused = {
+        blocking_names = {
             name.rpartition("/")[0]
-            for name, one in pushed.refs.items()
-            if one.trouble and one.trouble.kind == "layout" and name.startswith(f"{PREFIX}/")
+            for name, outcome in result.refs.items()
+            if outcome.failure
+            and outcome.failure.kind == "layout"
+            and name.startswith(f"{LOG_REF_PREFIX}/")
         }
-        if not refused:
+        if not blocking_names:
             return False
-        _, out, _ = self._run(job, remote, ("ls-remote", "--refs", "--", remote.where, *refused))
-        rows = (row.partition("\t") for row in out.decode(errors="replace").split("\n"))
-        there = {name: oid for oid, _, name in rows if name in refused}
-        leases = [f"--force-with-lease={name}:{oid}" for name, oid in there.items()]
-        gone = [f":{name}" for name in there]
-        return bool(gone) and (
-            self._run(job, remote, (*PUSH, *leases, "--", remote.where, *gone))[0] == 0
+        _, stdout, _ = self._run_git(
+            job, remote, ("ls-remote", "--refs", "--", remote.location, *blocking_names)
+        )
+        rows = (row.partition("\t") for row in stdout.decode(errors="replace").split("\n"))
+        remote_refs = {name: oid for oid, _, name in rows if name in blocking_names}
+        leases = [f"--force-with-lease={name}:{oid}" for name, oid in remote_refs.items()]
+        deletions = [f":{name}" for name in remote_refs]
+        return bool(deletions) and (
+            self._run_git(job, remote, (*PUSH_ARGS, *leases, "--", remote.location, *deletions))[0]
+            == 0
         )
 
-    def hides(self, remote: Remote, name: str) -> Trouble | None:
-        """Trouble with a ref that a remote has taken and shows to nobody, if it does."""
-        for left in reversed(range(LOOKS)):
-            there = self.refs(remote, [name])
-            if isinstance(there, Trouble) or name in there:
+    def detect_hidden_ref(self, remote: Remote, name: str) -> Trouble | None:
+        """Return a failure if the remote accepted the ref `name` but does not advertise it."""
+        for polls_left in reversed(range(HOST_LAG_POLLS)):
+            remote_refs = self.list_refs(remote, [name])
+            if isinstance(remote_refs, Trouble) or name in remote_refs:
                 return None
-            time.sleep(LATE_S / LOOKS if left else 0)
-        return trouble("layout", f"it took {name}, and lets nobody fetch it")
+            time.sleep(HOST_LAG_S / HOST_LAG_POLLS if polls_left else 0)
+        return make_remote_failure("layout", f"it accepted {name} but does not allow fetching it")
 
-    def drop(self, remote: Remote, name: str) -> bool:
-        """Delete a ref of a remote, a probe's, never a log's; tell whether it went."""
-        with self._job() as job:
-            return self._run(job, remote, (*PUSH, "--", remote.where, f":{name}")).status == 0
+    def delete_ref(self, remote: Remote, name: str) -> bool:
+        """Delete a probe ref (never a log) on the remote and return whether that succeeded."""
+        with self._open_job() as job:
+            return (
+                self._run_git(job, remote, (*PUSH_ARGS, "--", remote.location, f":{name}")).status
+                == 0
+            )
 
     def cancel(self) -> None:
-        """End every git that runs, and let none start any more."""
+        """Terminate all running git processes and prevent new ones from starting."""
         with self._lock:
             self._cancelled = True
             jobs = list(self._jobs)
@@ -386,12 +441,14 @@ class Transport:
             job.stop()
 
     @contextmanager
-    def _job(self) -> Iterator[Job]:
-        """Job with a time limit of its own; raise `interrupted` after `cancel`."""
-        job = job_at(self._git, self._timeout_s)
+    def _open_job(self) -> Iterator[Job]:
+        """Yield a job with its own timeout. Raise `interrupted` if `cancel` was called."""
+        job = create_remote_job(self._git, self._timeout_s)
         with self._lock:
             if self._cancelled:
-                raise WaggleError("interrupted", "the sync was stopped", "Run `waggle sync` again.")
+                raise WaggleError(
+                    "interrupted", "the sync was interrupted", "Run `waggle sync` again."
+                )
             self._jobs.add(job)
         try:
             with job:
@@ -400,112 +457,116 @@ class Transport:
             with self._lock:
                 self._jobs.discard(job)
 
-    def _run(
+    def _run_git(
         self, job: Job, remote: Remote, args: Sequence[str], file_bytes_max: int = 0
     ) -> ProcessResult:
-        return talk(job, self._git, remote, args, file_bytes_max)
+        return run_remote_command(job, self._git, remote, args, file_bytes_max)
 
 
-def job_at(git: Git, timeout_s: float) -> Job:
-    """Job for gits that talk to remotes of a repository."""
-    # A remote's address may be relative: to the work tree, or to a bare repository itself.
-    folder, name = os.path.split(git.git_dir.rstrip(os.sep))
-    return Job(folder if name == ".git" else git.git_dir, git.environ, timeout_s)
+def create_remote_job(git: Git, timeout_s: float) -> Job:
+    """Create a job for git commands that contact the repository's remotes."""
+    # A remote's path may be relative to the working tree, or to the repository if it is bare.
+    parent_dir, name = os.path.split(git.git_dir.rstrip(os.sep))
+    return Job(parent_dir if name == ".git" else git.git_dir, git.environ, timeout_s)
 
 
-def talk(
+def run_remote_command(
     job: Job, git: Git, remote: Remote, args: Sequence[str], file_bytes_max: int = 0
 ) -> ProcessResult:
-    """Run git with a remote's settings; raise `environment` where git is missing.
+    """Run git with the options for `remote`. Raise `environment` if git is not installed.
 
-    `file_bytes_max`: the longest file that it may write; 0 sets no limit.
+    `file_bytes_max` limits the size of the files that git may write; 0 means no limit.
     """
-    command = git.command([*settings(remote), *args])
+    command = git.build_command([*build_config_args(remote), *args])
     try:
-        return job.run(limited(command, file_bytes_max) if file_bytes_max else command)
+        return job.run(
+            wrap_with_file_size_limit(command, file_bytes_max) if file_bytes_max else command
+        )
     except OSError as error:
-        raise no_git(error) from error
+        raise make_git_unavailable_error(error) from error
 
 
 class PartialFetch(Struct, frozen=True, kw_only=True):
-    """What came of fetching refs in parts."""
+    """The result of fetching refs in batches."""
 
-    trouble: Trouble | None
-    """What has nothing to do with a single ref: then the rest was not asked for."""
-    whole: frozenset[str]
-    """What was fetched."""
-    bad: Mapping[str, Trouble]
-    """What git did not take."""
+    failure: Trouble | None
+    """A failure that is not specific to one ref, after which the remaining refs were not tried."""
+    fetched: frozenset[str]
+    """The refs that were fetched."""
+    rejected: Mapping[str, Trouble]
+    """The refs that git rejected, with the reason for each."""
 
 
-def take_apart(
+def fetch_with_bisection(
     fetch: Callable[[Sequence[str]], Trouble | None], wanted: Sequence[str]
 ) -> PartialFetch:
-    """Fetch refs in parts, and halves of those where one fails.
+    """Fetch refs in batches, bisecting each batch that fails.
 
-    An object that fails git's own checks, that the remote lacks or that is too large fails the
-    fetch of everything. To find the log that it spoils takes a fetch for each halving.
+    One invalid, missing or oversized object fails the whole fetch. Finding the affected log takes
+    one more fetch for each halving.
     """
-    whole: set[str] = set()
-    bad: dict[str, Trouble] = {}
-    busy: Trouble | None = None
-    parts = [wanted[at : at + REFS_MAX] for at in range(0, len(wanted), REFS_MAX)][::-1]
-    while parts:
-        names = parts.pop()
-        trouble = fetch(names)
-        if trouble is None:
-            whole.update(names)
-        elif trouble.kind in WHOLE:
-            return PartialFetch(trouble=trouble, whole=frozenset(whole), bad=bad)
+    fetched: set[str] = set()
+    rejected: dict[str, Trouble] = {}
+    busy_failure: Trouble | None = None
+    batches = [wanted[start : start + REFS_MAX] for start in range(0, len(wanted), REFS_MAX)][::-1]
+    while batches:
+        names = batches.pop()
+        failure = fetch(names)
+        if failure is None:
+            fetched.update(names)
+        elif failure.kind in REMOTE_WIDE_KINDS:
+            return PartialFetch(failure=failure, fetched=frozenset(fetched), rejected=rejected)
         elif len(names) > 1:
             half = len(names) // 2
-            parts += [names[half:], names[:half]]
-        elif trouble.kind == "busy":
-            busy = trouble
-        elif "find remote ref" not in trouble.text:  # it went away meanwhile
-            bad[names[0]] = trouble
-    return PartialFetch(trouble=busy, whole=frozenset(whole), bad=bad)
+            batches += [names[half:], names[:half]]
+        elif failure.kind == "busy":
+            busy_failure = failure
+        elif "find remote ref" not in failure.text:  # otherwise the ref was just deleted
+            rejected[names[0]] = failure
+    return PartialFetch(failure=busy_failure, fetched=frozenset(fetched), rejected=rejected)
 
 
-PREFIXES = (PREFIX, "refs/heads/waggle")
-"""Where logs may lie, the better one first: branches show up in every list of branches."""
-_WHO = b"waggle <probe@waggle.invalid> 0 +0000"
+LOG_REF_PREFIXES = (LOG_REF_PREFIX, "refs/heads/waggle")
+"""The prefixes for logs in order of preference. Branches would clutter branch listings."""
+_PROBE_IDENTITY = b"waggle <probe@waggle.invalid> 0 +0000"
 
 
 class PrefixSupport(Struct, frozen=True, kw_only=True):
-    """Whether a remote takes refs under a prefix."""
+    """Whether a remote accepts refs under a prefix."""
 
     prefix: str
-    trouble: Trouble | None
-    """Why not; None where it does."""
-    left: str | None
-    """The probe's ref, where the host would not delete it again."""
+    failure: Trouble | None
+    """Why the prefix cannot be used, or None if it can."""
+    leftover_ref: str | None
+    """The probe ref, if the host did not allow deleting it."""
 
 
-def find_layouts(
+def probe_ref_prefixes(
     transport: Transport, objects: Objects, remote: Remote, entropy: Callable[[int], bytes]
 ) -> list[PrefixSupport]:
-    """Try every layout at a remote; leaves nothing there, unless the host lets nobody delete.
+    """Test each ref prefix on a remote by pushing an empty commit and deleting it again.
 
-    An empty commit is pushed there and deleted again.
+    Nothing is left on the remote unless the host forbids deleting refs.
     """
-    tree = objects.tree({})
-    assert tree == EMPTY_TREE  # noqa: S101 - git's own number for it
-    commit = objects.commit(commit_bytes(tree=tree, parents=(), who=_WHO, text="probe\n"))
+    tree = objects.write_tree({})
+    assert tree == EMPTY_TREE  # noqa: S101 - git's well-known id
+    commit = objects.write_commit(
+        encode_commit(tree=tree, parents=(), author=_PROBE_IDENTITY, text="probe\n")
+    )
     name = f"probe-{entropy(8).hex()}"
     return [
-        _try(transport, msgspec.structs.replace(remote, prefix=prefix), name, commit)
-        for prefix in PREFIXES
+        _probe_prefix(transport, msgspec.structs.replace(remote, prefix=prefix), name, commit)
+        for prefix in LOG_REF_PREFIXES
     ]
 
 
-def _try(transport: Transport, remote: Remote, name: str, commit: str) -> PrefixSupport:
+def _probe_prefix(transport: Transport, remote: Remote, name: str, commit: str) -> PrefixSupport:
     ref = f"{remote.prefix}/{name}"
-    pushed = transport.push(remote, {ref: commit})
-    outcome = pushed.refs.get(ref)
-    trouble = pushed.trouble or (outcome.trouble if outcome else None)
-    if trouble is not None:
-        return PrefixSupport(prefix=remote.prefix, trouble=trouble, left=None)
-    hidden = transport.hides(remote, ref)
-    left = None if transport.drop(remote, ref) else ref
-    return PrefixSupport(prefix=remote.prefix, trouble=hidden, left=left)
+    result = transport.push(remote, {ref: commit})
+    outcome = result.refs.get(ref)
+    failure = result.failure or (outcome.failure if outcome else None)
+    if failure is not None:
+        return PrefixSupport(prefix=remote.prefix, failure=failure, leftover_ref=None)
+    hidden_failure = transport.detect_hidden_ref(remote, ref)
+    leftover_ref = None if transport.delete_ref(remote, ref) else ref
+    return PrefixSupport(prefix=remote.prefix, failure=hidden_failure, leftover_ref=leftover_ref)

@@ -1,7 +1,7 @@
-"""Finding the repository that a path belongs to, without starting git: a vote is one process.
+"""Find the repository that contains a path without running git, so a vote needs only one process.
 
-Follows gitrepository-layout(5): a `.git` folder, a `.git` file that names one (worktrees,
-submodules), a bare repository, `commondir` for linked worktrees, and GIT_DIR where it is set.
+This follows gitrepository-layout(5): a `.git` directory, a `.git` file that points to one
+(worktrees, submodules), a bare repository, `commondir` for linked worktrees, and GIT_DIR.
 """
 
 from __future__ import annotations
@@ -18,27 +18,27 @@ if TYPE_CHECKING:
 
 
 STORE_DIR = "waggle"
-PREFIX = "refs/waggle"
-"""Where logs are kept: here, and at a remote whose settings do not say otherwise."""
+LOG_REF_PREFIX = "refs/waggle"
+"""The ref prefix for logs, both locally and on remotes that are not configured otherwise."""
 
 
 class Repository:
-    """Where a repository keeps things: all absolute paths; `work_tree` is None in a bare one."""
+    """The absolute paths of a repository. `work_tree` is None if the repository is bare."""
 
     __slots__ = ("common_dir", "git_dir", "work_tree")
 
     def __init__(self, git_dir: str, work_tree: str | None) -> None:
         self.git_dir = os.path.abspath(git_dir)
-        self.common_dir = _common(self.git_dir)
+        self.common_dir = _resolve_common_dir(self.git_dir)
         self.work_tree = work_tree
 
     @property
     def store_dir(self) -> str:
-        """The folder of waggle's own files, shared by all worktrees."""
+        """The directory for waggle's own files, shared by all worktrees."""
         return os.path.join(self.common_dir, STORE_DIR)
 
 
-def _first_line(path: str) -> str | None:
+def _read_first_line(path: str) -> str | None:
     try:
         with open(path, encoding="utf-8", errors="surrogateescape") as file:
             return file.readline().rstrip("\r\n")
@@ -46,110 +46,113 @@ def _first_line(path: str) -> str | None:
         return None
 
 
-def _common(git_dir: str) -> str:
-    line = _first_line(os.path.join(git_dir, "commondir"))
+def _resolve_common_dir(git_dir: str) -> str:
+    line = _read_first_line(os.path.join(git_dir, "commondir"))
     return git_dir if line is None else os.path.normpath(os.path.join(git_dir, line))
 
 
 def _is_git_dir(path: str) -> bool:
-    common = _common(path)
+    common_dir = _resolve_common_dir(path)
     return os.path.exists(os.path.join(path, "HEAD")) and os.path.isdir(
-        os.path.join(common, "objects")
+        os.path.join(common_dir, "objects")
     )
 
 
 def _is_bare(git_dir: str) -> bool:
-    """Tell whether the repository's own settings say that it has no work tree."""
+    """Return whether the repository is configured as bare."""
     try:
-        with open(os.path.join(_common(git_dir), "config"), encoding="utf-8") as file:
+        with open(os.path.join(_resolve_common_dir(git_dir), "config"), encoding="utf-8") as file:
             rows = [row.replace(" ", "").strip().lower() for row in file]
     except (OSError, UnicodeDecodeError):
-        # Without settings that can be read, git itself goes by the folder's name.
+        # Without a readable config, git also decides by the directory name.
         return os.path.basename(git_dir) != ".git"
     return "bare=true" in rows
 
 
-def _named(here: str, named: str, tree: str | None) -> Repository:
-    """Repository that GIT_DIR names; like git, never another one in its place."""
-    git_dir = os.path.join(here, named)
+def _resolve_explicit_git_dir(
+    directory: str, git_dir_value: str, work_tree: str | None
+) -> Repository:
+    """Return the repository that GIT_DIR names. Like git, never fall back to another one."""
+    git_dir = os.path.join(directory, git_dir_value)
     if not _is_git_dir(git_dir):
         raise WaggleError(
             "no_repository",
-            f"GIT_DIR is {named!r}, which is no git repository",
+            f"GIT_DIR is {git_dir_value!r}, which is not a git repository",
             "Set GIT_DIR to a repository, or unset it.",
         )
-    if tree:
-        return Repository(git_dir, os.path.normpath(os.path.join(here, tree)))
-    linked = _common(os.path.abspath(git_dir)) != os.path.abspath(git_dir)
-    return Repository(git_dir, here if linked or not _is_bare(git_dir) else None)
+    if work_tree:
+        return Repository(git_dir, os.path.normpath(os.path.join(directory, work_tree)))
+    is_linked_worktree = _resolve_common_dir(os.path.abspath(git_dir)) != os.path.abspath(git_dir)
+    return Repository(git_dir, directory if is_linked_worktree or not _is_bare(git_dir) else None)
 
 
-def find(start: str, environ: Mapping[str, str]) -> Repository:
-    """Repository that the folder `start` lies in; raise `no_repository`."""
-    here = os.path.abspath(start)
-    if named := environ.get("GIT_DIR"):
-        return _named(here, named, environ.get("GIT_WORK_TREE"))
+def find_repository(start: str, environ: Mapping[str, str]) -> Repository:
+    """Return the repository that contains the directory `start`, or raise `no_repository`."""
+    directory = os.path.abspath(start)
+    if git_dir_value := environ.get("GIT_DIR"):
+        return _resolve_explicit_git_dir(directory, git_dir_value, environ.get("GIT_WORK_TREE"))
     while True:
-        dot = os.path.join(here, ".git")
-        if _is_git_dir(dot):
-            return Repository(dot, here)
-        line = _first_line(dot)
+        dot_git = os.path.join(directory, ".git")
+        if _is_git_dir(dot_git):
+            return Repository(dot_git, directory)
+        line = _read_first_line(dot_git)
         if line is not None and line.startswith("gitdir: "):
-            git_dir = os.path.join(here, line.removeprefix("gitdir: "))
+            git_dir = os.path.join(directory, line.removeprefix("gitdir: "))
             if _is_git_dir(git_dir):
-                return Repository(git_dir, here)
-        if _is_git_dir(here):
-            return Repository(here, None)
-        parent = os.path.dirname(here)
-        if parent == here:
+                return Repository(git_dir, directory)
+        if _is_git_dir(directory):
+            return Repository(directory, None)
+        parent = os.path.dirname(directory)
+        if parent == directory:
             raise WaggleError(
                 "no_repository",
-                f"{start} is in no git repository",
-                "Go into a repository, or make one here with `git init`.",
+                f"{start} is not in a git repository",
+                "Change to a git repository, or create one here with `git init`.",
             )
-        here = parent
+        directory = parent
 
 
-def is_foreign(repository: Repository, environ: Mapping[str, str]) -> bool:
-    """Tell whether a repository is somebody else's, and only its place says that it is meant."""
+def is_owned_by_other_user(repository: Repository, environ: Mapping[str, str]) -> bool:
+    """Return whether a repository found by discovery, not GIT_DIR, belongs to another user."""
     if sys.platform == "win32" or environ.get("GIT_DIR"):
         return False
-    places = (repository.work_tree or repository.git_dir, repository.git_dir)
-    return any(os.stat(place).st_uid != os.geteuid() for place in places)
+    paths = (repository.work_tree or repository.git_dir, repository.git_dir)
+    return any(os.stat(path).st_uid != os.geteuid() for path in paths)
 
 
-def tip_of_head(repository: Repository) -> str | None:
-    """The commit that HEAD stands for, as git's files tell: "" where there is none yet.
+def read_head_commit(repository: Repository) -> str | None:
+    """Read the commit id of HEAD from git's files. Return "" if there is no commit yet.
 
-    None where only git can say: it keeps refs in a table, which `.invalid` tells, or links them.
+    Return None if only git can resolve it: with reftable (indicated by `.invalid`), a detached HEAD
+    or a chain of symbolic refs.
     """
-    name = (_first_line(os.path.join(repository.git_dir, "HEAD")) or "").removeprefix("ref: ")
+    name = (_read_first_line(os.path.join(repository.git_dir, "HEAD")) or "").removeprefix("ref: ")
     if not name.startswith("refs/heads/") or name.endswith(".invalid"):
         return None
-    line = _first_line(os.path.join(repository.common_dir, name))
+    line = _read_first_line(os.path.join(repository.common_dir, name))
     if line is not None:
         return line if is_hex(line, 40) else None
-    try:  # in this order: git packs a ref before it takes its file away
+    try:  # read packed-refs last, because git packs a ref before deleting its file
         with open(os.path.join(repository.common_dir, "packed-refs"), "rb") as file:
-            before, found, _ = file.read().partition(os.fsencode(f" {name}\n"))
+            before, separator, _ = file.read().partition(os.fsencode(f" {name}\n"))
     except FileNotFoundError:
         return ""
-    return before[-40:].decode() if found else ""
+    return before[-40:].decode() if separator else ""
 
 
-LINK = "waggle-door"
-"""What a run's own `.git` calls the link to its door: see __main__.py."""
+BROKER_LINK_NAME = "waggle-door"
+"""The name of the link to the broker socket in a run's `.git` directory; see __main__.py."""
 
 
-HOME = "WAGGLE_REPOSITORY"
-"""Set for agents that work in clones: the git folder whose store they write to."""
+STORE_REPOSITORY_ENV = "WAGGLE_REPOSITORY"
+"""Set for agents that work in clones. It names the git directory whose store they write to."""
 
 
-def place(cwd: str, environ: Mapping[str, str]) -> Repository:
-    """Repository with the store to use, and the work tree that the caller stands in.
+def find_store_repository(cwd: str, environ: Mapping[str, str]) -> Repository:
+    """Return the repository whose store should be used, with the caller's working tree.
 
-    Raises `no_repository`.
+    Raise `no_repository` if `cwd` is not in a repository.
     """
-    here = find(cwd, environ)
-    home = environ.get(HOME)
-    return Repository(home, here.work_tree) if home else here
+    repository = find_repository(cwd, environ)
+    store_git_dir = environ.get(STORE_REPOSITORY_ENV)
+    return Repository(store_git_dir, repository.work_tree) if store_git_dir else repository

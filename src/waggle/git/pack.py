@@ -1,6 +1,6 @@
-"""Many objects in one file, as git keeps them (gitformat-pack(5)).
+"""Write git packfiles (gitformat-pack(5)).
 
-Where an object differs from one before it at a few places only, no more than that is written.
+An object that differs only slightly from an earlier one is stored as a delta.
 """
 
 from __future__ import annotations
@@ -10,79 +10,101 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from hashlib import sha1
 
-from waggle.git.repo import Kind
+from waggle.git.repo import ObjectType
 
 Edit = tuple[int, int, bytes]
-"""From this byte of the old object to before that one, there are others now."""
+"""`(start, end, data)`: replace the bytes `start:end` of the base object with `data`."""
 
-CHAIN_MAX = 50
-"""So many edited objects lie on one another at most; so git has it, too (pack.depth)."""
-_NUMBERS: dict[Kind, int] = {"commit": 1, "tree": 2, "blob": 3, "tag": 4}
-_EDITED = 7
-"""An object that is told by its difference to another one, which is named by its id."""
+DELTA_DEPTH_MAX = 50
+"""The maximum length of a delta chain, the same as git's default (pack.depth)."""
+_TYPE_CODES: dict[ObjectType, int] = {"commit": 1, "tree": 2, "blob": 3, "tag": 4}
+_REF_DELTA = 7
+"""The type code of a delta whose base object is identified by its id."""
 
 
-def object_id(kind: Kind, data: bytes) -> str:
+def compute_object_id(kind: ObjectType, data: bytes) -> str:
     return sha1(b"%b %d\0%b" % (kind.encode(), len(data), data), usedforsecurity=False).hexdigest()
 
 
 class Pack:
-    """A pack that grows; its bytes are for `git index-pack --stdin`."""
+    """A packfile under construction. Pass its bytes to `git index-pack --stdin`."""
 
     def __init__(self, compression: int = zlib.Z_DEFAULT_COMPRESSION) -> None:
         self._compress = partial(zlib.compress, level=compression)
         self._parts: list[bytes] = []
-        self._chains: dict[str, int] = {}
-        """What is in here: upon how many edited objects each one lies."""
+        self._delta_depths: dict[str, int] = {}
+        """The delta depth of each object in the pack."""
 
     def add(
-        self, kind: Kind, data: bytes, old: tuple[str, int] = ("", 0), edits: Sequence[Edit] = ()
+        self,
+        kind: ObjectType,
+        data: bytes,
+        base: tuple[str, int] = ("", 0),
+        edits: Sequence[Edit] = (),
     ) -> str:
-        """Add an object and give its id.
+        """Add an object and return its id.
 
-        `edits`, in order, make it of an `old` one, which is named by its id and size.
+        `base` is the id and size of an earlier object, and `edits` are the ordered changes that
+        turn it into this one.
         """
-        oid = object_id(kind, data)
-        if oid in self._chains:
+        oid = compute_object_id(kind, data)
+        if oid in self._delta_depths:
             return oid
-        chain = self._chains.get(old[0], CHAIN_MAX) + 1
+        depth = self._delta_depths.get(base[0], DELTA_DEPTH_MAX) + 1
         # git rejects a delta without instructions, which is what an empty object's would be.
-        if data and edits and chain <= CHAIN_MAX:
-            told = b"".join((_varint(old[1]), _varint(len(data)), *_steps(old[1], edits)))
-            self._parts += [_head(_EDITED, len(told)), bytes.fromhex(old[0]), self._compress(told)]
+        if data and edits and depth <= DELTA_DEPTH_MAX:
+            delta = b"".join(
+                (
+                    _encode_varint(base[1]),
+                    _encode_varint(len(data)),
+                    *_encode_delta_instructions(base[1], edits),
+                )
+            )
+            self._parts += [
+                _encode_object_header(_REF_DELTA, len(delta)),
+                bytes.fromhex(base[0]),
+                self._compress(delta),
+            ]
         else:
-            self._parts += [_head(_NUMBERS[kind], len(data)), self._compress(data)]
-            chain = 0
-        self._chains[oid] = chain
+            self._parts += [
+                _encode_object_header(_TYPE_CODES[kind], len(data)),
+                self._compress(data),
+            ]
+            depth = 0
+        self._delta_depths[oid] = depth
         return oid
 
     def __bytes__(self) -> bytes:
-        whole = b"".join((b"PACK\0\0\0\2", len(self._chains).to_bytes(4, "big"), *self._parts))
-        return whole + sha1(whole, usedforsecurity=False).digest()
+        content = b"".join(
+            (b"PACK\0\0\0\2", len(self._delta_depths).to_bytes(4, "big"), *self._parts)
+        )
+        return content + sha1(content, usedforsecurity=False).digest()
 
 
-def _head(number: int, size: int) -> bytes:
-    """The start of an object: what it is, and the size of what follows, unpacked."""
+def _encode_object_header(type_code: int, size: int) -> bytes:
+    """Encode the header of a pack entry: its type and uncompressed size."""
     rest = size >> 4
-    return bytes([bool(rest) << 7 | number << 4 | size & 15]) + (_varint(rest) if rest else b"")
+    return bytes([bool(rest) << 7 | type_code << 4 | size & 15]) + (
+        _encode_varint(rest) if rest else b""
+    )
 
 
-def _varint(value: int) -> bytes:
-    found = bytearray()
+def _encode_varint(value: int) -> bytes:
+    encoded = bytearray()
     while value > 127:
-        found.append(value & 127 | 128)
+        encoded.append(value & 127 | 128)
         value >>= 7
-    return bytes([*found, value])
+    return bytes([*encoded, value])
 
 
-def _steps(size: int, edits: Sequence[Edit]) -> Iterator[bytes]:
-    """Edits as git does: what to copy of the old object, and what to insert."""
-    at = 0
-    for start, end, data in (*edits, (size, size, b"")):
-        for begin in range(at, start, 0xFFFFFF):
+def _encode_delta_instructions(base_size: int, edits: Sequence[Edit]) -> Iterator[bytes]:
+    """Yield git's copy and insert instructions for `edits`."""
+    position = 0
+    for start, end, data in (*edits, (base_size, base_size, b"")):
+        for begin in range(position, start, 0xFFFFFF):
             length = min(start - begin, 0xFFFFFF)
             yield b"\xff%b%b" % (begin.to_bytes(4, "little"), length.to_bytes(3, "little"))
         for begin in range(0, len(data), 127):
             part = data[begin : begin + 127]
             yield bytes([len(part)]) + part
-        at = end
+        position = end

@@ -1,6 +1,6 @@
-"""Refs that stay here: what they are called, and whether there are any.
+"""Naming and detection of private refs, which are never pushed.
 
-Commands that only look around ask this, and load no more of git.
+Read-only commands use this module without importing the rest of the git package.
 """
 
 from __future__ import annotations
@@ -14,72 +14,84 @@ if TYPE_CHECKING:
     from waggle.git.repo import Refs
 
 PrivateKind = Literal["held", "checkpoint", "unpushed", "ledger", "refused", "fork", "laid"]
-MIRRORS = "refs/waggle-remote/"
-"""Here earlier versions noted what remotes had, in refs that git publishes; see remote.py."""
-EARLIER = (
+LEGACY_MIRROR_PREFIX = "refs/waggle-remote/"
+"""Where older versions cached remotes' refs, which git could publish; see remote.py."""
+LEGACY_PREFIXES = (
     "refs/waggle-held/", "refs/waggle-checkpoint/", "refs/waggle-refused/", "refs/waggle-fork/",
-    MIRRORS,
+    LEGACY_MIRROR_PREFIX,
 )  # fmt: skip
-"""Where earlier versions kept refs that are private now."""
+"""The prefixes that older versions used for refs that are now private."""
 
 
-def private_ref(kind: PrivateKind, *parts: str) -> str:
-    """Name of a ref that stays here: work in progress, suspect drafts, refused logs.
+def format_private_ref(kind: PrivateKind, *parts: str) -> str:
+    """Return the name of a private ref, such as a checkpoint, quarantined entry or rejected log.
 
-    `git push --mirror` publishes every ref but those directly under refs/, such as refs/stash. So
-    these have commas in their names where others have slashes: refs/waggle-held,SPACE,ID. Earlier
-    versions wrote slashes; whoever lists such refs finds both, and a sync renames what it finds.
+    `git push --mirror` publishes every ref except those directly under refs/, such as refs/stash.
+    Private refs therefore use commas instead of slashes: refs/waggle-held,SPACE,ID. Older versions
+    used slashes. Listings find both forms, and a sync renames the old ones.
     """
     return ",".join((f"refs/waggle-{kind}", *parts))
 
 
-def private_refs(refs: Refs, kind: PrivateKind, *parts: str) -> dict[str, str]:
-    """Refs whose names begin with these parts, name to object id."""
-    return private_among(refs.rare(*private_patterns(kind, *parts)), kind, *parts)
+def list_private_refs(refs: Refs, kind: PrivateKind, *parts: str) -> dict[str, str]:
+    """Return the private refs whose names start with `parts`, mapping names to object ids."""
+    return filter_private_refs(
+        refs.list_rare_refs(*get_private_ref_patterns(kind, *parts)), kind, *parts
+    )
 
 
-def private_patterns(kind: PrivateKind, *parts: str) -> tuple[str, str]:
-    """What `Refs.under` finds them by, whichever version of waggle wrote them."""
-    return f"{private_ref(kind, *parts)},*", "/".join((f"refs/waggle-{kind}", *parts, ""))
+def get_private_ref_patterns(kind: PrivateKind, *parts: str) -> tuple[str, str]:
+    """Return the `Refs.list_refs` patterns for both the current and the legacy ref names."""
+    return f"{format_private_ref(kind, *parts)},*", "/".join((f"refs/waggle-{kind}", *parts, ""))
 
 
-def private_among(found: Mapping[str, str], kind: PrivateKind, *parts: str) -> dict[str, str]:
-    """Those among refs that were found for several purposes at once."""
-    begin = tuple(one.removesuffix("*") for one in private_patterns(kind, *parts))
-    return {_renamed(name): oid for name, oid in found.items() if name.startswith(begin)}
+def filter_private_refs(
+    all_refs: Mapping[str, str], kind: PrivateKind, *parts: str
+) -> dict[str, str]:
+    """Select the matching private refs from a larger listing, under their current names."""
+    prefixes = tuple(
+        pattern.removesuffix("*") for pattern in get_private_ref_patterns(kind, *parts)
+    )
+    return {
+        _to_comma_name(name): oid for name, oid in all_refs.items() if name.startswith(prefixes)
+    }
 
 
-def drop_private(refs: Refs, name: str) -> None:
-    """Delete such a ref, whichever version of waggle wrote it."""
-    refs.drop([name, name.replace(",", "/")])
+def delete_private_ref(refs: Refs, name: str) -> None:
+    """Delete a private ref under both its current and its legacy name."""
+    refs.delete_refs([name, name.replace(",", "/")])
 
 
-def rename_earlier(refs: Refs, found: Mapping[str, str]) -> None:
-    """Rename what earlier versions wrote, if there is any among these refs; mirrors just go."""
-    old = {name: oid for name, oid in found.items() if name.startswith(EARLIER)}
-    if old:
-        kept = {name: oid for name, oid in old.items() if not name.startswith(MIRRORS)}
-        refs.point_all({_renamed(name): oid for name, oid in kept.items()})
-        refs.drop([*old])
+def migrate_legacy_refs(refs: Refs, all_refs: Mapping[str, str]) -> None:
+    """Rename the legacy private refs in `all_refs`, and delete legacy mirror refs."""
+    legacy_refs = {name: oid for name, oid in all_refs.items() if name.startswith(LEGACY_PREFIXES)}
+    if legacy_refs:
+        refs_to_rename = {
+            name: oid
+            for name, oid in legacy_refs.items()
+            if not name.startswith(LEGACY_MIRROR_PREFIX)
+        }
+        refs.set_refs({_to_comma_name(name): oid for name, oid in refs_to_rename.items()})
+        refs.delete_refs([*legacy_refs])
 
 
-def _renamed(name: str) -> str:
+def _to_comma_name(name: str) -> str:
     return "refs/" + name.removeprefix("refs/").replace("/", ",")
 
 
-def may_have(common_dir: str, *prefixes: str) -> bool:
-    """Tell whether a repository may have refs that begin so, as git's files tell."""
-    return any(_may_have(common_dir, one.partition("*")[0]) for one in prefixes)
+def may_have_refs(common_dir: str, *prefixes: str) -> bool:
+    """Return whether refs with any of `prefixes` may exist, without running git."""
+    return any(_may_have_prefix(common_dir, prefix.partition("*")[0]) for prefix in prefixes)
 
 
-def _may_have(common_dir: str, begin: str) -> bool:
-    """Do so for one beginning; packed refs come last, as git packs one before its file goes."""
-    folder, _, name = os.path.join(common_dir, *begin.split("/")).rpartition(os.sep)
-    with suppress(FileNotFoundError, NotADirectoryError):  # then it has none
-        if any(one.startswith(name) for one in os.listdir(folder)):
+def _may_have_prefix(common_dir: str, prefix: str) -> bool:
+    """Check one prefix. Read packed-refs last, as git packs a ref before deleting its file."""
+    directory, _, name = os.path.join(common_dir, *prefix.split("/")).rpartition(os.sep)
+    with suppress(FileNotFoundError, NotADirectoryError):  # no loose refs
+        if any(entry.startswith(name) for entry in os.listdir(directory)):
             return True
-    # No file: none are packed.
+    # A missing file means that no refs are packed.
     with suppress(FileNotFoundError), open(os.path.join(common_dir, "packed-refs"), "rb") as file:
-        if os.fsencode(f" {begin}") in file.read():
+        if os.fsencode(f" {prefix}") in file.read():
             return True
     return os.path.exists(os.path.join(common_dir, "reftable"))

@@ -1,8 +1,8 @@
-"""The `git` program: refs, worktrees, diffs. Always an argument list, never a shell.
+"""Run the `git` executable, always with an argument list and never through a shell.
 
-Hooks of the user's never run for waggle's own commands, and what git writes for us is synced
-(git >= 2.36 knows `core.fsync`; older ones ignore it): many new files by one flush of the disk. A
-ref that `git gc` has locked is tried again for two seconds.
+The user's hooks never run for waggle's commands. Everything that git writes is fsynced, with one
+disk flush for many new files (`core.fsync` needs git 2.36; older versions ignore it). A ref that
+`git gc` has locked is retried for two seconds.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from waggle.base.errors import DamagedError, EnvironmentError, WaggleError  # noqa: A004
-from waggle.git.locate import find
+from waggle.git.locate import find_repository
 
-_SETTINGS = (
+_CONFIG_ARGS = (
     "-c",
     f"core.hooksPath={os.devnull}",
     "-c",
@@ -33,7 +33,7 @@ _SETTINGS = (
     "maintenance.auto=false",
     "-c",
     "advice.detachedHead=false",
-    # What the user set for their own index: our index is ours, and a warning is no failure.
+    # Override the user's index settings: waggle has its own index, and a warning must not fail.
     "-c",
     "core.safecrlf=false",
     "-c",
@@ -42,18 +42,23 @@ _SETTINGS = (
     "core.fsmonitor=false",
 )
 EMPTY_TREE = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
-ZERO = "0" * 40
-FOLDER_BYTES_MAX = 1024 * 1024
-"""A frame's commit, or the tree of one of its folders. A frame of the most entries, each with the
-commit of a candidate, has 200 KiB."""
+ZERO_OID = "0" * 40
+SEGMENT_OBJECT_BYTES_MAX = 1024 * 1024
+"""The size limit for a log segment's commit and for each of its trees.
+
+The largest segment, with a candidate's commit for every entry, needs 200 KiB.
+"""
 
 
 class MissingObjectError(DamagedError):
-    """An object that a frame needs is not in the repository; as text, its name."""
+    """An object that a log segment needs is missing. `str()` returns the object's name."""
 
     def __init__(self, name: str) -> None:
-        step = "Run `waggle sync`: it fetches what a remote has; `waggle doctor` looks at the rest."
-        super().__init__("damaged", f"git lacks the object {name}", step)
+        next_step = (
+            "Run `waggle sync` to fetch it from a remote. If that does not help, run `waggle "
+            "doctor`."
+        )
+        super().__init__("damaged", f"git object {name} is missing", next_step)
         self.name = name
 
     def __str__(self) -> str:
@@ -61,173 +66,182 @@ class MissingObjectError(DamagedError):
 
 
 class TooLargeError(ValueError):
-    """An object has more bytes than it may have; it was not read."""
+    """An object exceeds its size limit and was not read."""
 
     def __init__(self, oid: str, size: int, limit: int) -> None:
         super().__init__(f"object {oid[:12]} has {size} bytes; the limit is {limit}")
 
 
 class GitFailedError(EnvironmentError):
-    """Git exited with an error; `stderr` is what it said."""
+    """Git exited with an error. `stderr` holds its error output."""
 
     def __init__(self, args: Sequence[str], status: int, stderr: str) -> None:
-        words = " ".join(args[:3])
+        command = " ".join(args[:3])
         tail = " / ".join(stderr.strip().splitlines()[-3:]) or f"exit status {status}"
         super().__init__(
             "environment",
-            f"git {words}: {tail}",
-            "Run `waggle doctor`; it names what is wrong and the safe next step.",
+            f"git {command}: {tail}",
+            "Run `waggle doctor` to diagnose the problem.",
         )
         self.status = status
         self.stderr = stderr
 
 
-def no_git(error: OSError) -> WaggleError:
-    """Error for a git that cannot be started."""
+def make_git_unavailable_error(error: OSError) -> WaggleError:
+    """Return the error to raise when git cannot be started."""
     return WaggleError(
         "environment",
-        f"cannot run git here: {error}",
-        "Install git 2.36 or newer and put it on PATH; check that the folder exists.",
+        f"cannot run git: {error}",
+        "Install git 2.36 or newer and put it on PATH, and check that the directory exists.",
     )
 
 
-ELSEWHERE = frozenset({
-    # `git rev-parse --local-env-vars`, without settings that the user gives by variables
+REPOSITORY_ENV_VARS = frozenset({
+    # `git rev-parse --local-env-vars`, except those through which the user passes config
     "GIT_ALTERNATE_OBJECT_DIRECTORIES", "GIT_COMMON_DIR", "GIT_CONFIG", "GIT_DIR", "GIT_GRAFT_FILE",
     "GIT_IMPLICIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_INTERNAL_SUPER_PREFIX",
     "GIT_NO_REPLACE_OBJECTS", "GIT_OBJECT_DIRECTORY", "GIT_PREFIX", "GIT_REPLACE_REF_BASE",
     "GIT_SHALLOW_FILE", "GIT_WORK_TREE",
-    # the same of a part of a repository, and of a push that a hook looks at
+    # attribute source, ref namespace, and the object quarantine of a receive hook
     "GIT_ATTR_SOURCE", "GIT_NAMESPACE", "GIT_QUARANTINE_PATH",
 })  # fmt: skip
-"""Variables that point git at another repository than the one it is called for."""
-_READS_OTHERWISE = (
+"""Environment variables that redirect git to a different repository."""
+_BEHAVIOR_ENV_PATTERN = (
     r"GIT_(\w+_PATHSPECS|DIFF_OPTS|EXTERNAL_DIFF|REDIRECT_\w+|PRINT_SHA1_ELLIPSIS|LFS_SKIP_SMUDGE)"
 )
-"""Variables by which the same command means, or prints, something else."""
+"""Matches environment variables that change the meaning or the output of git commands."""
 
 
-def clean_environment(environ: Mapping[str, str]) -> dict[str, str]:
-    """Environment for git at one repository, as the user has it for all of them.
+def build_git_environment(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the user's environment without the variables that are specific to one repository.
 
-    Certificates, proxies, ssh, credentials: what a `git push` has there, a sync has, too.
+    Certificates, proxies, ssh settings and credentials are kept, so a sync works wherever `git
+    push` does.
     """
-    clean = {
+    env = {
         name: value
         for name, value in environ.items()
-        if name not in ELSEWHERE and not re.fullmatch(_READS_OTHERWISE, name)
+        if name not in REPOSITORY_ENV_VARS and not re.fullmatch(_BEHAVIOR_ENV_PATTERN, name)
     }
-    allowed = clean.pop("GIT_ALLOW_PROTOCOL", None)
-    if allowed is not None:
-        clean.update(_allowing(allowed.split(":"), clean.get("GIT_CONFIG_COUNT", "")))
-    ours = {"LC_ALL": "C", "GIT_TERMINAL_PROMPT": "0", "GIT_OPTIONAL_LOCKS": "0"}
-    # An id stands for its content: who may write refs could put another commit in a base's place.
-    return {**clean, **ours, "GIT_NO_REPLACE_OBJECTS": "1"}
+    allowed_protocols = env.pop("GIT_ALLOW_PROTOCOL", None)
+    if allowed_protocols is not None:
+        env.update(
+            _build_protocol_config_env(
+                allowed_protocols.split(":"), env.get("GIT_CONFIG_COUNT", "")
+            )
+        )
+    overrides = {"LC_ALL": "C", "GIT_TERMINAL_PROMPT": "0", "GIT_OPTIONAL_LOCKS": "0"}
+    # Disable replace refs, with which anyone who can write refs could substitute a base commit.
+    return {**env, **overrides, "GIT_NO_REPLACE_OBJECTS": "1"}
 
 
-def _allowing(protocols: Sequence[str], count: str) -> dict[str, str]:
-    """GIT_ALLOW_PROTOCOL as the settings that it stands for.
+def _build_protocol_config_env(protocols: Sequence[str], count: str) -> dict[str, str]:
+    """Translate GIT_ALLOW_PROTOCOL into the equivalent config variables.
 
-    The variable itself would beat ours, by which an address from elsewhere is no command.
+    The variable itself would override the setting that stops an untrusted URL from running a
+    command.
     """
-    first = int(count) if count.isdecimal() else 0
-    always = [(f"protocol.{name}.allow", "always") for name in protocols if name]
-    found = dict[str, str]()
-    for n, (name, value) in enumerate([("protocol.allow", "never"), *always], first):
-        found |= {f"GIT_CONFIG_KEY_{n}": name, f"GIT_CONFIG_VALUE_{n}": value}
-    return {**found, "GIT_CONFIG_COUNT": str(first + 1 + len(always))}
+    first_index = int(count) if count.isdecimal() else 0
+    allow_rules = [(f"protocol.{name}.allow", "always") for name in protocols if name]
+    env = dict[str, str]()
+    for index, (name, value) in enumerate([("protocol.allow", "never"), *allow_rules], first_index):
+        env |= {f"GIT_CONFIG_KEY_{index}": name, f"GIT_CONFIG_VALUE_{index}": value}
+    return {**env, "GIT_CONFIG_COUNT": str(first_index + 1 + len(allow_rules))}
 
 
-def check_trusted(here: str, environ: Mapping[str, str]) -> None:
-    """Raise `environment` where git itself refuses to work in a repository of somebody else's.
+def check_safe_directory(directory: str, environ: Mapping[str, str]) -> None:
+    """Raise `environment` if git refuses to use a repository that another user owns.
 
-    Settings name programs to run, so git reads none that somebody else wrote, unless the user says
-    so (`safe.directory`). It takes `--git-dir`, by which all other calls name it, for such a word.
+    Git's config can name programs to run, so git ignores another user's config unless
+    `safe.directory` allows it. All other calls pass `--git-dir`, which bypasses that check.
     """
     import subprocess
     from shlex import quote
 
-    asked, clean = ("git", "rev-parse", "--git-dir"), clean_environment(environ)
+    argv, env = ("git", "rev-parse", "--git-dir"), build_git_environment(environ)
     try:
-        done = subprocess.run(asked, cwd=here, env=clean, capture_output=True, check=False)
+        completed = subprocess.run(argv, cwd=directory, env=env, capture_output=True, check=False)
     except FileNotFoundError as error:
-        raise no_git(error) from error
-    if b"safe.directory" in done.stderr:
+        raise make_git_unavailable_error(error) from error
+    if b"safe.directory" in completed.stderr:
         raise WaggleError(
             "environment",
-            f"{here} belongs to somebody else, so git does not trust its settings",
-            f"If you do: `git config --global --add safe.directory {quote(here)}`.",
+            f"{directory} is owned by another user, so git does not trust its configuration",
+            f"If you trust it, run `git config --global --add safe.directory {quote(directory)}`.",
         )
 
 
-def running(common_dir: str, since: float) -> list[int]:
-    """Ids of git processes at work in a repository since before `since` (epoch seconds).
+def find_git_processes(common_dir: str, since: float) -> list[int]:
+    """Return the ids of git processes in a repository that started before `since` (epoch seconds).
 
-    One whose folder this user may not see counts: better to wait than to break its lock.
+    Processes whose working directory is unreadable are included, because waiting is safer than
+    breaking their locks.
     """
     import psutil
 
-    found = []
+    pids = []
     for process in psutil.process_iter(("name", "create_time", "cwd", "cmdline", "status")):
         info = process.info
         if not (info["name"] or "").startswith("git") or info["status"] == psutil.STATUS_ZOMBIE:
             continue
         if info["create_time"] > since + 1:
             continue
-        named = any(common_dir in word for word in info["cmdline"] or ())
-        if named or _works_in(info["cwd"], common_dir):
-            found.append(process.pid)
-    return found
+        names_repository = any(common_dir in argument for argument in info["cmdline"] or ())
+        if names_repository or _is_in_repository(info["cwd"], common_dir):
+            pids.append(process.pid)
+    return pids
 
 
-def _works_in(folder: str | None, common_dir: str) -> bool:
-    if folder is None:
+def _is_in_repository(directory: str | None, common_dir: str) -> bool:
+    if directory is None:
         return True
     try:
-        return os.path.realpath(find(folder, {}).common_dir) == os.path.realpath(common_dir)
+        return os.path.realpath(find_repository(directory, {}).common_dir) == os.path.realpath(
+            common_dir
+        )
     except WaggleError:
-        return False  # it works in no repository at all
+        return False  # not in any repository
 
 
 class Git:
-    """The git program at one repository (`git_dir`) and perhaps one work tree."""
+    """Runs git commands in one repository (`git_dir`), optionally with a working tree."""
 
     def __init__(
         self, git_dir: str, work_tree: str | None = None, environ: Mapping[str, str] | None = None
     ) -> None:
         self.git_dir = git_dir
         self.work_tree = work_tree
-        self.environ = clean_environment(os.environ if environ is None else environ)
+        self.environ = build_git_environment(os.environ if environ is None else environ)
 
-    def command(self, args: Sequence[str]) -> list[str]:
-        where = [f"--git-dir={self.git_dir}"]
+    def build_command(self, args: Sequence[str]) -> list[str]:
+        location_args = [f"--git-dir={self.git_dir}"]
         if self.work_tree is not None:
-            where.append(f"--work-tree={self.work_tree}")
-        return ["git", *_SETTINGS, *where, *args]
+            location_args.append(f"--work-tree={self.work_tree}")
+        return ["git", *_CONFIG_ARGS, *location_args, *args]
 
     def run(
         self,
         *args: str,
         data: bytes | None = None,
         env: Mapping[str, str] | None = None,
-        ok: Sequence[int] = (0,),
+        ok_statuses: Sequence[int] = (0,),
     ) -> bytes:
-        """Run git and give what it printed; raise GitFailedError on another exit status."""
-        return self.call(*args, data=data, env=env, ok=ok)[1]
+        """Run git and return its stdout. Raise GitFailedError for a status not in `ok_statuses`."""
+        return self.run_with_status(*args, data=data, env=env, ok_statuses=ok_statuses)[1]
 
-    def call(
+    def run_with_status(
         self,
         *args: str,
         data: bytes | None = None,
         env: Mapping[str, str] | None = None,
-        ok: Sequence[int] = (0,),
+        ok_statuses: Sequence[int] = (0,),
     ) -> tuple[int, bytes]:
-        """Run git and give its exit status and what it printed."""
-        import subprocess  # here: most commands start no git
+        """Run git and return its exit status and stdout."""
+        import subprocess  # imported lazily: most commands do not run git
 
         try:
-            done = subprocess.run(
-                self.command(args),
+            completed = subprocess.run(
+                self.build_command(args),
                 input=data if data is not None else b"",
                 capture_output=True,
                 env={**self.environ, **(env or {})},
@@ -235,59 +249,65 @@ class Git:
                 check=False,
             )
         except FileNotFoundError as error:
-            raise no_git(error) from error
+            raise make_git_unavailable_error(error) from error
         except OSError as error:
             if error.errno != errno.E2BIG:
                 raise
-            # What is longer than the system lets any argument be names nothing that git has.
-            done = subprocess.CompletedProcess(args, 128, b"", str(error).encode())
-        if done.returncode not in ok:
-            raise GitFailedError(args, done.returncode, done.stderr.decode(errors="replace"))
-        return done.returncode, done.stdout
+            # An argument that exceeds the system's length limit cannot name anything in git.
+            completed = subprocess.CompletedProcess(args, 128, b"", str(error).encode())
+        if completed.returncode not in ok_statuses:
+            raise GitFailedError(
+                args, completed.returncode, completed.stderr.decode(errors="replace")
+            )
+        return completed.returncode, completed.stdout
 
     @contextlib.contextmanager
-    def reading(self) -> Iterator[Callable[[str], bytes]]:
-        """What reads objects by name, all by one process; nothing where one is missing."""
+    def open_batch_reader(self) -> Iterator[Callable[[str], bytes]]:
+        """Yield a function that reads objects through one git process, or b"" for missing ones."""
         import subprocess
 
         with subprocess.Popen(
-            self.command(("cat-file", "--batch")),
+            self.build_command(("cat-file", "--batch")),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
             env=self.environ,
             cwd=self.git_dir,
-        ) as git:
-            asked, answers = git.stdin, git.stdout
-            assert asked is not None  # noqa: S101 - it was asked for
-            assert answers is not None  # noqa: S101 - the same
+        ) as process:
+            stdin, stdout = process.stdin, process.stdout
+            assert stdin is not None  # noqa: S101 - PIPE was requested
+            assert stdout is not None  # noqa: S101 - PIPE was requested
 
-            def read(name: str) -> bytes:
-                if not name or git.poll() is not None:  # a torn object has ended it
+            def read_object(name: str) -> bytes:
+                if not name or process.poll() is not None:  # a corrupt object made git exit
                     return b""
-                asked.write(f"{name}\n".encode())
-                asked.flush()
-                words = answers.readline().split()
-                return answers.read(int(words[2]) + 1)[:-1] if len(words) == 3 else b""
+                stdin.write(f"{name}\n".encode())
+                stdin.flush()
+                fields = stdout.readline().split()
+                return stdout.read(int(fields[2]) + 1)[:-1] if len(fields) == 3 else b""
 
-            yield read
+            yield read_object
 
-    def text(
-        self, *args: str, env: Mapping[str, str] | None = None, ok: Sequence[int] = (0,)
+    def run_text(
+        self, *args: str, env: Mapping[str, str] | None = None, ok_statuses: Sequence[int] = (0,)
     ) -> str:
-        """Run git and give its output as text, without the last newline."""
-        return self.run(*args, env=env, ok=ok).decode(errors="surrogateescape").rstrip("\n")
+        """Run git and return its stdout as text, without trailing newlines."""
+        return (
+            self.run(*args, env=env, ok_statuses=ok_statuses)
+            .decode(errors="surrogateescape")
+            .rstrip("\n")
+        )
 
-    def commit_id(self, revision: str) -> str:
-        """The commit that a revision names; raise `not_found`."""
-        status, out = self.call(
+    def resolve_commit(self, revision: str) -> str:
+        """Return the id of the commit that `revision` names, or raise `not_found`."""
+        status, stdout = self.run_with_status(
             "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}",
-            ok=(0, 1, 128),
+            ok_statuses=(0, 1, 128),
         )  # fmt: skip
         if status:
             raise WaggleError(
                 "not_found",
-                f"git knows no commit {revision[:200]!r}",
-                "Give a branch, tag or commit id that `git log` shows.",
+                f"git cannot find the commit {revision[:200]!r}",
+                "Use a branch, tag or commit id that `git log` shows.",
             )
-        return out.decode().strip()
+        return stdout.decode().strip()

@@ -1,14 +1,15 @@
-"""A repository on the disk: objects and refs, synced before anyone is told that they are there.
+"""The on-disk repository. Objects and refs are durable before a write is acknowledged.
 
-Objects are written by libgit2, in process, and synced together, which takes as long as syncing one;
-refs are moved by `git update-ref`, for libgit2 does not create one atomically. The folders that
-name new files are synced, too.
+Objects are written in process by libgit2 and fsynced together, which takes about as long as syncing
+one. Refs are updated with `git update-ref`, because libgit2 does not create them atomically. The
+directories that contain new files are fsynced too.
 
-An object that is there already may be torn (a power cut) or not durable yet (git wrote it, or we
-did and were killed), so it is read and compared before it counts, and synced with the rest.
+An existing object may be truncated by a power failure, or not yet durable because git or a killed
+waggle process wrote it. It is therefore read and compared before it is reused, and fsynced with the
+rest.
 
-libgit2 takes longer to load than a small command takes to run, so it is loaded when something is
-written, or much is read from packs.
+Importing libgit2 takes longer than running a small command, so it is loaded only for writes and for
+many reads from packs.
 """
 
 from __future__ import annotations
@@ -21,25 +22,25 @@ from functools import cached_property
 from typing import TYPE_CHECKING, cast
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import sync_all, sync_folder
+from waggle.base.files import fsync_directory, fsync_paths
 from waggle.base.ids import is_hex
-from waggle.git.private import may_have
+from waggle.git.private import may_have_refs
 from waggle.git.program import (
-    ZERO,
+    ZERO_OID,
     Git,
     GitFailedError,
     MissingObjectError,
     TooLargeError,
-    running,
+    find_git_processes,
 )
-from waggle.git.repo import PUBLISHED, Kind, Repo
+from waggle.git.repo import PUBLISHED_REF_PREFIXES, ObjectType, Repo
 
 if TYPE_CHECKING:
     import pygit2
 
 
-def _sha1(data: bytes) -> str:
-    """Git's hash; who only lists refs does without OpenSSL."""
+def _compute_sha1(data: bytes) -> str:
+    """Return the SHA-1 of `data`. hashlib is imported lazily because it loads OpenSSL."""
     from hashlib import sha1
 
     return sha1(data, usedforsecurity=False).hexdigest()
@@ -52,107 +53,112 @@ class LibgitRefs:
         self._common_dir = common_dir
         self._git = git
 
-    def under(self, *prefixes: str) -> dict[str, str]:
-        """Refs under any of these prefixes, name to object id, by one process.
+    def list_refs(self, *prefixes: str) -> dict[str, str]:
+        """Return the refs under any of `prefixes`, mapping names to object ids.
 
-        A name that is no UTF-8 is given with escapes (no ref has a backslash): strangers choose
-        names, too, and they are shown.
+        Names can come from untrusted devices and are displayed, so invalid UTF-8 is
+        backslash-escaped. That is unambiguous because ref names cannot contain a backslash.
         """
-        out = self._git.run("for-each-ref", "--format=%(objectname) %(refname)", *prefixes)
-        rows = out.decode(errors="backslashreplace").split("\n")  # the only break in no name
+        stdout = self._git.run("for-each-ref", "--format=%(objectname) %(refname)", *prefixes)
+        rows = stdout.decode(errors="backslashreplace").split(
+            "\n"
+        )  # names may contain other line breaks
         pairs = (row.split(" ", 1) for row in rows if row)
         return {name: oid for oid, name in pairs}
 
-    def rare(self, *prefixes: str) -> dict[str, str]:
-        """Do as `under`, but start no process where there are none."""
-        return self.under(*prefixes) if may_have(self._common_dir, *prefixes) else {}
+    def list_rare_refs(self, *prefixes: str) -> dict[str, str]:
+        """List refs like `list_refs`, but without running git if none can exist."""
+        return self.list_refs(*prefixes) if may_have_refs(self._common_dir, *prefixes) else {}
 
     def get(self, name: str) -> str | None:
-        """What a ref points at, or None; None too where its file is broken."""
-        found = REF.fullmatch(head(self._path(name)))
-        if found and found[1]:
-            return found[1].decode()
-        status, out = self._git.call("rev-parse", "--verify", "--quiet", name, ok=(0, 1, 128))
-        return None if status else out.decode().strip()
+        """Return the object id of a ref, or None if it is missing or its file is corrupt."""
+        match = REF_FILE_PATTERN.fullmatch(read_file_start(self._get_ref_path(name)))
+        if match and match[1]:
+            return match[1].decode()
+        status, stdout = self._git.run_with_status(
+            "rev-parse", "--verify", "--quiet", name, ok_statuses=(0, 1, 128)
+        )
+        return None if status else stdout.decode().strip()
 
-    def move(self, name: str, new: str, old: str | None) -> None:
-        """Compare and swap a ref, durably; `old` None means that it must not exist.
+    def compare_and_swap(self, name: str, new: str, old: str | None) -> None:
+        """Durably compare and swap a ref. If `old` is None, the ref must not exist.
 
-        Raises `busy` where another process holds the ref's lock, or died with it a moment ago.
+        Raise `busy` if another process holds the ref's lock or has just died while holding it.
         """
         try:
-            self._git.run("update-ref", "--no-deref", name, new, old or ZERO)
+            self._git.run("update-ref", "--no-deref", name, new, old or ZERO_OID)
         except GitFailedError as error:
-            lock = self._path(name) + ".lock"
+            lock = self._get_ref_path(name) + ".lock"
             if not os.path.exists(lock):
                 raise
             raise WaggleError(
                 "busy",
-                f"{lock} is there: git is at work on this ref, or was killed while it was",
-                "Nothing is lost; repeat in a while. Once it is older than "
-                f"{LOCK_STALE_S} s and no git runs in this repository, it is cleared.",
+                f"{lock} exists: git is updating this ref, or was killed while doing so",
+                "Nothing is lost; try again shortly. The lock is removed once it is older than "
+                f"{LOCK_STALE_S} s and no git process is running in this repository.",
             ) from error
-        self.sync(name)
+        self.fsync_ref(name)
 
-    def mend(self, name: str) -> None:
-        """Clear what a crash left of a ref of our own, where it is old enough."""
-        mend_ref_file(self._common_dir, self._path(name))
+    def repair_ref(self, name: str) -> None:
+        """Remove the stale lock or corrupt file that a crash left for one of waggle's refs."""
+        repair_ref_file(self._common_dir, self._get_ref_path(name))
 
-    def point(self, name: str, new: str) -> None:
+    def set_ref(self, name: str, new: str) -> None:
         self._git.run("update-ref", "--no-deref", name, new)
-        self.sync(name)
+        self.fsync_ref(name)
 
-    def move_all(self, moves: Sequence[tuple[str, str, str | None]]) -> None:
-        """Compare and swap many refs (name, new, old); raise as `move` does.
+    def compare_and_swap_all(self, updates: Sequence[tuple[str, str, str | None]]) -> None:
+        """Compare and swap many refs, each given as `(name, new, old)`.
 
-        All at once; one by one where a crash left a lock or a torn ref among them.
+        They are updated in one transaction, or one by one if a crash left a lock or a corrupt ref.
+        Errors are the same as for a single ref.
         """
-        if not moves:
+        if not updates:
             return
-        script = "".join(f"update {name} {new} {old or ZERO}\n" for name, new, old in moves)
+        script = "".join(f"update {name} {new} {old or ZERO_OID}\n" for name, new, old in updates)
         try:
             self._git.run("update-ref", "--no-deref", "--stdin", data=script.encode())
         except GitFailedError:
-            for name, new, _ in moves:
-                self.mend(name)
-                if (now := self.get(name)) != new:
-                    self.move(name, new, now)
+            for name, new, _ in updates:
+                self.repair_ref(name)
+                if (current := self.get(name)) != new:
+                    self.compare_and_swap(name, new, current)
 
-    def point_all(self, refs: Mapping[str, str]) -> None:
+    def set_refs(self, refs: Mapping[str, str]) -> None:
         if refs:
             script = "".join(f"update {name} {oid}\n" for name, oid in refs.items())
             self._git.run("update-ref", "--no-deref", "--stdin", data=script.encode())
 
-    def drop(self, names: Sequence[str]) -> None:
+    def delete_refs(self, names: Sequence[str]) -> None:
         script = "".join(f"delete {name}\n" for name in names)
         self._git.run("update-ref", "--no-deref", "--stdin", data=script.encode())
 
-    def _path(self, name: str) -> str:
+    def _get_ref_path(self, name: str) -> str:
         return os.path.join(self._common_dir, *name.split("/"))
 
-    def sync(self, name: str) -> None:
-        """Make a ref durable; git has done so itself where it keeps refs in a table."""
-        paths = [self._path(name)]  # or git has moved it into packed-refs just now
-        while (folder := os.path.dirname(paths[-1])) != self._common_dir:
-            paths.append(folder)
-        sync_all(paths)
+    def fsync_ref(self, name: str) -> None:
+        """Make a ref durable. With reftable, git has already done so."""
+        paths = [self._get_ref_path(name)]  # missing if git has just packed the ref
+        while (directory := os.path.dirname(paths[-1])) != self._common_dir:
+            paths.append(directory)
+        fsync_paths(paths)
 
 
 OID_CHARS = 40
-_TRIES = 5
-"""`git gc --prune=now` takes away empty folders and temporary files of others: then once more."""
-_KINDS: tuple[Kind, ...] = ("commit", "tree", "blob", "tag")
-"""libgit2 counts them from 1."""
+_WRITE_ATTEMPTS = 5
+"""Writes are retried: `git gc --prune=now` deletes empty directories and temporary files."""
+_KINDS: tuple[ObjectType, ...] = ("commit", "tree", "blob", "tag")
+"""In the order of libgit2's type codes, which start at 1."""
 _HEADER_BYTES = 64
-"""git's header of a loose object (`blob 123` and a NUL) is shorter."""
-_ASKED_MAX = 8
-"""Packed objects that git is asked for, a process each, before libgit2 is loaded."""
-_CARRIES = "waggle-carries"
-"""Starts the `.keep` file of a pack that is ours; the commits that it is kept for follow."""
+"""An upper bound for the header of a loose object (`blob 123` and a NUL)."""
+_CAT_FILE_READS_MAX = 8
+"""The number of packed objects to read with `git cat-file` before loading libgit2."""
+_KEEP_MARKER = "waggle-carries"
+"""The first word in the `.keep` file of waggle's packs, followed by the pinned commit ids."""
 
 
 class Objects(Repo):
-    """One repository, as its common folder has it."""
+    """The objects and refs of an on-disk repository, identified by its common directory."""
 
     def __init__(self, common_dir: str) -> None:
         self.common_dir = common_dir
@@ -160,17 +166,17 @@ class Objects(Repo):
         self.refs = LibgitRefs(common_dir, self.git)
         self._written: list[str] = []
         self._reused: list[str] = []
-        self._asked = 0
+        self._cat_file_reads = 0
 
     @cached_property
     def library(self) -> pygit2.Repository:
-        """The repository as libgit2 opens it; raises `environment` where it cannot."""
+        """The libgit2 repository. Raises `environment` if it cannot be opened."""
         import pygit2
 
-        # What was read back must have come from the disk, not from this process's memory.
-        pygit2.settings.enable_caching(False)  # noqa: FBT003 - pygit2's own signature
-        pygit2.settings.set_extensions(self._extensions())
-        pygit2.settings.owner_validation = False  # git was asked: program.py, `check_trusted`
+        # Verification must read from the disk, not from libgit2's cache.
+        pygit2.settings.enable_caching(False)  # noqa: FBT003 - pygit2's signature
+        pygit2.settings.set_extensions(self._list_allowed_extensions())
+        pygit2.settings.owner_validation = False  # already checked by `check_safe_directory`
         try:
             return pygit2.Repository(self.common_dir)
         except pygit2.GitError as error:
@@ -180,11 +186,11 @@ class Objects(Repo):
                 "waggle needs a repository with SHA-1 objects.",
             ) from error
 
-    def _extensions(self) -> list[str]:
-        """Name what libgit2 is to put up with: whatever git itself has accepted here.
+    def _list_allowed_extensions(self) -> list[str]:
+        """Return the repository extensions that libgit2 should accept: all that git accepts.
 
-        It reads and writes objects alone. Where a partial clone lacks some, they are the user's;
-        refs, submodules and work trees are git's. It does look at how objects are named.
+        libgit2 is used only to read and write objects. Objects missing from a partial clone are the
+        user's, and git handles refs, submodules and working trees. Only the object format matters.
         """
         with open(os.path.join(self.common_dir, "config"), encoding="latin-1") as file:
             names = re.findall(r"(?m)^\s*(?:\[.*\]\s*)?([a-z][a-z0-9-]*)", file.read().lower())
@@ -192,31 +198,32 @@ class Objects(Repo):
 
     # --- writing ---------------------------------------------------------------------------
 
-    def write(self, kind: Kind, data: bytes) -> str:
-        """Write an object and give its id; raise `environment` where the disk does not take it."""
+    def write_object(self, kind: ObjectType, data: bytes) -> str:
+        """Write an object and return its id. Raise `environment` if the write fails."""
         header = b"%b %d\0" % (kind.encode(), len(data))
-        oid = _sha1(header + data)
-        for tries_left in reversed(range(_TRIES)):
+        oid = _compute_sha1(header + data)
+        for attempts_left in reversed(range(_WRITE_ATTEMPTS)):
             try:
-                if self._holds(oid, data):
+                if self._has_intact_object(oid, data):
                     self._reused.append(oid)
                 else:
-                    self._remove_torn(oid)
+                    self._remove_corrupt_object(oid)
                     self._written.append(oid)
-                    self._put(kind, data)
+                    self._write_with_libgit2(kind, data)
             except OSError as error:
-                if not tries_left:
+                if not attempts_left:
                     raise WaggleError(
                         "environment",
-                        f"git objects cannot be written: {error}",
-                        "Free disk space or make .git/objects writable; the journal keeps all.",
+                        f"cannot write git objects: {error}",
+                        "Free some disk space or make .git/objects writable; all entries are "
+                        "safe in the journal.",
                     ) from error
             else:
                 return oid
-        raise AssertionError("the last try has returned or raised")
+        raise AssertionError("the last attempt either returns or raises")
 
-    def _put(self, kind: Kind, data: bytes) -> None:
-        """Let libgit2 write an object; raise OSError where it cannot."""
+    def _write_with_libgit2(self, kind: ObjectType, data: bytes) -> None:
+        """Write an object with libgit2, or raise OSError."""
         from pygit2 import GitError
 
         try:
@@ -224,211 +231,231 @@ class Objects(Repo):
         except GitError as error:
             raise OSError(str(error)) from error
 
-    def _remove_torn(self, oid: str) -> None:
-        """Remove a file that cannot be read: libgit2 would take it for the object."""
-        path = self._loose(oid)
+    def _remove_corrupt_object(self, oid: str) -> None:
+        """Remove an unreadable loose object, which libgit2 would otherwise treat as present."""
+        path = self._get_loose_path(oid)
         if os.path.exists(path):
             os.chmod(path, 0o600)
             os.remove(path)
 
-    def _holds(self, oid: str, data: bytes) -> bool:
-        if oid not in self.library.odb:  # as most are not: no read has to fail
+    def _has_intact_object(self, oid: str, data: bytes) -> bool:
+        if oid not in self.library.odb:  # the common case; avoids a failing read
             return False
         try:
-            return self.raw(oid) == data
+            return self.read_bytes(oid) == data
         except MissingObjectError:
             return False
 
-    def _loose(self, oid: str) -> str:
+    def _get_loose_path(self, oid: str) -> str:
         return os.path.join(self.common_dir, "objects", oid[:2], oid[2:])
 
-    def sync(self, *, reused: bool = True) -> None:
-        """Make durable what was written; what lies in a pack was synced by git."""
-        wanted = {*self._written, *(self._reused if reused else ())}
+    def fsync_objects(self, *, reused: bool = True) -> None:
+        """Make the written objects durable. Git has already fsynced those in packs."""
+        oids = {*self._written, *(self._reused if reused else ())}
         self._written, self._reused = [], []
-        if wanted:
-            files = [self._loose(oid) for oid in wanted]
-            top = os.path.join(self.common_dir, "objects")
-            sync_all({*files, *map(os.path.dirname, files), top})
+        if oids:
+            files = [self._get_loose_path(oid) for oid in oids]
+            objects_dir = os.path.join(self.common_dir, "objects")
+            fsync_paths({*files, *map(os.path.dirname, files), objects_dir})
 
     # --- reading ---------------------------------------------------------------------------
 
-    def read(self, oid: str, bytes_max: int | None = None) -> tuple[Kind, bytes]:
-        """An object's type and bytes; raise MissingObjectError, TooLargeError."""
+    def read_object(self, oid: str, bytes_max: int | None = None) -> tuple[ObjectType, bytes]:
+        """Return an object's type and content, or raise MissingObjectError or TooLargeError."""
         if not is_hex(oid, OID_CHARS):
-            raise MissingObjectError(oid)  # it came out of a stranger's bytes, and names a path
+            raise MissingObjectError(oid)  # the id is untrusted and would become a path
         loose = self._read_loose(oid, bytes_max)
         if loose is not None:
             return loose
-        if "library" not in vars(self) and self._asked < _ASKED_MAX and not self._partial:
-            self._asked += 1
-            return self._ask(oid, bytes_max)
+        if (
+            "library" not in vars(self)
+            and self._cat_file_reads < _CAT_FILE_READS_MAX
+            and not self._is_partial_clone
+        ):
+            self._cat_file_reads += 1
+            return self._read_with_git(oid, bytes_max)
         return self._read_packed(oid, bytes_max)
 
-    def _read_packed(self, oid: str, bytes_max: int | None) -> tuple[Kind, bytes]:
+    def _read_packed(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes]:
         import pygit2
 
         try:
             odb, name = self.library.odb, pygit2.Oid(hex=oid)
             if bytes_max is not None:
                 _check_size(oid, odb.read_header(name)[1], bytes_max)
-            number, data = odb.read(name)
-            return _KINDS[number - 1], data
+            type_code, data = odb.read(name)
+            return _KINDS[type_code - 1], data
         except TooLargeError:
             raise
         except (KeyError, pygit2.GitError, ValueError) as error:
             raise MissingObjectError(oid) from error
 
-    def _read_loose(self, oid: str, bytes_max: int | None) -> tuple[Kind, bytes] | None:
-        """Loose object's type and bytes, None where there is no such file.
+    def _read_loose(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes] | None:
+        """Return a loose object's type and content, or None if there is no such file.
 
-        Not through libgit2, which reads a torn one for ever (mended by its pull request 7346).
+        This avoids libgit2, which loops forever on a truncated object (fixed by its pull request
+        7346).
         """
         try:
-            with open(self._loose(oid), "rb") as file:
+            with open(self._get_loose_path(oid), "rb") as file:
                 if bytes_max is not None:
-                    _check_size(oid, _stated_size(file.read(_HEADER_BYTES)), bytes_max)
+                    _check_size(oid, _parse_loose_size(file.read(_HEADER_BYTES)), bytes_max)
                     file.seek(0)
-                packed = file.read()
+                compressed = file.read()
         except FileNotFoundError:
             return None
         try:
-            whole = zlib.decompress(packed)
+            decompressed = zlib.decompress(compressed)
         except zlib.error:
-            return self._ask(oid, bytes_max)  # it is torn: perhaps it lies in a pack, too
-        if _sha1(whole) != oid:
-            return self._ask(oid, bytes_max)
-        head, _, data = whole.partition(b"\0")
-        return cast("Kind", head.partition(b" ")[0].decode()), data
+            return self._read_with_git(oid, bytes_max)  # truncated, but a pack may have a copy
+        if _compute_sha1(decompressed) != oid:
+            return self._read_with_git(oid, bytes_max)
+        header, _, data = decompressed.partition(b"\0")
+        return cast("ObjectType", header.partition(b" ")[0].decode()), data
 
     @cached_property
-    def _partial(self) -> bool:
-        """Whether git would fetch what is missing here instead of saying that it is.
+    def _is_partial_clone(self) -> bool:
+        """Whether git might fetch a missing object instead of reporting it as missing.
 
-        GIT_NO_LAZY_FETCH forbids that, but gits before 2.45 do not know it.
+        GIT_NO_LAZY_FETCH prevents that, but only since git 2.45.
         """
         with open(os.path.join(self.common_dir, "config"), "rb") as file:
             return re.search(rb"(?i)promisor|partialclone|\[include", file.read()) is not None
 
-    def _ask(self, oid: str, bytes_max: int | None) -> tuple[Kind, bytes]:
-        """Ask git for an object, for its size first where that is limited."""
+    def _read_with_git(self, oid: str, bytes_max: int | None) -> tuple[ObjectType, bytes]:
+        """Read an object with `git cat-file`, checking its size first if there is a limit."""
         if bytes_max is not None:
-            _check_size(oid, self._cat(oid, "--batch-check")[1], bytes_max)
-        kind, _, data = self._cat(oid, "--batch")
+            _check_size(oid, self._run_cat_file(oid, "--batch-check")[1], bytes_max)
+        kind, _, data = self._run_cat_file(oid, "--batch")
         return kind, data[:-1]
 
-    def _cat(self, oid: str, how: str) -> tuple[Kind, int, bytes]:
-        status, out = self.git.call("cat-file", how, data=f"{oid}\n".encode(), ok=(0, 128))
-        head, _, data = out.partition(b"\n")
-        words = head.split()
-        if status or len(words) != 3:
+    def _run_cat_file(self, oid: str, mode: str) -> tuple[ObjectType, int, bytes]:
+        status, stdout = self.git.run_with_status(
+            "cat-file", mode, data=f"{oid}\n".encode(), ok_statuses=(0, 128)
+        )
+        header, _, data = stdout.partition(b"\n")
+        fields = header.split()
+        if status or len(fields) != 3:
             raise MissingObjectError(oid)
-        return cast("Kind", words[1].decode()), int(words[2]), data
+        return cast("ObjectType", fields[1].decode()), int(fields[2]), data
 
     def is_ancestor(self, older: str, newer: str) -> bool:
-        """Tell whether a commit is another one or among those before it, as far as git has them."""
-        asked = ("merge-base", "--is-ancestor", older, newer)
-        return self.git.call(*asked, ok=(0, 1, 128))[0] == 0
+        """Return whether `older` is `newer` or one of its ancestors in this repository."""
+        args = ("merge-base", "--is-ancestor", older, newer)
+        return self.git.run_with_status(*args, ok_statuses=(0, 1, 128))[0] == 0
 
-    def weight(self, newest: Sequence[str], older: Sequence[str] = ()) -> int | None:
-        """How many bytes commits bring, as git keeps them, beyond `older` and what is here.
+    def measure_new_objects(self, newest: Sequence[str], older: Sequence[str] = ()) -> int | None:
+        """Return the disk usage of objects reachable from `newest`, not `older` or local refs.
 
-        Mirrors of remotes do not count as here. None where git cannot walk the commits.
+        Mirrors of remotes are not treated as local refs. Return None if git cannot walk the
+        commits.
         """
-        asked = "".join([*(f"{oid}\n" for oid in newest), *(f"^{oid}\n" for oid in older)])
-        status, out = self.git.call(
+        query = "".join([*(f"{oid}\n" for oid in newest), *(f"^{oid}\n" for oid in older)])
+        status, stdout = self.git.run_with_status(
             "rev-list", "--objects", "--disk-usage", "--missing=allow-any", "--stdin",
-            "--not", "--exclude=refs/waggle-*", "--all", data=asked.encode(), ok=(0, 128),
+            "--not", "--exclude=refs/waggle-*", "--all", data=query.encode(), ok_statuses=(0, 128),
         )  # fmt: skip
-        return None if status else int(out)
+        return None if status else int(stdout)
 
-    # --- what others lack ------------------------------------------------------------------
+    # --- objects that remotes lack ---------------------------------------------------------------
 
-    def _beyond(self, commits: Sequence[str], *prefixes: str, older: Sequence[str] = ()) -> bytes:
-        """Arguments by which git lists what these commits have and those refs have not."""
+    def _build_rev_list_input(
+        self, commits: Sequence[str], *prefixes: str, older: Sequence[str] = ()
+    ) -> bytes:
+        """Return `git rev-list --stdin` input for `commits`, excluding the refs under `prefixes`."""
         tips = self.git.run("for-each-ref", "--format=%(objectname) %(refname)", *prefixes)
         rows = [row.split(b" ", 1) for row in tips.splitlines()]
-        ours = [oid.decode() for oid, name in rows if name.startswith(b"refs/waggle")]
-        # A ref whose frame git lost excludes nothing; the next sealing mends it.
-        known = [oid for oid in dict.fromkeys([*ours, *older]) if self.readable(oid)]
-        known += self._there({oid for oid, name in rows if not name.startswith(b"refs/waggle")})
-        return "\n".join((*commits, *(f"^{oid}" for oid in known))).encode()
+        waggle_tips = [oid.decode() for oid, name in rows if name.startswith(b"refs/waggle")]
+        # A ref whose segment is missing excludes nothing; the next journal commit repairs it.
+        excluded = [oid for oid in dict.fromkeys([*waggle_tips, *older]) if self.is_readable(oid)]
+        excluded += self._filter_present_objects(
+            {oid for oid, name in rows if not name.startswith(b"refs/waggle")}
+        )
+        return "\n".join((*commits, *(f"^{oid}" for oid in excluded))).encode()
 
-    def _there(self, oids: Collection[bytes]) -> list[str]:
-        """Those of the objects that git has; a project may have a tag for each build."""
-        asked = b"".join(b"%s\n" % oid for oid in oids)
-        told = self.git.run("cat-file", "--batch-check", "--buffer", data=asked) if oids else b""
-        return [row.split()[0] for row in told.decode().splitlines() if not row.endswith("missing")]
+    def _filter_present_objects(self, oids: Collection[bytes]) -> list[str]:
+        """Return the objects that exist, in one batch since a project may have a tag per build."""
+        query = b"".join(b"%s\n" % oid for oid in oids)
+        output = self.git.run("cat-file", "--batch-check", "--buffer", data=query) if oids else b""
+        return [
+            row.split()[0] for row in output.decode().splitlines() if not row.endswith("missing")
+        ]
 
-    def ahead(self, commits: Sequence[str], there: Sequence[str] = ()) -> dict[str, list[str]]:
-        listing = ("rev-list", "--topo-order", "--reverse", "--parents", "--stdin")
-        asked = self._beyond(commits, *PUBLISHED, older=there)
-        rows = self.git.run(*listing, data=asked).decode().split("\n")
+    def list_unpublished_commits(
+        self, commits: Sequence[str], excluded: Sequence[str] = ()
+    ) -> dict[str, list[str]]:
+        rev_list_args = ("rev-list", "--topo-order", "--reverse", "--parents", "--stdin")
+        query = self._build_rev_list_input(commits, *PUBLISHED_REF_PREFIXES, older=excluded)
+        rows = self.git.run(*rev_list_args, data=query).decode().split("\n")
         return {oid: parents for oid, *parents in map(str.split, filter(None, rows))}
 
-    def weight_beyond(
+    def measure_objects_excluding(
         self, commits: Sequence[str], *prefixes: str, older: Sequence[str] = ()
     ) -> int:
-        """Bytes here of what these commits have, and refs there and `older` have not."""
-        listing = ("rev-list", "--objects", "--disk-usage", "--missing=allow-any", "--stdin")
-        return int(self.git.run(*listing, data=self._beyond(commits, *prefixes, older=older)))
+        """Return the disk usage of `commits`, excluding `older` and the refs under `prefixes`."""
+        rev_list_args = ("rev-list", "--objects", "--disk-usage", "--missing=allow-any", "--stdin")
+        return int(
+            self.git.run(
+                *rev_list_args, data=self._build_rev_list_input(commits, *prefixes, older=older)
+            )
+        )
 
-    # --- keeping ---------------------------------------------------------------------------
-    # Kept commits go into a pack of their own with a `.keep` file, which no `git gc` touches: a ref
-    # would come too late for one that is running.
+    # --- pinning commits -------------------------------------------------------------------------
+    # Pinned commits go into their own pack with a `.keep` file, which `git gc` never touches. A ref
+    # would be too late for a gc that is already running.
 
-    def keep(self, commits: Sequence[str]) -> None:
-        """Hold commits, and make all that is new in them durable, until a frame carries them.
+    def pin_commits(self, commits: Sequence[str]) -> None:
+        """Pin `commits` and make their new objects durable until a log segment references them.
 
-        Raises `not_found` where git does not have the whole of a commit.
+        Raise `not_found` if any object of a commit is missing.
         """
-        wanted = self._beyond(commits, "refs/remotes", "refs/tags", "refs/waggle/")
-        listing = ("rev-list", "--objects", "--no-object-names", "--unpacked", "--stdin")
+        query = self._build_rev_list_input(commits, "refs/remotes", "refs/tags", "refs/waggle/")
+        rev_list_args = ("rev-list", "--objects", "--no-object-names", "--unpacked", "--stdin")
         try:
-            listed = self.git.run(*listing, data=wanted)
-            pack = self.git.run("pack-objects", "--quiet", "--stdout", data=listed)
+            object_ids = self.git.run(*rev_list_args, data=query)
+            pack = self.git.run("pack-objects", "--quiet", "--stdout", data=object_ids)
         except GitFailedError as error:
             raise WaggleError(
                 "not_found",
-                f"git does not have the whole of {', '.join(commits)}: {error.message}",
-                "Make the commit again, then publish it; nothing was appended.",
+                f"git is missing objects of {', '.join(commits)}: {error.message}",
+                "Create the commit again, then publish it; nothing was appended.",
             ) from error
-        if listed:
-            self.take(pack, f"--keep={' '.join((_CARRIES, *commits))}")
+        if object_ids:
+            self.import_pack(pack, f"--keep={' '.join((_KEEP_MARKER, *commits))}")
 
-    def take(self, pack: bytes, *options: str) -> None:
-        """Write all objects of a pack, durably; a `git gc` may take what no ref holds."""
-        for tries_left in reversed(range(_TRIES)):
+    def import_pack(self, pack: bytes, *options: str) -> None:
+        """Durably write all objects of a pack. `git gc` may later prune unreferenced ones."""
+        for attempts_left in reversed(range(_WRITE_ATTEMPTS)):
             try:
                 self.git.run("index-pack", "--stdin", *options, data=pack)
             except GitFailedError:
-                if not tries_left:
+                if not attempts_left:
                     raise
             else:
                 break
-        sync_folder(os.path.join(self.common_dir, "objects", "pack"))
+        fsync_directory(os.path.join(self.common_dir, "objects", "pack"))
 
-    def let_go(self, commits: Sequence[str]) -> None:
-        """Leave to git what `keep` holds of these commits: frames carry them now."""
-        folder = os.path.join(self.common_dir, "objects", "pack")
-        if not commits or not os.path.isdir(folder):
+    def unpin_commits(self, commits: Sequence[str]) -> None:
+        """Unpin `commits` now that log segments reference them."""
+        pack_dir = os.path.join(self.common_dir, "objects", "pack")
+        if not commits or not os.path.isdir(pack_dir):
             return
-        for name in os.listdir(folder):
+        for name in os.listdir(pack_dir):
             if not name.endswith(".keep"):
                 continue
-            path = os.path.join(folder, name)
-            mark, *held = head(path).decode(errors="replace").split() or [""]
-            if mark == _CARRIES and set(held) <= set(commits):
+            path = os.path.join(pack_dir, name)
+            marker, *pinned = read_file_start(path).decode(errors="replace").split() or [""]
+            if marker == _KEEP_MARKER and set(pinned) <= set(commits):
                 os.remove(path)
 
-    def collecting(self) -> bool:
-        """Tell whether `git gc` is at work here; `git prune` by hand does not say that it is.
+    def is_gc_running(self) -> bool:
+        """Return whether `git gc` is running. A manual `git prune` cannot be detected.
 
-        gc.pid holds its process and host. Like git itself, this takes a file of a process that is
-        gone, or of more than 12 hours ago, for what a crash left.
+        gc.pid contains the process id and host. Like git, treat the file as left over from a crash
+        if the process is gone or the file is more than 12 hours old.
         """
         path = os.path.join(self.common_dir, "gc.pid")
-        pid, _, host = head(path).decode(errors="replace").strip().partition(" ")
+        pid, _, host = read_file_start(path).decode(errors="replace").strip().partition(" ")
         if not pid.isdecimal():
             return False
         import socket
@@ -438,18 +465,18 @@ class Objects(Repo):
 
             return psutil.pid_exists(int(pid))
         try:
-            return _age(self.common_dir, os.stat(path).st_mtime) < GC_S_MAX
+            return _get_file_age_s(self.common_dir, os.stat(path).st_mtime) < GC_PID_AGE_S_MAX
         except FileNotFoundError:
             return False
 
 
-def _stated_size(deflated: bytes) -> int:
-    """Size that the start of a loose object states, 0 where it states none: it is torn."""
+def _parse_loose_size(deflated: bytes) -> int:
+    """Return the size in a loose object's header, or 0 if the header is corrupt."""
     try:
-        head = zlib.decompressobj().decompress(deflated, _HEADER_BYTES)
+        header = zlib.decompressobj().decompress(deflated, _HEADER_BYTES)
     except zlib.error:
-        return 0  # whoever reads the whole finds it torn, too
-    size = head.partition(b"\0")[0].partition(b" ")[2]
+        return 0  # reading the whole object detects the corruption
+    size = header.partition(b"\0")[0].partition(b" ")[2]
     return int(size) if size.isdigit() else 0
 
 
@@ -458,20 +485,20 @@ def _check_size(oid: str, size: int, bytes_max: int) -> None:
         raise TooLargeError(oid, size, bytes_max)
 
 
-# --- leftovers -----------------------------------------------------------------------------------
-# What killed gits left here: locks, torn refs. What is at work is left alone: a lock is stale when
-# it is older than LOCK_STALE_S and no git process that may work here is as old as it is.
+# --- crash recovery ------------------------------------------------------------------------------
+# Killed git processes leave locks and corrupt refs behind. A lock is stale only if it is older than
+# LOCK_STALE_S and no git process that might use this repository is as old as the lock.
 
 LOCK_STALE_S = 10
-"""Age in seconds from which a lock may be taken for what a killed git left behind."""
-GC_S_MAX = 12 * 3600
-"""How old git lets its own mark of a `gc` on another host become."""
-REF = re.compile(rb"([0-9a-f]{40})\n|ref: .*\n")
-"""What the file of a ref holds."""
+"""The minimum age at which a lock may be considered left over from a killed git process."""
+GC_PID_AGE_S_MAX = 12 * 3600
+"""The age at which git ignores a gc.pid file from another host."""
+REF_FILE_PATTERN = re.compile(rb"([0-9a-f]{40})\n|ref: .*\n")
+"""Matches the content of a valid ref file."""
 
 
-def head(path: str) -> bytes:
-    """The start of a small file; nothing where there is none."""
+def read_file_start(path: str) -> bytes:
+    """Return the first 4 KiB of a file, or b"" if it does not exist."""
     try:
         with open(path, "rb") as file:
             return file.read(4096)
@@ -479,46 +506,48 @@ def head(path: str) -> bytes:
         return b""
 
 
-def mend_ref_file(common_dir: str, path: str) -> None:
-    """Clear what a crash left of a ref of our own: a stale lock, a file without an id.
+def repair_ref_file(common_dir: str, path: str) -> None:
+    """Remove the stale lock or corrupt file that a crash left for one of waggle's refs.
 
-    A lock that is not stale stays, and moving the ref raises `busy`.
+    A lock that is not stale is kept, so updating the ref raises `busy`.
     """
     lock = f"{path}.lock"
-    if os.path.exists(lock) and _stale(common_dir, lock):
+    if os.path.exists(lock) and _is_lock_stale(common_dir, lock):
         os.remove(lock)
-    if not _broken(path):
+    if not _is_ref_file_corrupt(path):
         return
     try:
-        handle = os.open(lock, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        fd = os.open(lock, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     except FileExistsError:
-        return  # git is at work on it, and leaves it whole
+        return  # git is updating the ref and will leave it valid
     try:
-        # Under git's own lock: nobody has mended it in between.
-        if _broken(path):
+        # Check again under git's lock, in case another process has repaired it.
+        if _is_ref_file_corrupt(path):
             os.remove(path)
     finally:
-        os.close(handle)
+        os.close(fd)
         os.remove(lock)
 
 
-def _stale(common_dir: str, lock: str) -> bool:
-    made = os.stat(lock).st_mtime
-    return _age(common_dir, made) > LOCK_STALE_S and not running(common_dir, made)
+def _is_lock_stale(common_dir: str, lock: str) -> bool:
+    mtime = os.stat(lock).st_mtime
+    return _get_file_age_s(common_dir, mtime) > LOCK_STALE_S and not find_git_processes(
+        common_dir, mtime
+    )
 
 
-def _age(common_dir: str, made: float) -> float:
-    """Seconds since a file time, by the clock that stamps files here."""
+def _get_file_age_s(common_dir: str, mtime: float) -> float:
+    """Return the seconds since `mtime`, measured by the file system's clock."""
     import tempfile
 
     with tempfile.TemporaryFile(dir=common_dir) as probe:
-        return os.fstat(probe.fileno()).st_mtime - made
+        return os.fstat(probe.fileno()).st_mtime - mtime
 
 
-def _broken(path: str) -> bool:
-    """Tell whether the file of a ref is there without an id in it."""
+def _is_ref_file_corrupt(path: str) -> bool:
+    """Return whether a ref file exists but contains neither an object id nor a symbolic ref."""
     try:
         with open(path, "rb") as file:
-            return not REF.fullmatch(file.read(4096))
+            return not REF_FILE_PATTERN.fullmatch(file.read(4096))
     except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
         return False

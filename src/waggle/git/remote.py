@@ -1,11 +1,11 @@
-"""Places where logs are exchanged: which there are, and what each showed last.
+"""Choose the remotes to sync with, and cache the refs that each one last advertised.
 
-Whoever may push makes refs in any number and of any size. So a look at a remote begins with their
-names, and only logs that changed are fetched: first those that are known here, then strangers', so
-many at a time, in turns. What was not taken is left alone until it changes there.
+Anyone with push access can create any number of refs of any size. A fetch therefore lists the ref
+names first and fetches only the logs that changed: those of known replicas first, then a limited
+number of unknown ones in rotation. A rejected ref is skipped until it changes.
 
-What is known of a remote are notes in the store, and no refs: `git push --mirror` would publish
-those. They are not synced to disk; whoever loses them fetches again.
+The cache is kept in files in the store rather than in refs, which `git push --mirror` would
+publish. It is not fsynced; if it is lost, the logs are fetched again.
 """
 
 from __future__ import annotations
@@ -21,275 +21,304 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_note
-from waggle.base.ids import blake2b, is_replica
+from waggle.base.files import read_cache_file, write_cache_file
+from waggle.base.ids import blake2b, is_replica_id
 from waggle.git.program import Git
 from waggle.git.trouble import Trouble
 
-STRANGERS_MAX = 1_000
-"""Refs of strangers that one look takes in; who has many new devices syncs more than once."""
-BAD_MAX = 1000
-"""Refs that are remembered for not having been taken."""
-LOOKS_MAX = 100
-"""After so many looks, what was not taken is asked for once more: what was missing may be back."""
+UNKNOWN_REFS_MAX = 1_000
+"""The limit on unknown replicas' refs per fetch. Adding more devices takes several syncs."""
+REJECTED_REFS_MAX = 1000
+"""The maximum number of rejected refs that are remembered."""
+RETRY_AFTER_FETCHES = 100
+"""Rejected refs are retried after this many fetches, because missing objects may be back."""
 MIRROR_DIR = "remotes"
-_HOST_PATH = (
+_HOST_PATH_PATTERN = (
     r"(?a:(?:\w+://(?:[^/@]*@)?([\w.-]+)(?::\d+)?/|(?:[^/@]*@)?([\w.-]+):)/*(.+?)(?:\.git)?/*)"
 )
-"""The host and the path in an address, however it is written."""
-_SAFE = r"[A-Za-z0-9_](?:[A-Za-z0-9_-]|\.(?!\.|lock\Z|\Z)){0,63}"
+"""Extracts the host and the path from any form of git URL."""
+_SAFE_NAME_PATTERN = r"[A-Za-z0-9_](?:[A-Za-z0-9_-]|\.(?!\.|lock\Z|\Z)){0,63}"
 T = TypeVar("T")
 
 
 class Remote(Struct, frozen=True, kw_only=True):
-    """A git remote as waggle uses it."""
+    """A git remote that logs are synced with."""
 
     name: str
-    """As the user knows it: a remote's name in git's settings, a URL, or a path."""
-    where: str
-    """What git is given."""
-    track: str
-    """Its name among the notes of what remotes have: one safe component."""
+    """The name that the user knows: a configured remote's name, a URL or a path."""
+    location: str
+    """The remote name, URL or path that is passed to git."""
+    cache_key: str
+    """A safe path component that identifies the remote in the mirror cache."""
     prefix: str
-    """Where it keeps logs: `<prefix>/<space>/<replica>`."""
-    takes: bool = True
-    """Whether logs are brought there; not where git itself fetches from one place and pushes to
-    another."""
+    """The prefix of the remote's log refs: `<prefix>/<space>/<replica>`."""
+    can_push: bool = True
+    """Whether logs are pushed here. False for the fetch URL of a remote with a separate push URL.
+    """
 
-    def folder(self, space: str) -> str:
-        """Where the logs of a space lie there, with the last slash."""
+    def get_ref_dir(self, space: str) -> str:
+        """Return the remote's ref prefix for the logs of `space`, with a trailing slash."""
         return f"{self.prefix}/{space}/"
 
 
 def find_remotes(
-    git: Git, named: Sequence[str], prefix: str, cwd: str, settled: Sequence[str] = ()
+    git: Git, requested: Sequence[str], prefix: str, cwd: str, defaults: Sequence[str] = ()
 ) -> list[Remote]:
-    """Remotes that are named; else those `settled` by the settings; else the only one.
+    """Return the `requested` remotes, else the `defaults`, else `origin` or the only remote.
 
-    Of several it is `origin`. A relative path is taken from `cwd`. Raises `environment` where there
-    is no remote at all, and `invalid` where nothing says which one is meant, or a name is neither a
-    remote's nor a URL or path.
+    Relative paths are resolved against `cwd`. Raise `environment` if there is no remote, and
+    `invalid` if the choice is ambiguous or a name is not a remote, URL or path.
     """
-    known = _known(git)
-    wanted = list(dict.fromkeys(named or settled or _default([*known])))
-    if known and not wanted:
+    configured = _list_configured_remotes(git)
+    names = list(dict.fromkeys(requested or defaults or _choose_default_remotes([*configured])))
+    if configured and not names:
         raise WaggleError(
             "invalid",
-            f"nothing says which of the remotes {', '.join(known)} has this project's logs",
-            f"Say it once, e.g. `waggle init --remote {next(iter(known))}`.",
+            f"cannot determine which of the remotes {', '.join(configured)} has this project's "
+            "logs",
+            f"Choose one, for example with `waggle init --remote {next(iter(configured))}`.",
         )
-    if not wanted:
+    if not names:
         raise WaggleError(
             "environment",
-            "there is no remote to exchange logs with",
-            "Name one: `waggle init --remote URL`, or add it with `git remote add origin URL`.",
+            "there is no remote to sync with",
+            "Set one with `waggle init --remote URL`, or add one with `git remote add origin URL`.",
         )
-    found: list[Remote] = []
-    for name in wanted:
+    remotes: list[Remote] = []
+    for name in names:
         try:
-            found += _remotes(name, known, prefix, cwd)
+            remotes += _expand_remote(name, configured, prefix, cwd)
         except WaggleError:
-            if named:
+            if requested:
                 raise
-            # Removed or renamed since: git misses it when it is asked, and the others go on.
-            found.append(Remote(name=name, where=name, track=_digest(name), prefix=prefix))
-    return list({one.track: one for one in found}.values())
+            # The remote was removed or renamed. Git reports that when it is used; the others still
+            # sync.
+            remotes.append(
+                Remote(name=name, location=name, cache_key=_make_cache_key(name), prefix=prefix)
+            )
+    return list({remote.cache_key: remote for remote in remotes}.values())
 
 
-class _Places(Struct):
-    """Where git fetches a remote from, and where it pushes to."""
+class _RemoteUrls(Struct):
+    """The fetch URL and the push URLs of a configured remote."""
 
     fetch: str = ""
     push: tuple[str, ...] = ()
 
 
-def _known(git: Git) -> dict[str, _Places]:
-    """Remotes of git's settings, by name."""
-    known: dict[str, _Places] = {}
-    for row in filter(None, git.text("remote", "-v").split("\n")):
+def _list_configured_remotes(git: Git) -> dict[str, _RemoteUrls]:
+    """Return the remotes in git's configuration, by name."""
+    configured: dict[str, _RemoteUrls] = {}
+    for row in filter(None, git.run_text("remote", "-v").split("\n")):
         name, _, rest = row.partition("\t")
-        places = known.setdefault(name, _Places())
-        url, _, what = rest.partition(" (")
-        if what.startswith("fetch)"):
-            places.fetch = url
-        elif what.startswith("push)"):
-            places.push = (*places.push, url)
-    return known
+        urls = configured.setdefault(name, _RemoteUrls())
+        url, _, direction = rest.partition(" (")
+        if direction.startswith("fetch)"):
+            urls.fetch = url
+        elif direction.startswith("push)"):
+            urls.push = (*urls.push, url)
+    return configured
 
 
-def _default(known: Sequence[str]) -> list[str]:
-    """Never all of them: others may be public, or somebody else's."""
-    if "origin" in known:
+def _choose_default_remotes(configured: Sequence[str]) -> list[str]:
+    """Return `origin` or the only remote. Other remotes may be public or belong to others."""
+    if "origin" in configured:
         return ["origin"]
-    return list(known) if len(known) == 1 else []
+    return list(configured) if len(configured) == 1 else []
 
 
-def _remotes(name: str, known: Mapping[str, _Places], prefix: str, cwd: str) -> Iterator[Remote]:
-    """Remote of a name, and those that git pushes to in its place.
+def _expand_remote(
+    name: str, configured: Mapping[str, _RemoteUrls], prefix: str, cwd: str
+) -> Iterator[Remote]:
+    """Yield the remote called `name`, followed by one for each of its separate push URLs.
 
-    With a fork as pushurl, logs are exchanged there and fetched from both: two clones that push to
-    one fork and fetch from the project alone would never see each other.
+    With a fork as pushurl, logs are pushed to the fork and fetched from both. Otherwise two clones
+    that push to the same fork but fetch only from upstream would never see each other's logs.
     """
-    if name not in known:
-        yield _address(name, known, prefix, cwd)
+    if name not in configured:
+        yield _make_remote_from_url(name, configured, prefix, cwd)
         return
-    places = known[name]
-    apart = [url for url in places.push if place_of(url) != place_of(places.fetch)]
-    both = 0 < len(apart) < len(places.push)
+    urls = configured[name]
+    separate_urls = [url for url in urls.push if normalize_url(url) != normalize_url(urls.fetch)]
+    pushes_to_both = 0 < len(separate_urls) < len(urls.push)
     yield Remote(
         name=name,
-        where=places.fetch if both else name,  # git would push to the others, too
-        track=name if re.fullmatch(_SAFE, name) else _digest(name),
+        location=urls.fetch
+        if pushes_to_both
+        else name,  # by name, git would also push to the others
+        cache_key=name if re.fullmatch(_SAFE_NAME_PATTERN, name) else _make_cache_key(name),
         prefix=prefix,
-        takes=both or not apart,
+        can_push=pushes_to_both or not separate_urls,
     )
-    for number, url in enumerate(apart, start=1):
-        which = f"{name} (pushurl{f' {number}' if number > 1 else ''})"
-        yield Remote(name=which, where=url, track=_digest(url), prefix=prefix)
+    for number, url in enumerate(separate_urls, start=1):
+        label = f"{name} (pushurl{f' {number}' if number > 1 else ''})"
+        yield Remote(name=label, location=url, cache_key=_make_cache_key(url), prefix=prefix)
 
 
-def place_of(url: str) -> str:
-    """What is the same for all ways to one repository of a host."""
-    found = re.fullmatch(_HOST_PATH, url)
-    return f"{(found[1] or found[2]).lower()}/{found[3]}" if found else url.rstrip("/")
+def normalize_url(url: str) -> str:
+    """Return a form of `url` that is the same for every way of addressing the repository."""
+    match = re.fullmatch(_HOST_PATH_PATTERN, url)
+    return f"{(match[1] or match[2]).lower()}/{match[3]}" if match else url.rstrip("/")
 
 
-def address_of(git: Git, remote: Remote) -> str:
-    """Address behind a remote's name."""
-    status, out = git.call("remote", "get-url", remote.where, ok=(0, 2, 128))
-    return remote.where if status else out.decode(errors="replace").strip()
+def get_remote_url(git: Git, remote: Remote) -> str:
+    """Return the URL of `remote`."""
+    status, stdout = git.run_with_status(
+        "remote", "get-url", remote.location, ok_statuses=(0, 2, 128)
+    )
+    return remote.location if status else stdout.decode(errors="replace").strip()
 
 
-def _address(name: str, known: Collection[str], prefix: str, cwd: str) -> Remote:
-    where = name
+def _make_remote_from_url(name: str, configured: Collection[str], prefix: str, cwd: str) -> Remote:
+    location = name
     if os.path.exists(os.path.join(cwd, name)):
-        where = os.path.abspath(os.path.join(cwd, name))
+        location = os.path.abspath(os.path.join(cwd, name))
     elif name.startswith("-") or not ("/" in name or ":" in name):
         raise WaggleError(
             "invalid",
-            f"{name!r} is no git remote here, no URL and no path",
-            f"Known remotes: {', '.join(known) or 'none'}. Give one of them or a URL.",
+            f"{name!r} is not a configured git remote, a URL or a path",
+            f"Configured remotes: {', '.join(configured) or 'none'}. Use one of them or a URL.",
         )
-    return Remote(name=name, where=where, track=_digest(where), prefix=prefix)
+    return Remote(name=name, location=location, cache_key=_make_cache_key(location), prefix=prefix)
 
 
-def _digest(text: str) -> str:
+def _make_cache_key(text: str) -> str:
     return "url-" + blake2b(text.encode(errors="surrogateescape"), digest_size=8).hexdigest()
 
 
-def project_of(git: Git) -> str:
-    """What all clones of this project share: a digest of its first commits.
+def compute_project_id(git: Git) -> str:
+    """Return an id that all clones of the project share, derived from its root commit.
 
-    Raises `environment` where there is none to be made: no commits yet, or a shallow clone.
+    Raise `environment` if the repository has no commits or is a shallow clone.
     """
-    status, out = git.call("rev-list", "--max-parents=0", "HEAD", "--", ok=(0, 128))
-    if status or not out or git.text("rev-parse", "--is-shallow-repository") == "true":
+    status, stdout = git.run_with_status(
+        "rev-list", "--max-parents=0", "HEAD", "--", ok_statuses=(0, 128)
+    )
+    if status or not stdout or git.run_text("rev-parse", "--is-shallow-repository") == "true":
         raise WaggleError(
             "environment",
-            "nothing tells this project from others yet: it has no commits, or is a shallow clone",
-            "Commit something, or run `git fetch --unshallow`. Or set `project` in"
-            " .git/waggle/config.toml to what `waggle up` shows in a whole clone.",
+            "cannot identify this project: it has no commits or is a shallow clone",
+            "Make a commit, or run `git fetch --unshallow`. Alternatively, set `project` in "
+            ".git/waggle/config.toml to the value that `waggle up` shows in a full clone.",
         )
-    first = min(out.decode().split())
-    return blake2b(f"waggle project\0{first}".encode(), digest_size=16).hexdigest()
+    root_commit = min(stdout.decode().split())
+    return blake2b(f"waggle project\0{root_commit}".encode(), digest_size=16).hexdigest()
 
 
-class RefusedRef(Struct, frozen=True):
-    """A ref that was not taken: what the remote showed, and the reason."""
+class RejectedRef(Struct, frozen=True):
+    """A rejected ref: the object id that the remote advertised, and the reason."""
 
     oid: str
     trouble: Trouble
 
 
 class Mirror(Struct, frozen=True, kw_only=True):
-    """A remote's refs of one space, by their whole names there."""
+    """The cached refs of one space on a remote, by their full remote names."""
 
     refs: Mapping[str, str] = {}
-    """What each pointed at, of all that the last look took in."""
-    bad: Mapping[str, RefusedRef] = {}
+    """The object id of each ref that the last fetch included."""
+    bad: Mapping[str, RejectedRef] = {}
     turn: str = ""
-    """The last stranger's ref that had its turn, where there are too many for one look."""
+    """The last unknown replica's ref that was fetched, if there are too many for one fetch."""
     waiting: int = 0
-    """How many strangers' refs had no turn in the last look."""
+    """The number of unknown replicas' refs that the last fetch postponed."""
     looks: int = 0
-    """Since all that is bad was last asked for."""
+    """The number of fetches since the rejected refs were last retried."""
     entry_bytes: int = 0
-    """How much an entry might bring along then: with another limit, what is bad may be good."""
+    """The content limit per entry at that time. If it changes, rejected refs are retried."""
 
-    def below(self, folder: str) -> dict[str, str]:
-        """Refs in a folder of the remote's, named without it."""
-        return below(folder, self.refs)
+    def get_refs_under(self, ref_dir: str) -> dict[str, str]:
+        """Return the refs under `ref_dir`, with that prefix removed from their names."""
+        return select_refs_under(ref_dir, self.refs)
 
-    def leave_out(self, bad: Mapping[str, RefusedRef]) -> Mirror:
-        """Leave out what was fetched and then not taken."""
-        kept = {name: oid for name, oid in self.refs.items() if name not in bad}
-        return replace(self, refs=kept, bad=dict(list({**self.bad, **bad}.items())[-BAD_MAX:]))
+    def with_rejected(self, rejected: Mapping[str, RejectedRef]) -> Mirror:
+        """Return a copy in which the `rejected` refs are moved from `refs` to `bad`."""
+        accepted = {name: oid for name, oid in self.refs.items() if name not in rejected}
+        return replace(
+            self,
+            refs=accepted,
+            bad=dict(list({**self.bad, **rejected}.items())[-REJECTED_REFS_MAX:]),
+        )
 
-    def moved(self, refs: Mapping[str, str]) -> Mirror:
-        """Follow what a push did; a ref that went away points at nothing."""
-        now = {**self.refs, **refs}
-        return replace(self, refs={name: oid for name, oid in now.items() if oid})
+    def with_updated_refs(self, refs: Mapping[str, str]) -> Mirror:
+        """Return a copy with `refs` updated. An empty object id removes the ref."""
+        updated = {**self.refs, **refs}
+        return replace(self, refs={name: oid for name, oid in updated.items() if oid})
 
 
-def below(folder: str, refs: Mapping[str, T]) -> dict[str, T]:
-    """Refs in a folder, named without it."""
-    return {name.removeprefix(folder): oid for name, oid in refs.items() if name.startswith(folder)}
+def select_refs_under(ref_dir: str, refs: Mapping[str, T]) -> dict[str, T]:
+    """Return the refs under `ref_dir`, with that prefix removed from their names."""
+    return {
+        name.removeprefix(ref_dir): oid for name, oid in refs.items() if name.startswith(ref_dir)
+    }
 
 
 class LocalState(Struct, frozen=True, kw_only=True):
-    """What a store knows before it looks at a remote."""
+    """What the local store knows before it fetches from a remote."""
 
     mirror: Mirror = Mirror()
     members: Collection[str] = ()
-    """Replicas of whose logs something is verified here."""
+    """The replicas that have verified entries in this store."""
     hidden: Collection[str] = ()
-    """Replicas of which nothing is to come."""
+    """The replicas whose logs must not be fetched."""
     entry_bytes: int = 0
-    """How much an entry may bring along."""
+    """The size limit for the content of one entry."""
 
 
-def plan(known: LocalState, shown: Mapping[str, str], folders: Sequence[str]) -> Mirror:
-    """Mirror as it is to be after a look at what the remote shows in these folders."""
-    before = known.mirror
-    again = before.looks >= LOOKS_MAX or before.entry_bytes != known.entry_bytes
-    bad = {} if again else {n: one for n, one in before.bad.items() if shown.get(n) == one.oid}
-    members: list[str] = []
-    strangers: list[str] = []
-    for name in sorted(shown):
-        replica = _inside(name, folders).partition("/")[0]
-        if replica not in known.hidden and name not in bad:
-            (members if replica in known.members else strangers).append(name)
-    at = bisect_right(strangers, before.turn)
-    turn = [*strangers[at:], *strangers[:at]][:STRANGERS_MAX]
-    waiting = len(strangers) - len(turn)
+def plan_fetch(
+    local_state: LocalState, advertised: Mapping[str, str], ref_dirs: Sequence[str]
+) -> Mirror:
+    """Return the mirror that results from fetching the `advertised` refs under `ref_dirs`."""
+    before = local_state.mirror
+    should_retry = (
+        before.looks >= RETRY_AFTER_FETCHES or before.entry_bytes != local_state.entry_bytes
+    )
+    rejected = (
+        {}
+        if should_retry
+        else {
+            ref_name: rejection
+            for ref_name, rejection in before.bad.items()
+            if advertised.get(ref_name) == rejection.oid
+        }
+    )
+    member_refs: list[str] = []
+    unknown_refs: list[str] = []
+    for name in sorted(advertised):
+        replica = _strip_ref_dir(name, ref_dirs).partition("/")[0]
+        if replica not in local_state.hidden and name not in rejected:
+            (member_refs if replica in local_state.members else unknown_refs).append(name)
+    start = bisect_right(unknown_refs, before.turn)
+    batch = [*unknown_refs[start:], *unknown_refs[:start]][:UNKNOWN_REFS_MAX]
+    waiting = len(unknown_refs) - len(batch)
     return Mirror(
-        refs={name: shown[name] for name in (*members, *turn)},
-        bad=bad,
-        turn=turn[-1] if waiting else "",
+        refs={name: advertised[name] for name in (*member_refs, *batch)},
+        bad=rejected,
+        turn=batch[-1] if waiting else "",
         waiting=waiting,
-        looks=0 if again else before.looks + 1,
-        entry_bytes=known.entry_bytes,
+        looks=0 if should_retry else before.looks + 1,
+        entry_bytes=local_state.entry_bytes,
     )
 
 
-def logs(mirror: Mirror, folders: Sequence[str]) -> list[str]:
-    """Refs that may be a replica's; of others only the name is of interest."""
-    return [name for name in mirror.refs if is_replica(_inside(name, folders))]
+def list_log_refs(mirror: Mirror, ref_dirs: Sequence[str]) -> list[str]:
+    """Return the refs that are named after a replica. Other refs are never fetched."""
+    return [name for name in mirror.refs if is_replica_id(_strip_ref_dir(name, ref_dirs))]
 
 
-def _inside(name: str, folders: Sequence[str]) -> str:
-    return next(name[len(folder) :] for folder in folders if name.startswith(folder))
+def _strip_ref_dir(name: str, ref_dirs: Sequence[str]) -> str:
+    return next(name[len(ref_dir) :] for ref_dir in ref_dirs if name.startswith(ref_dir))
 
 
-def _mirror_path(store_dir: str, remote: Remote, space: str) -> str:
-    return os.path.join(store_dir, MIRROR_DIR, remote.track, f"{space}.json")
+def _get_mirror_path(store_dir: str, remote: Remote, space: str) -> str:
+    return os.path.join(store_dir, MIRROR_DIR, remote.cache_key, f"{space}.json")
 
 
 def load_mirror(store_dir: str, remote: Remote, space: str) -> Mirror:
-    """What is noted of a remote; nothing before the first sync."""
-    return read_note(_mirror_path(store_dir, remote, space), Mirror) or Mirror()
+    """Load the cached refs of a remote. The mirror is empty before the first sync."""
+    return read_cache_file(_get_mirror_path(store_dir, remote, space), Mirror) or Mirror()
 
 
 def save_mirror(store_dir: str, remote: Remote, space: str, mirror: Mirror) -> None:
-    """Note what a remote has. Never raises OSError."""
-    write_note(_mirror_path(store_dir, remote, space), msgspec.json.encode(mirror))
+    """Save the cached refs of a remote, ignoring any OSError."""
+    write_cache_file(_get_mirror_path(store_dir, remote, space), msgspec.json.encode(mirror))

@@ -1,8 +1,8 @@
-"""A git repository as waggle needs it: a store of objects, refs that point into it, and trees.
+"""The interface to a git repository: an object store, refs and trees.
 
-`real.py` has one on the disk; tests have one in memory, too, and hold both to the same. Objects may
-come from strangers, so reads can be given a limit, and trees are read here, without git. Some refs
-show what others have; private.py names those that nobody else gets.
+libgit2.py implements it on disk. The tests have an in-memory implementation and run the same
+contract tests on both. Objects may come from untrusted devices, so reads accept a size limit and
+trees are parsed here rather than by git. See private_refs.py for refs that are never pushed.
 """
 
 from __future__ import annotations
@@ -14,216 +14,229 @@ from collections.abc import Mapping, Sequence
 from typing import Literal, Protocol
 
 from waggle.base.clock import CONTENT_BYTES_HARD_MAX
-from waggle.git.program import FOLDER_BYTES_MAX, MissingObjectError, TooLargeError
+from waggle.git.program import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
 
-PUBLISHED = ("refs/remotes/", "refs/waggle/")
-"""Refs that show what others have: branches of remotes, and logs."""
-Kind = Literal["commit", "tree", "blob", "tag"]
-Move = tuple[str, str, str | None]
-"""A ref, what it is to point at, and what it points at now; None where it must not exist."""
-Entries = dict[bytes, tuple[bytes, str]]
-"""What a tree holds: names, each with its mode and object id."""
+PUBLISHED_REF_PREFIXES = ("refs/remotes/", "refs/waggle/")
+"""The refs whose commits other devices have: remote-tracking branches and logs."""
+ObjectType = Literal["commit", "tree", "blob", "tag"]
+RefUpdate = tuple[str, str, str | None]
+"""`(name, new, old)` for a compare-and-swap. `old` is None if the ref must not exist."""
+TreeEntries = dict[bytes, tuple[bytes, str]]
+"""The entries of a tree, mapping each name to its mode and object id."""
 
 
 class Refs(Protocol):
     """The refs of a repository."""
 
     @abstractmethod
-    def under(self, *prefixes: str) -> dict[str, str]:
-        """Refs under any of these prefixes, name to object id.
+    def list_refs(self, *prefixes: str) -> dict[str, str]:
+        """Return the refs under any of `prefixes`, mapping names to object ids.
 
-        A prefix ends where a part of a name does, or anywhere with a star after it.
+        A prefix must end at a path component boundary or with `*`.
         """
 
     @abstractmethod
-    def rare(self, *prefixes: str) -> dict[str, str]:
-        """Do as `under`, at less cost where there are none, as it mostly is."""
+    def list_rare_refs(self, *prefixes: str) -> dict[str, str]:
+        """List refs like `list_refs`, optimized for the common case that there are none."""
 
     @abstractmethod
     def get(self, name: str) -> str | None: ...
 
     @abstractmethod
-    def move(self, name: str, new: str, old: str | None) -> None:
-        """Compare and swap a ref, durably; raise GitFailedError where it does not point at `old`.
+    def compare_and_swap(self, name: str, new: str, old: str | None) -> None:
+        """Durably update a ref from `old` to `new`.
 
-        So, too, where the new object is missing. Raises `busy` where the ref is locked.
+        Raise GitFailedError if the ref does not point at `old` or the new object is missing, and
+        `busy` if the ref is locked.
         """
 
     @abstractmethod
-    def move_all(self, moves: Sequence[Move]) -> None:
-        """Compare and swap many refs at once, as `move` does."""
+    def compare_and_swap_all(self, updates: Sequence[RefUpdate]) -> None:
+        """Compare and swap many refs together, like `compare_and_swap`."""
 
     @abstractmethod
-    def point(self, name: str, new: str) -> None:
-        """Point a replaceable local ref at an object, durably, wherever it pointed."""
+    def set_ref(self, name: str, new: str) -> None:
+        """Durably point a local ref at an object, regardless of its current value."""
 
     @abstractmethod
-    def point_all(self, refs: Mapping[str, str]) -> None:
-        """Point replaceable local refs at objects; a crash may take this back."""
+    def set_refs(self, refs: Mapping[str, str]) -> None:
+        """Point local refs at objects. The updates may be lost in a crash."""
 
     @abstractmethod
-    def drop(self, names: Sequence[str]) -> None:
+    def delete_refs(self, names: Sequence[str]) -> None:
         """Delete refs."""
 
     @abstractmethod
-    def mend(self, name: str) -> None:
-        """Clear what a crash left of a ref."""
+    def repair_ref(self, name: str) -> None:
+        """Remove the stale lock or corrupt file that a crash left for a ref."""
 
     @abstractmethod
-    def sync(self, name: str) -> None:
-        """Make a ref durable that was moved by somebody who may not have done so."""
+    def fsync_ref(self, name: str) -> None:
+        """Make a ref durable in case the process that updated it did not."""
 
 
 class Repo(Protocol):
-    """A repository. Whoever implements the abstract methods has the others, too."""
+    """A git repository. The concrete methods are built on the abstract ones."""
 
     refs: Refs
 
     @abstractmethod
-    def read(self, oid: str, bytes_max: int | None = None) -> tuple[Kind, bytes]:
-        """An object's type and bytes; raise MissingObjectError.
+    def read_object(self, oid: str, bytes_max: int | None = None) -> tuple[ObjectType, bytes]:
+        """Return an object's type and content, or raise MissingObjectError.
 
-        With `bytes_max`, raise TooLargeError where its header states more: a few KiB of deflated
-        zeros are 100 MB, and whoever pushes to a remote of ours may send them.
+        Raise TooLargeError if the header declares more than `bytes_max` bytes. A few KiB of
+        compressed zeros expand to 100 MB, and anyone who can push to a remote could send them.
         """
 
     @abstractmethod
-    def write(self, kind: Kind, data: bytes) -> str:
-        """Write an object and give its id; it is durable after `sync`."""
+    def write_object(self, kind: ObjectType, data: bytes) -> str:
+        """Write an object and return its id. It is durable after `fsync_objects`."""
 
     @abstractmethod
-    def sync(self, *, reused: bool = True) -> None:
-        """Make durable what was written.
+    def fsync_objects(self, *, reused: bool = True) -> None:
+        """Make the written objects durable.
 
-        `reused`: also what was there before; needless where it is known to have been synced once.
+        With `reused`, include objects that already existed. That is unnecessary if they are known
+        to have been synced before.
         """
 
     @abstractmethod
     def is_ancestor(self, older: str, newer: str) -> bool:
-        """Tell whether a commit is another one or among those before it."""
+        """Return whether `older` is `newer` or one of its ancestors."""
 
     @abstractmethod
-    def ahead(self, commits: Sequence[str], there: Sequence[str] = ()) -> dict[str, list[str]]:
-        """What these commits are and stand on that no remote and no log has, nor `there`.
+    def list_unpublished_commits(
+        self, commits: Sequence[str], excluded: Sequence[str] = ()
+    ) -> dict[str, list[str]]:
+        """Return `commits` and their ancestors that are not on a remote, in a log or `excluded`.
 
-        Each such commit with its parents, oldest first.
+        The result maps each commit to its parents, oldest first.
         """
 
     @abstractmethod
-    def keep(self, commits: Sequence[str]) -> None:
-        """Hold commits durably until a frame carries them; raise `not_found` if not whole."""
+    def pin_commits(self, commits: Sequence[str]) -> None:
+        """Durably pin commits until a segment references them. Raise `not_found` if incomplete."""
 
     @abstractmethod
-    def let_go(self, commits: Sequence[str]) -> None:
-        """Hold these commits no longer."""
+    def unpin_commits(self, commits: Sequence[str]) -> None:
+        """Unpin `commits`."""
 
     @abstractmethod
-    def collecting(self) -> bool:
-        """Tell whether somebody is at work who removes what no ref held when they began."""
+    def is_gc_running(self) -> bool:
+        """Return whether a garbage collection is running that may prune unreferenced objects."""
 
-    # --- what follows from these -------------------------------------------------------------
+    # --- derived methods -------------------------------------------------------------------------
 
-    def raw(self, oid: str, bytes_max: int | None = None) -> bytes:
-        """An object's bytes; raise as `read` does."""
-        return self.read(oid, bytes_max)[1]
+    def read_bytes(self, oid: str, bytes_max: int | None = None) -> bytes:
+        """Return an object's content. Errors are the same as for `read_object`."""
+        return self.read_object(oid, bytes_max)[1]
 
     def is_commit(self, oid: str) -> bool:
-        """Tell whether an object is a commit of at most FOLDER_BYTES_MAX, or raise as `read`."""
+        """Return whether `oid` is a commit within the size limit. May raise MissingObjectError."""
         try:
-            return self.read(oid, FOLDER_BYTES_MAX)[0] == "commit"
+            return self.read_object(oid, SEGMENT_OBJECT_BYTES_MAX)[0] == "commit"
         except TooLargeError:
-            return False  # a person's commit has a message of some lines; git carries the others
+            return False  # ordinary commits are small; larger ones travel only through git
 
-    def readable(self, oid: str) -> bool:
+    def is_readable(self, oid: str) -> bool:
         try:
-            self.read(oid)
+            self.read_object(oid)
         except MissingObjectError:
             return False
         return True
 
-    def file(self, commit: str, path: str, bytes_max: int = CONTENT_BYTES_HARD_MAX) -> bytes:
-        """A file of a commit's tree; raise MissingObjectError, or TooLargeError.
+    def read_file(self, commit: str, path: str, bytes_max: int = CONTENT_BYTES_HARD_MAX) -> bytes:
+        """Return the content of `path` in `commit`, or raise MissingObjectError.
 
-        The latter, too, where the commit or a folder on the way has over FOLDER_BYTES_MAX.
+        Raise TooLargeError if the file exceeds `bytes_max`, or if the commit or a tree on the path
+        exceeds SEGMENT_OBJECT_BYTES_MAX.
         """
         try:
-            here, mode = self.raw(commit, FOLDER_BYTES_MAX)[5:45].decode(), TREE
+            oid, mode = self.read_bytes(commit, SEGMENT_OBJECT_BYTES_MAX)[5:45].decode(), TREE_MODE
             for name in path.split("/"):
-                mode, here = entries(self.raw(here, FOLDER_BYTES_MAX))[os.fsencode(name)]
-            if mode == TREE:
+                mode, oid = parse_tree(self.read_bytes(oid, SEGMENT_OBJECT_BYTES_MAX))[
+                    os.fsencode(name)
+                ]
+            if mode == TREE_MODE:
                 raise KeyError(path)
-            return self.raw(here, bytes_max)
+            return self.read_bytes(oid, bytes_max)
         except TooLargeError:
             raise
         except (KeyError, ValueError, MissingObjectError) as error:
             raise MissingObjectError(f"{commit}:{path}") from error
 
-    def blob(self, data: bytes) -> str:
-        return self.write("blob", data)
+    def write_blob(self, data: bytes) -> str:
+        return self.write_object("blob", data)
 
-    def commit(self, data: bytes) -> str:
-        """Write the bytes of a commit object and give its id."""
-        return self.write("commit", data)
+    def write_commit(self, data: bytes) -> str:
+        """Write a raw commit object and return its id."""
+        return self.write_object("commit", data)
 
-    def tree(self, files: Mapping[str, bytes]) -> str:
-        """Write the tree of a set of files (slash-separated paths) and give its id."""
-        here: Entries = {}
-        below: dict[str, dict[str, bytes]] = {}
+    def write_tree(self, files: Mapping[str, bytes]) -> str:
+        """Write a tree for `files`, keyed by slash-separated paths, and return its id."""
+        tree_entries: TreeEntries = {}
+        subtrees: dict[str, dict[str, bytes]] = {}
         for path, data in files.items():
             name, slash, rest = path.partition("/")
             if slash:
-                below.setdefault(name, {})[rest] = data
+                subtrees.setdefault(name, {})[rest] = data
             else:
-                here[os.fsencode(name)] = BLOB, self.blob(data)
-        for name, inner in below.items():
-            here[os.fsencode(name)] = TREE, self.tree(inner)
-        return self.write("tree", tree_bytes(here))
+                tree_entries[os.fsencode(name)] = BLOB_MODE, self.write_blob(data)
+        for name, subtree_files in subtrees.items():
+            tree_entries[os.fsencode(name)] = TREE_MODE, self.write_tree(subtree_files)
+        return self.write_object("tree", encode_tree(tree_entries))
 
 
-BLOB, TREE = b"100644", b"40000"
-"""Modes of what a tree of waggle's holds: plain files and folders."""
-_UNSEEN = re.compile(rb"[^!-~]+")
+BLOB_MODE, TREE_MODE = b"100644", b"40000"
+"""The only modes in waggle's own trees: regular files and directories."""
+_NON_GRAPHIC_BYTES = re.compile(rb"[^!-~]+")
 
 
-def tree_entries(tree: bytes) -> list[tuple[bool, str]]:
-    """(whether it is a tree, id) of what a tree of waggle's holds; raise ValueError.
+def parse_plain_tree(tree: bytes) -> list[tuple[bool, str]]:
+    """Return `(is_tree, oid)` for each entry of one of waggle's trees, or raise ValueError.
 
-    Nothing but folders and plain files with one name each, in git's order, is such a tree; and no
-    name that git's fsck may refuse (fsck.c, fsck_tree), or a host would refuse our push.
+    Such a tree has only directories and regular files, with unique names in git's order. It has no
+    name that fsck might reject (fsck.c, fsck_tree), because a host would then reject the push.
     """
-    found = entries(tree)
-    plain = all(mode in {TREE, BLOB} for mode, _ in found.values()) and all(map(_is_plain, found))
-    if not plain or tree_bytes(found) != tree:
-        raise ValueError("a tree holds more than plain files and folders")
-    return [(mode == TREE, oid) for mode, oid in found.values()]
+    parsed = parse_tree(tree)
+    is_plain = all(mode in {TREE_MODE, BLOB_MODE} for mode, _ in parsed.values()) and all(
+        map(_is_safe_name, parsed)
+    )
+    if not is_plain or encode_tree(parsed) != tree:
+        raise ValueError("the tree contains something other than regular files and directories")
+    return [(mode == TREE_MODE, oid) for mode, oid in parsed.values()]
 
 
-def _is_plain(name: bytes) -> bool:
-    """Tell whether no system takes a file's name for a path, for `.git`, or for a file of git's.
+def _is_safe_name(name: bytes) -> bool:
+    """Return whether no platform treats `name` as a path, as `.git` or as a special git file.
 
-    HFS+ ignores some characters beyond ASCII and NTFS has short names, so this is more strict than
-    git; what it leaves out comes by git.
+    This is stricter than git, because HFS+ ignores some non-ASCII characters and NTFS has short
+    names. Files that it excludes are transferred through git instead.
     """
-    seen = _UNSEEN.sub(b"", name).lower()
-    steps = not name or name in {b".", b".."} or b"/" in name or b"\\" in name
-    return not steps and len(name) <= 255 and not seen.startswith((b".git", b"git~"))
+    normalized = _NON_GRAPHIC_BYTES.sub(b"", name).lower()
+    is_path = not name or name in {b".", b".."} or b"/" in name or b"\\" in name
+    return not is_path and len(name) <= 255 and not normalized.startswith((b".git", b"git~"))
 
 
-def tree_bytes(found: Entries) -> bytes:
-    """Tree object of these entries; git sorts a folder as if its name ended in a slash."""
-    order = sorted(found.items(), key=lambda one: one[0] + b"/" * (one[1][0] == TREE))
-    return b"".join(b"%b %b\0%b" % (mode, name, bytes.fromhex(oid)) for name, (mode, oid) in order)
+def encode_tree(tree_entries: TreeEntries) -> bytes:
+    """Encode a tree object. Git sorts a directory as if its name ended with a slash."""
+    ordered = sorted(
+        tree_entries.items(), key=lambda item: item[0] + b"/" * (item[1][0] == TREE_MODE)
+    )
+    return b"".join(
+        b"%b %b\0%b" % (mode, name, bytes.fromhex(oid)) for name, (mode, oid) in ordered
+    )
 
 
-def entries(tree: bytes) -> Entries:
-    """A tree's entries; raise ValueError on other bytes."""
-    found: Entries = {}
-    at = 0
-    while at < len(tree):
-        end = tree.find(b"\0", at)  # no slice of the rest: a large tree would take its square
+def parse_tree(tree: bytes) -> TreeEntries:
+    """Return the entries of a tree object, or raise ValueError if it is malformed."""
+    parsed: TreeEntries = {}
+    offset = 0
+    while offset < len(tree):
+        end = tree.find(b"\0", offset)  # slicing the remainder would take quadratic time
         if end < 0 or len(tree) < end + 21:
             raise ValueError("not a tree")
-        mode, _, name = tree[at:end].partition(b" ")
-        at = end + 21
-        found[name] = (mode, tree[end + 1 : at].hex())
-    return found
+        mode, _, name = tree[offset:end].partition(b" ")
+        offset = end + 21
+        parsed[name] = (mode, tree[end + 1 : offset].hex())
+    return parsed

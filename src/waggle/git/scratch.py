@@ -48,7 +48,7 @@ _MOVED_ASIDE = re.compile(r"~(HEAD|[0-9a-f]{40})(_\d+)?$")
 
 
 class MergeOutcome(NamedTuple):
-    """What git made of a merge."""
+    """The outcome of a git merge."""
 
     tree: str
     """The merged tree; conflicted text files have conflict markers."""
@@ -60,22 +60,22 @@ class MergeOutcome(NamedTuple):
 
 
 class _UnsyncedGit(Git):
-    """The git program for a repository that does not have to survive a crash."""
+    """Runs git without fsync, for a repository that does not have to survive a crash."""
 
-    def command(self, args: Sequence[str]) -> list[str]:
-        return super().command(("-c", "core.fsync=none", *args))
+    def build_command(self, args: Sequence[str]) -> list[str]:
+        return super().build_command(("-c", "core.fsync=none", *args))
 
 
 @cache
 def has_merge_tree(common_dir: str) -> bool:
-    """Tell whether the installed git can merge without a work tree."""
-    numbers = re.findall(r"\d+", Git(common_dir).text("version"))
+    """Return whether the installed git can merge without a working tree."""
+    numbers = re.findall(r"\d+", Git(common_dir).run_text("version"))
     return tuple(map(int, numbers[:2])) >= MERGE_TREE_VERSION_MIN
 
 
 @contextmanager
-def open_scratch(common_dir: str) -> Iterator[ScratchRepository]:
-    """Create a temporary repository that reads the objects in `common_dir`, and remove it after."""
+def open_scratch_repository(common_dir: str) -> Iterator[ScratchRepository]:
+    """Yield a temporary repository that can read the objects in `common_dir`."""
     try:
         with tempfile.TemporaryDirectory(prefix="waggle-merge-") as directory:
             yield ScratchRepository(Path(directory), common_dir)
@@ -111,9 +111,9 @@ class ScratchRepository:
         self._ours = self._theirs = ""
 
     def passes_fsck(self, pack: Pack) -> bool:
-        """Tell whether git's checks accept every object in `pack`."""
-        status, _ = self.git.call(
-            "index-pack", "--stdin", "--strict", data=bytes(pack), ok=(0, 128)
+        """Return whether git's checks accept every object in `pack`."""
+        status, _ = self.git.run_with_status(
+            "index-pack", "--stdin", "--strict", data=bytes(pack), ok_statuses=(0, 128)
         )
         return status == 0
 
@@ -142,7 +142,7 @@ class ScratchRepository:
         return self._merge_in_sparse_checkout()
 
     def merge_with_markers(self) -> MergeOutcome:
-        """Merge again, showing each conflict whole, with its base, between long markers."""
+        """Merge again, showing each conflict in full, with its base, between long markers."""
         with (self._git_dir / "config").open("ab") as config:
             config.write(b"[merge]\n    conflictStyle = diff3\n")
         with (self._git_dir / "info/attributes").open("ab") as attributes:
@@ -151,7 +151,7 @@ class ScratchRepository:
 
     def _merge_in_memory(self) -> MergeOutcome:
         arguments = ("merge-tree", "--write-tree", "-z", self._ours, self._theirs)
-        status, output = self.git.call(*arguments, ok=(0, 1))
+        status, output = self.git.run_with_status(*arguments, ok_statuses=(0, 1))
         if not output:
             raise GitFailedError(arguments, status, "")
         listing, _, messages = output.partition(b"\0\0")
@@ -164,21 +164,21 @@ class ScratchRepository:
         with (self._git_dir / "info/attributes").open("ab") as attributes:
             attributes.write(b"* -text -ident !eol !working-tree-encoding\n")
         self.git.run("checkout", "--quiet", "--force", "--detach", self._ours)
-        status, messages = self.git.call(
-            "merge", "--strategy=ort", "--no-ff", "--no-commit", self._theirs, ok=(0, 1)
+        status, messages = self.git.run_with_status(
+            "merge", "--strategy=ort", "--no-ff", "--no-commit", self._theirs, ok_statuses=(0, 1)
         )
-        tree = self.git.text("rev-parse", "--verify", "AUTO_MERGE")
+        tree = self.git.run_text("rev-parse", "--verify", "AUTO_MERGE")
         return _parse_outcome(status, tree, self.git.run("ls-files", "--unmerged", "-z"), messages)
 
 
 def _add_commit(pack: Pack, tree: str, parent_line: str, message: str) -> str:
-    head = f"tree {tree}\n{parent_line}".encode()
-    people = b"author %b\ncommitter %b\n" % (_IDENTITY, _IDENTITY)
-    return pack.add("commit", head + people + f"\n{message}\n".encode())
+    header = f"tree {tree}\n{parent_line}".encode()
+    identities = b"author %b\ncommitter %b\n" % (_IDENTITY, _IDENTITY)
+    return pack.add("commit", header + identities + f"\n{message}\n".encode())
 
 
 def _parse_outcome(status: int, tree: str, stages: bytes, messages: bytes) -> MergeOutcome:
-    """Read the unmerged index entries and the messages of a merge."""
+    """Parse the unmerged index entries and the messages of a merge."""
     modes = dict[str, list[bytes]]()
     for record in stages.split(b"\0"):
         if match := _STAGE.fullmatch(record):

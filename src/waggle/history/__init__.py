@@ -1,10 +1,12 @@
-"""Everybody's logs, verified before anything believes them.
+"""Storage of all replicas' logs, which are verified before they are used.
 
-seal        journalled entries become signed frames, crash by crash
-frames      frames, read and verified
-tips        up to where each log is verified, and what was refused
-live_lines  lines that came live, ahead of their frames; listening takes them
-known       one log, in git and heard
-proofs      two histories of one log, proved; filtered: what a filter of history left
-logs        the one reader of all of this
+commit       turn journal entries into signed log segments, safely across crashes
+segments     read and verify log segments
+tips         how far each log is verified, and what was rejected
+live_buffer  lines received live, before their segments arrive
+live_ingest  verify and store those lines
+log_state    the combined state of one log in git and in the live buffer
+fork_proofs  proofs that a log has two histories
+rewritten    logs whose git history was rewritten on a remote
+reader       a single reader over all of these
 """

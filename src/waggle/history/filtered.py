@@ -1,14 +1,14 @@
-"""A log whose history was filtered at a remote, as `git filter-repo` does to cure a leaked secret.
+"""Handle a log that was rewritten on a remote, for example by `git filter-repo` after a leak.
 
-Such tools write every commit anew, so signatures go and nothing verifies any more. The frames can
-still be told by what their messages state, and held against the same frames here:
+Such tools recreate every commit, which drops the signatures, so nothing verifies any more. The
+segments can still be identified by their commit messages and compared with the local ones:
 
-- Nothing but signatures and ids differs: the log was only in the way, and is brought back.
-- A tree differs, a frame is gone, or a commit that a frame carries was written anew: that was cut
-  out on purpose, for all that can be told. The log stays as it is there, so that every device sees
-  this. Its owner goes on as a new replica, and appends again what is the same here and there.
+- If only signatures and ids differ, the log was rewritten incidentally and is restored.
+- If a tree differs, a segment is missing or an attached commit was rewritten, the content is
+  assumed to have been removed on purpose. The remote log is left as it is so that every device
+  notices. Its owner continues as a new replica and appends the unchanged entries again.
 
-Where a ref was deleted, nothing tells why: that log is brought back whole.
+A deleted ref gives no hint of the reason, so that log is restored in full.
 """
 
 from __future__ import annotations
@@ -16,94 +16,111 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from waggle.git.program import MissingObjectError
-from waggle.history.frames import BadFrameError, Logs, pending
-from waggle.log.chain import Refusal, start
-from waggle.log.frame import CONTENT_DIR, ENTRIES_FILE, split_lines
+from waggle.history.frames import InvalidSegmentError, SegmentReader, build_pending_line
+from waggle.log.chain import Refusal, make_initial_head
+from waggle.log.frame import CONTENT_DIR, ENTRIES_FILE, split_entry_lines
 
 if TYPE_CHECKING:
     from waggle.log.chain import Link
     from waggle.store.journal import PendingLine
 
-_Frames = dict[tuple[int, int, str], str]
-"""Commits by what they state: first seq, last seq, running hash."""
+_SegmentIndex = dict[tuple[int, int, str], str]
+"""Commit ids keyed by the first seq, last seq and chain hash that their messages state."""
 
 
-def compare(logs: Logs, ours: str, theirs: str) -> Literal["other", "bare", "cut"]:
-    """Tell what the commit `theirs` is to the verified log that ends in the frame `ours`.
+def classify_rewrite(
+    logs: SegmentReader, local_tip: str, remote_tip: str
+) -> Literal["other", "bare", "cut"]:
+    """Compare the commit `remote_tip` with the verified log that ends at `local_tip`.
 
-    `bare`: the same log but for signatures; `cut`: something of it is gone; `other`: no such log.
+    Return `bare` if they differ only in signatures, `cut` if content was removed, and `other` if it
+    is not a rewrite of this log.
     """
-    here, there = _stated(logs, ours), _stated(logs, theirs)
-    known = max((last for _, last, _ in here), default=0)
-    # No filter states what was never written: then somebody put a frame of their own on top.
-    if here.keys().isdisjoint(there) or any(key[1] <= known for key in there.keys() - here.keys()):
+    local_segments, remote_segments = (
+        _index_segments(logs, local_tip),
+        _index_segments(logs, remote_tip),
+    )
+    local_last_seq = max((last for _, last, _ in local_segments), default=0)
+    # A filter never invents segments, so someone has added one of their own.
+    if local_segments.keys().isdisjoint(remote_segments) or any(
+        key[1] <= local_last_seq for key in remote_segments.keys() - local_segments.keys()
+    ):
         return "other"
-    newest = max(last for _, last, _ in there)
-    for key, oid in here.items():
-        if key[1] <= newest and not _same(logs, oid, there.get(key), first=key[0] == 1):
+    remote_last_seq = max(last for _, last, _ in remote_segments)
+    for key, oid in local_segments.items():
+        if key[1] <= remote_last_seq and not _has_same_content(
+            logs, oid, remote_segments.get(key), is_first=key[0] == 1
+        ):
             return "cut"
-    # What is stated there and not here was never verified: only its owner knows what it was.
-    return "bare" if there.keys() <= here.keys() else "other"
+    # Segments that exist only on the remote were never verified; only their owner knows them.
+    return "bare" if remote_segments.keys() <= local_segments.keys() else "other"
 
 
-def remains(logs: Logs, ours: str, theirs: str, log: tuple[str, str]) -> list[PendingLine]:
-    """Entries of a verified log from which nothing was cut out, to be appended again."""
-    there = _stated(logs, theirs)
-    newest = max((last for _, last, _ in there), default=0)
-    kept: list[PendingLine] = []
-    for part in logs.walk(ours, *log, start(*log)):
+def collect_surviving_entries(
+    logs: SegmentReader, local_tip: str, remote_tip: str, log: tuple[str, str]
+) -> list[PendingLine]:
+    """Return the entries that a rewrite left intact, so that they can be appended again."""
+    remote_segments = _index_segments(logs, remote_tip)
+    remote_last_seq = max((last for _, last, _ in remote_segments), default=0)
+    surviving: list[PendingLine] = []
+    for part in logs.walk_forward(local_tip, *log, make_initial_head(*log)):
         if isinstance(part, Refusal):
             break
         oid, links = part
-        twin = there.get((links[0].seq, links[-1].seq, links[-1].id))
-        if twin is not None:
-            kept += _kept(logs, oid, twin, links)
-        elif links[-1].seq > newest:  # written since
-            kept += [pending(logs.objects, logs, oid, link) for link in links]
-    return kept
+        rewritten_oid = remote_segments.get((links[0].seq, links[-1].seq, links[-1].id))
+        if rewritten_oid is not None:
+            surviving += _collect_intact_entries(logs, oid, rewritten_oid, links)
+        elif links[-1].seq > remote_last_seq:  # written after the rewrite
+            surviving += [build_pending_line(logs.objects, logs, oid, link) for link in links]
+    return surviving
 
 
-def _stated(logs: Logs, oid: str) -> _Frames:
-    found: _Frames = {}
+def _index_segments(logs: SegmentReader, oid: str) -> _SegmentIndex:
+    index: _SegmentIndex = {}
     try:
-        for here, stated in logs.back(oid):
-            found[stated.first, stated.last, stated.hash] = here
-    except (BadFrameError, MissingObjectError):
-        return found  # what comes before is no frame's: it is as good as gone
-    return found
+        for commit, statement in logs.walk_backward(oid):
+            index[statement.first, statement.last, statement.hash] = commit
+    except (InvalidSegmentError, MissingObjectError):
+        return index  # earlier commits are not segments, so treat them as removed
+    return index
 
 
-def _same(logs: Logs, oid: str, twin: str | None, *, first: bool) -> bool:
-    """Tell whether two frames hold and carry the same."""
-    if twin is None or oid == twin:
-        return twin is not None
-    carried = slice(0 if first else 1, None)
+def _has_same_content(
+    logs: SegmentReader, oid: str, rewritten_oid: str | None, *, is_first: bool
+) -> bool:
+    """Return whether two segments have the same tree and the same attached commits."""
+    if rewritten_oid is None or oid == rewritten_oid:
+        return rewritten_oid is not None
+    attached = slice(0 if is_first else 1, None)
     return (
-        logs.objects.raw(oid)[:45] == logs.objects.raw(twin)[:45]  # the tree's id
-        and logs.parents(oid)[carried] == logs.parents(twin)[carried]
+        logs.objects.read_bytes(oid)[:45]
+        == logs.objects.read_bytes(rewritten_oid)[:45]  # the tree's id
+        and logs.get_parents(oid)[attached] == logs.get_parents(rewritten_oid)[attached]
     )
 
 
-def _kept(logs: Logs, oid: str, twin: str, links: list[Link]) -> list[PendingLine]:
+def _collect_intact_entries(
+    logs: SegmentReader, oid: str, rewritten_oid: str, links: list[Link]
+) -> list[PendingLine]:
     try:
-        lines = set(split_lines(logs.objects.file(twin, ENTRIES_FILE)))
+        lines = set(split_entry_lines(logs.objects.read_file(rewritten_oid, ENTRIES_FILE)))
     except (MissingObjectError, ValueError):
-        return []  # the entries themselves were cut out
-    parents, kept = set(logs.parents(twin)), []
+        return []  # the entries file was removed
+    parents, surviving = set(logs.get_parents(rewritten_oid)), []
     for link in links:
-        one = pending(logs.objects, logs, oid, link)
-        whole = all(
-            _holds(logs, twin, f"{CONTENT_DIR}/{link.seq}/{path}", data)
-            for path, data in one.content.items()
+        pending_line = build_pending_line(logs.objects, logs, oid, link)
+        has_all_files = all(
+            _has_file_content(logs, rewritten_oid, f"{CONTENT_DIR}/{link.seq}/{path}", data)
+            for path, data in pending_line.content.items()
         )
-        if link.line in lines and whole:
-            one.commits = [commit for commit in one.commits if commit in parents]
-            kept.append(one)
-    return kept
+        if link.line in lines and has_all_files:
+            pending_line.commits = [commit for commit in pending_line.commits if commit in parents]
+            surviving.append(pending_line)
+    return surviving
 
 
-def _holds(logs: Logs, commit: str, path: str, data: bytes) -> bool:
+def _has_file_content(logs: SegmentReader, commit: str, path: str, data: bytes) -> bool:
     try:
-        return logs.objects.file(commit, path) == data
+        return logs.objects.read_file(commit, path) == data
     except (MissingObjectError, ValueError):
-        return False  # that file was cut out
+        return False  # the file was removed

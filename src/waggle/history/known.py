@@ -1,7 +1,6 @@
-"""One log, in git and heard.
+"""The combined state of one log: its verified segments in git and its lines in the live buffer.
 
-What is verified in git and what was heard after that are asked the same question: which id does the
-log have at a seq, and who vouches for it?
+Both answer the same questions: which id does the log have at a given seq, and what proves it?
 """
 
 from __future__ import annotations
@@ -9,163 +8,175 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Sequence
 
-from waggle.base.ids import extend, genesis
+from waggle.base.ids import compute_genesis_hash, compute_next_hash
 from waggle.git.program import MissingObjectError
 from waggle.history import live_lines
-from waggle.history.frames import BadFrameError, Logs
+from waggle.history.frames import InvalidSegmentError, SegmentReader
 from waggle.history.live_lines import LineRange
-from waggle.history.proofs import ForkSide, Proof
-from waggle.history.tips import Log, Tip
+from waggle.history.proofs import ForkProof, ForkSide
+from waggle.history.tips import LogKey, Tip
 from waggle.log.chain import Head
-from waggle.log.frame import ENTRIES_FILE, split_lines
+from waggle.log.frame import ENTRIES_FILE, split_entry_lines
 from waggle.log.signed_lines import SignedHead
 
-LOOK_BACK_FRAMES = 64
-"""How far back in git a head is looked up that somebody sends, perhaps again and again."""
-EVERYWHERE = 2**62
-"""As far back as the log goes: for what this store itself has to compare, once."""
+LOOKBACK_SEGMENTS = 64
+"""How many segments are searched for a head that a peer sends, possibly repeatedly."""
+UNLIMITED_LOOKBACK = 2**62
+"""Searches the whole log, for one-time comparisons that this store itself needs."""
 
 
-class ContradictionError(Exception):
-    """Two histories of one log, with the proof."""
+class ForkDetectedError(Exception):
+    """A log has two histories. `proof` holds the evidence."""
 
-    def __init__(self, proof: Proof) -> None:
-        super().__init__(f"its writer signed two histories; they differ at seq {proof.seq}")
+    def __init__(self, proof: ForkProof) -> None:
+        super().__init__(f"its writer signed two histories that differ at seq {proof.seq}")
         self.proof = proof
 
 
-def differ(seq: int, one: ForkSide, other: ForkSide) -> None:
-    """Raise ContradictionError where two sides have different ids at a seq."""
-    if one.id != other.id:
-        raise ContradictionError(Proof(seq=seq, sides=(one, other)))
+def raise_if_forked(seq: int, first_side: ForkSide, second_side: ForkSide) -> None:
+    """Raise ForkDetectedError if the two sides have different ids at `seq`."""
+    if first_side.id != second_side.id:
+        raise ForkDetectedError(ForkProof(seq=seq, sides=(first_side, second_side)))
 
 
 class LogState:
-    """What is known of one log, within a transaction on the file of what was heard."""
+    """The known state of one log, within a transaction on the live buffer."""
 
     def __init__(
         self,
         db: sqlite3.Connection,
-        logs: Logs,
-        log: Log,
+        logs: SegmentReader,
+        log: LogKey,
         tip: Tip | None,
-        run: LineRange | None = None,
+        line_range: LineRange | None = None,
     ) -> None:
         self.log = log
         self.tip = tip
-        self.new = run is None
-        """Whether nothing of the log is stored yet."""
-        seq, entry = (tip[1], tip[2]) if tip else (0, genesis(*log))
-        at = None if tip else 0
-        self.run = run or LineRange(base=seq, seq=seq, id=entry, at=at, key=b"", size=0)
+        self.is_new = line_range is None
+        """Whether the live buffer has nothing for this log yet."""
+        seq, entry_id = (tip[1], tip[2]) if tip else (0, compute_genesis_hash(*log))
+        timestamp = None if tip else 0
+        self.line_range = line_range or LineRange(
+            base=seq, seq=seq, id=entry_id, at=timestamp, key=b"", size=0
+        )
         self._db = db
         self._logs = logs
 
-    def end(self) -> Head:
-        """The end of all that is known: what the next line has to follow."""
-        at = self.run.at
-        if at is None:
-            at = self._logs.clock(self.tip[0]) if self.tip else 0
-        return Head(self.run.seq, self.run.id, at)
+    def get_head(self) -> Head:
+        """Return the head of everything known, which the next line must follow."""
+        timestamp = self.line_range.at
+        if timestamp is None:
+            timestamp = self._logs.get_last_timestamp(self.tip[0]) if self.tip else 0
+        return Head(self.line_range.seq, self.line_range.id, timestamp)
 
-    def id(self, seq: int) -> str | None:
-        """The log's id at a seq up to the end; None where it would take too long to find.
+    def get_id_at(self, seq: int) -> str | None:
+        """Return the log's id at a known `seq`, or None if finding it would take too long.
 
-        Raises DamagedFileError where it is said to have been heard and is not there.
+        Raise DamagedFileError if the entry should be in the live buffer but is missing.
         """
-        if seq == self.run.seq:
-            return self.run.id
-        if seq > self.run.base:
-            return live_lines.id_at(self._db, self.log[1], seq)
-        frame = self.frame(seq)
-        return genesis(*self.log) if seq == 0 else frame and frame[1]
+        if seq == self.line_range.seq:
+            return self.line_range.id
+        if seq > self.line_range.base:
+            return live_lines.get_buffered_id(self._db, self.log[1], seq)
+        segment = self.find_segment(seq)
+        return compute_genesis_hash(*self.log) if seq == 0 else segment and segment[1]
 
-    def frame(self, seq: int, frames_max: int = LOOK_BACK_FRAMES) -> tuple[str, str] | None:
-        """Frame that holds an entry, and the entry's id; None where git has it not."""
+    def find_segment(
+        self, seq: int, segments_max: int = LOOKBACK_SEGMENTS
+    ) -> tuple[str, str] | None:
+        """Return the segment that contains `seq` and the entry's id, or None if git lacks it."""
         if self.tip is None or not 0 < seq <= self.tip[1]:
             return None
-        return find(self._logs, self.log, self.tip, seq, frames_max)
+        return find_segment_at_seq(self._logs, self.log, self.tip, seq, segments_max)
 
-    def meet(self, seq: int, other: ForkSide) -> None:
-        """Hold another's word for the id at a seq up to the end against what is known.
+    def check_consistency(self, seq: int, claimed: ForkSide) -> None:
+        """Raise ForkDetectedError if the `claimed` id at `seq` contradicts the known one.
 
-        Raises ContradictionError where they differ. Where nothing is known, nothing is said.
+        Do nothing if the id at `seq` is unknown.
         """
-        entry = self.id(seq)
-        if entry is None or entry == other.id:
+        entry_id = self.get_id_at(seq)
+        if entry_id is None or entry_id == claimed.id:
             return
-        side = self._heard(seq) if seq > self.run.base else self._framed(seq)
+        side = (
+            self._build_live_side(seq)
+            if seq > self.line_range.base
+            else self._build_segment_side(seq)
+        )
         if side is not None:
-            differ(seq, side, other)
+            raise_if_forked(seq, side, claimed)
 
-    def ahead(self, first: int, last: int) -> list[tuple[int, ForkSide]]:
-        """Heads that are kept of the log from one seq to another, by seq."""
+    def list_pending_heads(self, first: int, last: int) -> list[tuple[int, ForkSide]]:
+        """Return the stored signed heads with a seq from `first` to `last`, in order."""
         return [
-            (seq, ForkSide(id=entry, head=self._head(seq, entry, signature)))
-            for seq, entry, signature in live_lines.ahead(self._db, self.log[1], first, last)
+            (seq, ForkSide(id=entry_id, head=self._make_signed_head(seq, entry_id, signature)))
+            for seq, entry_id, signature in live_lines.query_pending_heads(
+                self._db, self.log[1], first, last
+            )
         ]
 
-    def _head(self, seq: int, entry: str, signature: bytes) -> SignedHead:
-        """Signed head of this log that was taken before."""
+    def _make_signed_head(self, seq: int, entry_id: str, signature: bytes) -> SignedHead:
+        """Rebuild a previously accepted signed head of this log."""
         return SignedHead(
-            space=self.log[0], replica=self.log[1], seq=seq, hash=entry, key=self.run.key,
+            space=self.log[0], replica=self.log[1], seq=seq, hash=entry_id, key=self.line_range.key,
             signature=signature,
         )  # fmt: skip
 
-    def _heard(self, seq: int) -> ForkSide | None:
-        """Id at a seq that was heard, with the lines up to the next signed head."""
-        first, lines = "", []
-        for here, entry, line, signature in live_lines.lines_from(self._db, self.log[1], seq):
-            if here == seq:
-                first = entry
+    def _build_live_side(self, seq: int) -> ForkSide | None:
+        """Return the buffered id at `seq` as a fork side, with the lines up to the next head."""
+        first_id, lines = "", []
+        for line_seq, entry_id, line, signature in live_lines.iter_buffered_lines(
+            self._db, self.log[1], seq
+        ):
+            if line_seq == seq:
+                first_id = entry_id
             else:
                 lines.append(line)
             if signature is not None:
-                head = self._head(here, entry, signature)
-                return ForkSide(id=first, head=head, lines=tuple(lines))
+                head = self._make_signed_head(line_seq, entry_id, signature)
+                return ForkSide(id=first_id, head=head, lines=tuple(lines))
         return None
 
-    def _framed(self, seq: int) -> ForkSide | None:
-        frame = self.frame(seq)
-        return None if frame is None else ForkSide(id=frame[1], frame=frame[0])
+    def _build_segment_side(self, seq: int) -> ForkSide | None:
+        segment = self.find_segment(seq)
+        return None if segment is None else ForkSide(id=segment[1], frame=segment[0])
 
 
-def ids(before: str, lines: Sequence[bytes]) -> list[str]:
-    """The running hash at each of some lines."""
-    found = []
+def compute_chain_ids(previous_id: str, lines: Sequence[bytes]) -> list[str]:
+    """Return the chain hash at each of `lines`, starting after `previous_id`."""
+    chain_ids = []
     for line in lines:
-        before = extend(before, line)
-        found.append(before)
-    return found
+        previous_id = compute_next_hash(previous_id, line)
+        chain_ids.append(previous_id)
+    return chain_ids
 
 
-def find(
-    logs: Logs, log: Log, tip: Tip, seq: int, frames_max: int = LOOK_BACK_FRAMES
+def find_segment_at_seq(
+    logs: SegmentReader, log: LogKey, tip: Tip, seq: int, segments_max: int = LOOKBACK_SEGMENTS
 ) -> tuple[str, str] | None:
-    """Frame that holds an entry of a chain that was verified, and the entry's id.
+    """Return the segment of a verified chain that contains `seq`, and the entry's id.
 
-    None where it lies more than `frames_max` frames back, or its objects are gone.
+    Return None if it is more than `segments_max` segments back or its objects are missing.
     """
-    oid, last, entry = tip
-    if seq == last:
-        return oid, entry
-    found: tuple[str, int] | None = None
-    before = genesis(*log)
+    oid, last_seq, entry_id = tip
+    if seq == last_seq:
+        return oid, entry_id
+    containing: tuple[str, int] | None = None
+    previous_id = compute_genesis_hash(*log)
     try:
-        for number, (here, stated) in enumerate(logs.back(oid)):
-            if number >= frames_max:
+        for depth, (commit_id, statement) in enumerate(logs.walk_backward(oid)):
+            if depth >= segments_max:
                 return None
-            if stated.last == seq:
-                return here, stated.hash
-            if stated.last < seq:
-                before = stated.hash
+            if statement.last == seq:
+                return commit_id, statement.hash
+            if statement.last < seq:
+                previous_id = statement.hash
                 break
-            if stated.first <= seq:
-                found = here, stated.first
-        if found is None:
+            if statement.first <= seq:
+                containing = commit_id, statement.first
+        if containing is None:
             return None
-        lines = split_lines(logs.objects.file(found[0], ENTRIES_FILE))
-        return found[0], ids(before, lines[: seq - found[1] + 1])[-1]
-    except (BadFrameError, MissingObjectError, ValueError):
-        # The repository has lost what was verified: `waggle verify` says so, and where.
+        lines = split_entry_lines(logs.objects.read_file(containing[0], ENTRIES_FILE))
+        return containing[0], compute_chain_ids(previous_id, lines[: seq - containing[1] + 1])[-1]
+    except (InvalidSegmentError, MissingObjectError, ValueError):
+        # The repository has lost verified objects, which `waggle verify` reports in detail.
         return None

@@ -1,12 +1,13 @@
-"""Taking what other replicas say: verified, in order, within limits, held against all before.
+"""Verify and store the log lines that other replicas send live, in order and within limits.
 
-A message is taken when its lines, put after what is known of their log, give the running hash that
-its writer signed. Then it agrees with all that is known, whatever it claims about the part that
-both have. Anything else that is validly signed is a gap or the sign of two histories. Lines that do
-not give the signed hash prove nothing, because whoever passes a message on can put other lines
-under the writer's head. So the head is kept, and the log has to pass through it.
+A message is accepted if its lines, appended to the known part of their log, produce the chain hash
+that the writer signed. It then agrees with everything known, regardless of the overlapping lines.
+Any other validly signed message indicates a gap or a fork. Lines that do not produce the signed
+hash prove nothing, because a relay can attach other lines to the writer's head. In that case the
+head is stored, and the log must later pass through it.
 
-Only the node listens, one process at a time (bell.claim); all others read (live_lines.py).
+Only the sync daemon ingests, and only one runs at a time (store/wakeup.py). All other processes
+just read (live_buffer.py).
 """
 
 from __future__ import annotations
@@ -19,261 +20,297 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.history import proofs
-from waggle.history.frames import Logs
-from waggle.history.known import EVERYWHERE, ContradictionError, LogState, differ, find, ids
-from waggle.history.live_lines import LineRange, Recorder
+from waggle.history.frames import SegmentReader
+from waggle.history.known import (
+    UNLIMITED_LOOKBACK,
+    ForkDetectedError,
+    LogState,
+    compute_chain_ids,
+    find_segment_at_seq,
+    raise_if_forked,
+)
+from waggle.history.live_lines import LineRange, LiveBufferWriter
 from waggle.history.proofs import ForkSide
-from waggle.history.tips import Log, Tip
-from waggle.log.chain import Link, follow
-from waggle.log.signed_lines import SignedHead, SignedLines, check_head, check_run
+from waggle.history.tips import LogKey, Tip
+from waggle.log.chain import Link, validate_lines
+from waggle.log.signed_lines import (
+    SignedHead,
+    SignedLines,
+    check_message_limits,
+    verify_signed_head,
+)
 from waggle.store.journal import Journal
 
-RUN_LINES_MAX = 65_536
-"""Lines of one log that git has not brought yet. What goes beyond comes by git."""
-RUN_BYTES_MAX = 32 * 1024 * 1024
-"""The same in bytes, with LINE_BYTES for each line."""
-LINE_BYTES = 256
-"""What a line costs on disk besides its own bytes."""
+BUFFERED_LINES_MAX = 65_536
+"""The most lines of one log that are buffered ahead of git. Further lines arrive through git."""
+BUFFERED_BYTES_MAX = 32 * 1024 * 1024
+"""The same limit in bytes, counting LINE_OVERHEAD_BYTES for each line."""
+LINE_OVERHEAD_BYTES = 256
+"""The disk space that a line needs in addition to its content."""
 
 
 class MessageOutcome(Struct, frozen=True, kw_only=True):
-    """What became of a message.
+    """The outcome of ingesting a message.
 
-    `appended`: its new lines are held. `duplicate`: nothing in it is new. `gap`: lines before it
-    are missing. `full`: its log is at a limit and waits for git. `refused`: it is not what its
-    writer signed, or breaks the rules of logs. `forked`: its log has two histories, which is proved
-    (proofs.py), and nothing is heard of it any more. `copied`: it is signed by this store's own key
-    and this store never wrote it: a new identity has to be minted before the next append.
+    - `appended`: its new lines were stored.
+    - `duplicate`: it contains nothing new.
+    - `gap`: earlier lines are missing.
+    - `full`: its log has reached the buffer limit and must wait for git.
+    - `refused`: it is not what its writer signed, or it breaks the log's rules.
+    - `forked`: its log is proven to have two histories (fork_proofs.py) and is ignored from now on.
+    - `copied`: it is signed with this store's key but was written elsewhere, so a new identity must
+      be created before the next append.
     """
 
-    how: Literal["appended", "duplicate", "gap", "full", "refused", "forked", "copied"]
+    status: Literal["appended", "duplicate", "gap", "full", "refused", "forked", "copied"]
     count: int = 0
-    """Lines that were appended."""
-    ask: int | None = None
-    """Where there is a number, the lines after this seq should be asked for."""
+    """The number of lines appended."""
+    request_after: int | None = None
+    """If set, the lines after this seq should be requested."""
     reason: str = ""
 
 
-class Listener(Recorder):
-    """What was heard in one space, for the node, which adds to it. Use from one thread."""
+class LiveIngester(LiveBufferWriter):
+    """Lets the sync daemon add messages to the live buffer of one space. Not thread-safe."""
 
-    def __init__(self, store_dir: str, space: str, journal: Journal, logs: Logs) -> None:
-        """Open the file, made anew where it is missing or damaged; raise `environment`."""
+    def __init__(self, store_dir: str, space: str, journal: Journal, logs: SegmentReader) -> None:
+        """Open the live buffer, recreating it if missing or corrupt. May raise `environment`."""
         super().__init__(store_dir, space, journal)
         self._logs = logs
-        self._proved = set(proofs.proved(journal, space))
-        for replica in self._proved & self.ends().keys():
-            self.forget(replica)  # a crash came between keeping the proof and this
+        self._forked_replicas = set(proofs.list_proven_forks(journal, space))
+        for replica in self._forked_replicas & self.get_heads().keys():
+            self.discard_log(
+                replica
+            )  # a crash happened between saving the proof and discarding the lines
 
-    def take(self, said: SignedLines) -> MessageOutcome:
-        """Take a message, of whatever origin, and say what became of it.
+    def ingest_message(self, message: SignedLines) -> MessageOutcome:
+        """Verify and store a message from any source, and return the outcome.
 
-        Raises `environment` where the disk is full or fails, `busy` where another process blocks
-        the file or, for a proof, the journal.
+        Raise `environment` if the disk is full or failing, and `busy` if another process has locked
+        the buffer or, when a proof must be saved, the journal.
         """
-        head = said.head
+        head = message.head
         try:
-            check_run(said)
+            check_message_limits(message)
         except ValueError as error:
-            return _refused(str(error))
+            return _make_refused_outcome(str(error))
         if head.space != self.space:
-            return _refused("it is of another space")
-        self.journal.refresh()
+            return _make_refused_outcome("it belongs to another space")
+        self.journal.reload_replica()
         if head.replica == self.journal.replica:
-            return self._own(head)
+            return self._check_own_head(head)
         log = (head.space, head.replica)
-        tips = self.journal.tips_of(*log)
-        if len(tips) > 1 or head.replica in self._proved:
-            return MessageOutcome(how="forked", reason="its writer signed two histories before")
+        tips = self.journal.get_tips(*log)
+        if len(tips) > 1 or head.replica in self._forked_replicas:
+            return MessageOutcome(
+                status="forked", reason="its writer has already signed two histories"
+            )
         tip = tips[0] if tips else None
         try:
-            return self.guarded(lambda: self._hear(said, log, tip))
-        except ContradictionError as found:
-            return self._prove(log, found)
+            return self.run_with_recovery(lambda: self._ingest_remote_lines(message, log, tip))
+        except ForkDetectedError as fork_error:
+            return self._record_fork(log, fork_error)
 
-    def trim(self, replica: str) -> MessageOutcome | None:
-        """Drop what git has brought of a log by now; None where that agrees with what was heard.
+    def trim_buffer(self, replica: str) -> MessageOutcome | None:
+        """Drop the buffered lines of a log that git now has. Return None if the two agree.
 
-        Call it after tips have moved. Raises what `take` does.
+        Call this after the tips have moved. Errors are the same as for `ingest_message`.
         """
         log = (self.space, replica)
-        tips = self.journal.tips_of(*log)
+        tips = self.journal.get_tips(*log)
         if len(tips) > 1:
-            self.forget(replica)
-            return MessageOutcome(how="forked", reason="git has two histories of it")
+            self.discard_log(replica)
+            return MessageOutcome(status="forked", reason="git has two histories of it")
 
-        def settle() -> None:
+        def reconcile() -> None:
             with self.transaction() as db:
-                self._known(db, log, tips[0] if tips else None)
+                self._load_log_state(db, log, tips[0] if tips else None)
 
         try:
-            self.guarded(settle)
-        except ContradictionError as found:
-            return self._prove(log, found)
+            self.run_with_recovery(reconcile)
+        except ForkDetectedError as fork_error:
+            return self._record_fork(log, fork_error)
         return None
 
-    def forget(self, replica: str) -> None:
-        """Drop all that was heard of a log; raise what `take` does."""
+    def discard_log(self, replica: str) -> None:
+        """Drop all buffered lines of a log. Errors are the same as for `ingest_message`."""
 
-        def drop() -> None:
+        def delete_rows() -> None:
             with self.transaction() as db:
-                self.drop(db, replica)
+                self.delete_log(db, replica)
 
-        self.guarded(drop)
+        self.run_with_recovery(delete_rows)
 
-    # --- a message -------------------------------------------------------------------------
+    # --- handling a message ----------------------------------------------------------------------
 
-    def _own(self, head: SignedHead) -> MessageOutcome:
-        """Take an echo of this store's own words, or find that another speaks with its voice."""
-        entry = self.journal.id_at(self.space, head.seq)
-        if entry is None and head.seq <= self.journal.head(self.space)[0]:
+    def _check_own_head(self, head: SignedHead) -> MessageOutcome:
+        """Accept an echo of this store's own entry, or detect another store using its key."""
+        entry_id = self.journal.get_id_at(self.space, head.seq)
+        if entry_id is None and head.seq <= self.journal.get_head(self.space)[0]:
             log = (self.space, head.replica)
-            tips = self.journal.tips_of(*log)
-            frame = find(self._logs, log, tips[0], head.seq) if tips else None
-            entry = frame[1] if frame else head.hash  # too old to be looked up: nothing is proved
-        if entry == head.hash:
-            return MessageOutcome(how="duplicate")
+            tips = self.journal.get_tips(*log)
+            segment = find_segment_at_seq(self._logs, log, tips[0], head.seq) if tips else None
+            entry_id = (
+                segment[1] if segment else head.hash
+            )  # too old to look up, so it proves nothing
+        if entry_id == head.hash:
+            return MessageOutcome(status="duplicate")
         try:
-            check_head(head)
+            verify_signed_head(head)
         except ValueError as error:
-            return _refused(str(error))
-        proofs.note_copy(self.journal)
+            return _make_refused_outcome(str(error))
+        proofs.mark_store_copied(self.journal)
         return MessageOutcome(
-            how="copied", reason=f"another store wrote entry {head.seq} under our key"
+            status="copied", reason=f"another store wrote entry {head.seq} with this device's key"
         )
 
-    def _hear(self, said: SignedLines, log: Log, tip: Tip | None) -> MessageOutcome:
-        head = said.head
+    def _ingest_remote_lines(
+        self, message: SignedLines, log: LogKey, tip: Tip | None
+    ) -> MessageOutcome:
+        head = message.head
         with self.transaction() as db:
-            known = self._known(db, log, tip)
-            base, end = known.run.base, known.run.seq
-            if base <= head.seq <= end and known.id(head.seq) == head.hash:
-                return MessageOutcome(how="duplicate")
+            state = self._load_log_state(db, log, tip)
+            base, end = state.line_range.base, state.line_range.seq
+            if base <= head.seq <= end and state.get_id_at(head.seq) == head.hash:
+                return MessageOutcome(status="duplicate")
             try:
-                check_head(head)
+                verify_signed_head(head)
             except ValueError as error:
-                return _refused(str(error))
+                return _make_refused_outcome(str(error))
             side = ForkSide(id=head.hash, head=head)
             if head.seq <= end:
-                known.meet(head.seq, side)
-                return MessageOutcome(how="duplicate")
-            passed = known.ahead(end + 1, head.seq)
-            if passed and passed[-1][0] == head.seq:
-                differ(head.seq, passed[-1][1], side)
-            if said.first > end + 1:
-                self.keep_ahead(db, known, head)
-                return MessageOutcome(how="gap", ask=end)
-            return self._continue(db, known, said, passed)
+                state.check_consistency(head.seq, side)
+                return MessageOutcome(status="duplicate")
+            pending_heads = state.list_pending_heads(end + 1, head.seq)
+            if pending_heads and pending_heads[-1][0] == head.seq:
+                raise_if_forked(head.seq, pending_heads[-1][1], side)
+            if message.first > end + 1:
+                self.save_pending_head(db, state, head)
+                return MessageOutcome(status="gap", request_after=end)
+            return self._extend_log(db, state, message, pending_heads)
 
-    def _continue(
+    def _extend_log(
         self,
         db: sqlite3.Connection,
-        known: LogState,
-        said: SignedLines,
-        passed: Sequence[tuple[int, ForkSide]],
+        state: LogState,
+        message: SignedLines,
+        pending_heads: Sequence[tuple[int, ForkSide]],
     ) -> MessageOutcome:
-        """Take a message that starts no later than what is known ends, and goes on beyond it.
+        """Ingest a message that overlaps or adjoins the known log and extends beyond it.
 
-        `passed` are the heads that are kept of its log up to where it ends.
+        `pending_heads` are the stored heads of the log up to the end of the message.
         """
-        run, head = known.run, said.head
-        rest = said.lines[run.seq + 1 - said.first :]
-        links, refusal = follow(known.end(), rest)
+        line_range, head = state.line_range, message.head
+        new_lines = message.lines[line_range.seq + 1 - message.first :]
+        links, refusal = validate_lines(state.get_head(), new_lines)
         if refusal is None and links[-1].id == head.hash:
-            for seq, kept in passed:
-                after = tuple(link.line for link in links[seq - run.seq :])
-                differ(seq, kept, ForkSide(id=links[seq - run.seq - 1].id, head=head, lines=after))
-            return self._append(db, known, head, links)
-        _other_history(known, said)
-        if refusal is not None and ids(run.id, rest)[-1] == head.hash:
-            return _refused(f"entry {refusal.seq}: {refusal.reason}")
-        self.keep_ahead(db, known, head)
-        what = "its lines do not give the running hash that its writer signed"
-        return MessageOutcome(how="refused", ask=run.base, reason=what)
+            for seq, pending_side in pending_heads:
+                later_lines = tuple(link.line for link in links[seq - line_range.seq :])
+                raise_if_forked(
+                    seq,
+                    pending_side,
+                    ForkSide(id=links[seq - line_range.seq - 1].id, head=head, lines=later_lines),
+                )
+            return self._append_links(db, state, head, links)
+        _check_for_divergence(state, message)
+        if refusal is not None and compute_chain_ids(line_range.id, new_lines)[-1] == head.hash:
+            return _make_refused_outcome(f"entry {refusal.seq}: {refusal.reason}")
+        self.save_pending_head(db, state, head)
+        reason = "its lines do not match the chain hash that its writer signed"
+        return MessageOutcome(status="refused", request_after=line_range.base, reason=reason)
 
-    def _append(
-        self, db: sqlite3.Connection, known: LogState, head: SignedHead, links: Sequence[Link]
+    def _append_links(
+        self, db: sqlite3.Connection, state: LogState, head: SignedHead, links: Sequence[Link]
     ) -> MessageOutcome:
-        run = known.run
-        size = run.size + sum(len(link.line) + LINE_BYTES for link in links)
-        if head.seq - run.base > RUN_LINES_MAX or size > RUN_BYTES_MAX:
-            return MessageOutcome(how="full", reason="so much of its log has to come by git first")
-        self.make_room(db, known, size - run.size)
-        self.add(db, head, links)
-        at = links[-1].envelope.at
-        self.save(db, known, LineRange(run.base, head.seq, head.hash, at, head.key, size))
-        return MessageOutcome(how="appended", count=len(links))
+        line_range = state.line_range
+        size = line_range.size + sum(len(link.line) + LINE_OVERHEAD_BYTES for link in links)
+        if head.seq - line_range.base > BUFFERED_LINES_MAX or size > BUFFERED_BYTES_MAX:
+            return MessageOutcome(
+                status="full", reason="its log is at the buffer limit until git catches up"
+            )
+        self.evict_to_fit(db, state, size - line_range.size)
+        self.insert_lines(db, head, links)
+        timestamp = links[-1].envelope.at
+        self.save_range(
+            db, state, LineRange(line_range.base, head.seq, head.hash, timestamp, head.key, size)
+        )
+        return MessageOutcome(status="appended", count=len(links))
 
-    # --- meeting git -----------------------------------------------------------------------
+    # --- reconciling with git --------------------------------------------------------------------
 
-    def _known(self, db: sqlite3.Connection, log: Log, tip: Tip | None) -> LogState:
-        """What is known of a log. Invariant: what is heard begins where git ends."""
-        run = self.run(db, log[1])
-        known = LogState(db, self._logs, log, tip, run)
+    def _load_log_state(self, db: sqlite3.Connection, log: LogKey, tip: Tip | None) -> LogState:
+        """Return the state of a log, ensuring that the buffered lines start where git ends."""
+        line_range = self.get_range(db, log[1])
+        state = LogState(db, self._logs, log, tip, line_range)
         seq = tip[1] if tip else 0
-        if run is None or run.base == seq:
-            return known
-        if run.base < seq:
-            self._meet_git(known, seq)
-            return self._rebase(db, known, seq)
-        # The journal knows less of git than it did: it was restored from a backup.
-        self.drop(db, log[1])
+        if line_range is None or line_range.base == seq:
+            return state
+        if line_range.base < seq:
+            self._check_against_git(state, seq)
+            return self._advance_base(db, state, seq)
+        # The journal's tip has moved backward, so the journal was restored from a backup.
+        self.delete_log(db, log[1])
         return LogState(db, self._logs, log, tip)
 
-    def _meet_git(self, known: LogState, seq: int) -> None:
-        """Hold what was heard against what git has up to a seq; raise ContradictionError."""
-        shared = min(seq, known.run.seq)
-        frame = known.frame(shared, EVERYWHERE)
-        if frame is not None:
-            known.meet(shared, ForkSide(id=frame[1], frame=frame[0]))
-        for place, kept in known.ahead(0, seq):
-            frame = known.frame(place, EVERYWHERE)
-            if frame is not None:
-                differ(place, kept, ForkSide(id=frame[1], frame=frame[0]))
+    def _check_against_git(self, state: LogState, seq: int) -> None:
+        """Raise ForkDetectedError if the buffer contradicts git at or before `seq`."""
+        shared_seq = min(seq, state.line_range.seq)
+        segment = state.find_segment(shared_seq, UNLIMITED_LOOKBACK)
+        if segment is not None:
+            state.check_consistency(shared_seq, ForkSide(id=segment[1], frame=segment[0]))
+        for head_seq, pending_side in state.list_pending_heads(0, seq):
+            segment = state.find_segment(head_seq, UNLIMITED_LOOKBACK)
+            if segment is not None:
+                raise_if_forked(head_seq, pending_side, ForkSide(id=segment[1], frame=segment[0]))
 
-    def _rebase(self, db: sqlite3.Connection, known: LogState, seq: int) -> LogState:
-        """Let what is heard begin where git ends by now, at a seq."""
-        run, log = known.run, known.log
-        count, size, heads = self.left_after(db, log[1], seq)
-        fresh = LogState(db, self._logs, log, known.tip)
-        if run.seq > seq:
-            rest = replace(run, base=seq, size=size + LINE_BYTES * count)
-        elif heads:
-            rest = replace(fresh.run, key=run.key)
+    def _advance_base(self, db: sqlite3.Connection, state: LogState, seq: int) -> LogState:
+        """Move the start of the buffered range to `seq`, where git now ends."""
+        line_range, log = state.line_range, state.log
+        count, size, head_count = self.trim_through(db, log[1], seq)
+        empty_state = LogState(db, self._logs, log, state.tip)
+        if line_range.seq > seq:
+            remaining = replace(line_range, base=seq, size=size + LINE_OVERHEAD_BYTES * count)
+        elif head_count:
+            remaining = replace(empty_state.line_range, key=line_range.key)
         else:
-            self.drop(db, log[1])
-            return fresh
-        self.save(db, known, rest)
-        return LogState(db, self._logs, log, known.tip, rest)
+            self.delete_log(db, log[1])
+            return empty_state
+        self.save_range(db, state, remaining)
+        return LogState(db, self._logs, log, state.tip, remaining)
 
-    def _prove(self, log: Log, found: ContradictionError) -> MessageOutcome:
-        """Keep the proof, and hear nothing of that log any more."""
+    def _record_fork(self, log: LogKey, fork_error: ForkDetectedError) -> MessageOutcome:
+        """Save the fork proof and stop accepting live lines for that log."""
         try:
-            proofs.check(log, found.proof)
+            proofs.verify_proof(log, fork_error.proof)
         except ValueError:
-            # The file was damaged without SQLite's noticing: no honest writer pays for that.
-            self.forget(log[1])
-            return _refused("what was heard of its log before was damaged and is dropped")
-        proofs.keep(self.journal, log, found.proof)
-        self._proved = set(proofs.proved(self.journal, self.space))
-        self.forget(log[1])
-        return MessageOutcome(how="forked", reason=str(found))
+            # The buffer is corrupt in a way that SQLite missed. Do not blame an honest writer for
+            # it.
+            self.discard_log(log[1])
+            return _make_refused_outcome(
+                "the buffered lines of its log were corrupt and have been discarded"
+            )
+        proofs.save_proof(self.journal, log, fork_error.proof)
+        self._forked_replicas = set(proofs.list_proven_forks(self.journal, self.space))
+        self.discard_log(log[1])
+        return MessageOutcome(status="forked", reason=str(fork_error))
 
 
-def _other_history(known: LogState, said: SignedLines) -> None:
-    """Raise ContradictionError where a message's lines part from what is known and are signed.
+def _check_for_divergence(state: LogState, message: SignedLines) -> None:
+    """Raise ForkDetectedError if a message's lines are signed but diverge from the known log.
 
-    They are its writer's if they give the signed hash from where they start.
+    The lines are authentic if they produce the signed hash from their starting point.
     """
-    end = known.run.seq
-    before = known.id(said.first - 1) if said.first <= end else None
-    if before is None:
+    end = state.line_range.seq
+    previous_id = state.get_id_at(message.first - 1) if message.first <= end else None
+    if previous_id is None:
         return
-    theirs = ids(before, said.lines)
-    if theirs[-1] == said.head.hash:
-        lines = said.lines[end + 1 - said.first :]
-        known.meet(end, ForkSide(id=theirs[end - said.first], head=said.head, lines=lines))
+    message_ids = compute_chain_ids(previous_id, message.lines)
+    if message_ids[-1] == message.head.hash:
+        lines = message.lines[end + 1 - message.first :]
+        state.check_consistency(
+            end, ForkSide(id=message_ids[end - message.first], head=message.head, lines=lines)
+        )
 
 
-def _refused(reason: str) -> MessageOutcome:
-    return MessageOutcome(how="refused", reason=reason)
+def _make_refused_outcome(reason: str) -> MessageOutcome:
+    return MessageOutcome(status="refused", reason=reason)

@@ -1,4 +1,4 @@
-"""Reading what is here of every log, verified: the journal, and the frames up to the tips."""
+"""Read the verified entries of every local log from the journal, segments and the live buffer."""
 
 from __future__ import annotations
 
@@ -14,28 +14,28 @@ from waggle.store.journal import Journal
 
 if TYPE_CHECKING:
     from waggle.git.repo import Repo
-    from waggle.history.frames import Logs
-    from waggle.history.live_lines import HeardLines
+    from waggle.history.frames import SegmentReader
+    from waggle.history.live_lines import LiveBuffer
 
-READ_ENTRIES = 4096
-"""Entries of the journal that are read at once."""
+READ_BATCH_ENTRIES = 4096
+"""The number of entries read in one batch."""
 
-Ends = Sequence[tuple[str | None, int]]
-"""The known ends of one log: (newest frame or None for the journal alone, last seq)."""
+LogEnds = Sequence[tuple[str | None, int]]
+"""The known ends of one log, each as (newest segment or None if there is none, last seq)."""
 
 
-class PastChangedError(Exception):
-    """What was folded is no longer what should have been: everything is folded again."""
+class HistoryChangedError(Exception):
+    """Entries that were already folded are no longer valid, so the view must be rebuilt."""
 
 
 class DamagedLineError(DamagedError):
-    """An own entry is no longer as the journal wrote it; sealing sees to that."""
+    """One of this replica's journal entries is corrupt. Committing the journal repairs it."""
 
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(
             "damaged",
-            f"the journal's entry {refusal.seq} is not as it was written: {refusal.reason}",
-            "Run `waggle seal`: it mends the entry from git, or goes on without it.",
+            f"journal entry {refusal.seq} is corrupt: {refusal.reason}",
+            "Run `waggle seal`; it restores the entry from git or continues without it.",
         )
 
 
@@ -43,179 +43,197 @@ class LogReader:
     """Reads the logs of one space."""
 
     def __init__(
-        self, space: str, journal: Journal, heard: HeardLines, objects: Callable[[], Repo]
+        self, space: str, journal: Journal, live_buffer: LiveBuffer, get_objects: Callable[[], Repo]
     ) -> None:
         self.space = space
         self.journal = journal
-        self.heard = heard
-        self._objects = objects
+        self.live_buffer = live_buffer
+        self._get_objects = get_objects
 
-    def start(self, replica: str) -> Head:
-        """Head of a log before its first entry."""
-        return chain.start(self.space, replica)
+    def get_initial_head(self, replica: str) -> Head:
+        """Return the head of a log before its first entry."""
+        return chain.make_initial_head(self.space, replica)
 
-    def ends(self) -> dict[str, Ends]:
-        """Ends of every log that is here, by replica; more than one end is a fork."""
-        self.journal.refresh()  # another process may have minted a new replica
-        heard = self.heard.ends()  # first: what is let go of is in git by then
+    def get_log_ends(self) -> dict[str, LogEnds]:
+        """Return the ends of every local log, by replica. More than one end means a fork."""
+        self.journal.reload_replica()  # another process may have created a new replica
+        buffered = (
+            self.live_buffer.get_heads()
+        )  # read first: lines trimmed from it are in git by then
         ends: dict[str, list[tuple[str | None, int]]] = {
             replica: [(oid, seq) for oid, seq, _ in tips]
-            for replica, tips in self.journal.tips(self.space).items()
+            for replica, tips in self.journal.get_all_tips(self.space).items()
         }
-        seq = self.journal.head(self.space)[0]
+        seq = self.journal.get_head(self.space)[0]
         if seq:
-            own = ends.setdefault(self.journal.replica, [])
-            if len(own) < 2:
-                ends[self.journal.replica] = [(own[0][0] if own else None, seq)]
-        for replica, head in heard.items():
-            known = ends.setdefault(replica, [])
-            if replica != self.journal.replica and len(known) < 2:
-                oid, seq = known[0] if known else (None, 0)
+            own_ends = ends.setdefault(self.journal.replica, [])
+            if len(own_ends) < 2:
+                ends[self.journal.replica] = [(own_ends[0][0] if own_ends else None, seq)]
+        for replica, head in buffered.items():
+            replica_ends = ends.setdefault(replica, [])
+            if replica != self.journal.replica and len(replica_ends) < 2:
+                oid, seq = replica_ends[0] if replica_ends else (None, 0)
                 ends[replica] = [(oid, max(seq, head.seq))]
         return dict(ends)
 
-    def histories(self, replica: str) -> list[list[Link]]:
-        """Each history of a log from its first entry; more than one where it was forked."""
-        ends = self.ends().get(replica, ())
+    def read_histories(self, replica: str) -> list[list[Link]]:
+        """Return each complete history of a log. There is more than one only after a fork."""
+        ends = self.get_log_ends().get(replica, ())
         if len(ends) > 1:
-            logs = self._logs()
+            logs = self._create_segment_reader()
             oids = [oid for oid, _ in ends if oid is not None]
-            return [logs.read_all(oid, self.space, replica).links for oid in oids]
-        found = self.stored(replica, ends[0][0], self.start(replica)) if ends else ()
-        return [[link for links in found for link in links]]
+            return [logs.read_all_links(oid, self.space, replica).links for oid in oids]
+        batches = (
+            self.read_batches(replica, ends[0][0], self.get_initial_head(replica)) if ends else ()
+        )
+        return [[link for links in batches for link in links]]
 
-    def holds(self, replica: str, ends: Ends, head: Head) -> bool:
-        """Tell whether an entry that was folded still stands in its log.
+    def has_entry(self, replica: str, ends: LogEnds, head: Head) -> bool:
+        """Return whether an entry that was already folded is still in its log.
 
-        What was only heard may be dropped, and git may bring another history in its place. Entries
-        within frames, and own ones, are held against what follows when that is read.
+        Buffered lines may be dropped, and git may deliver a different history instead. Entries
+        inside segments and this replica's own entries are checked when the following entries are
+        read.
         """
         if not head.seq or len(ends) > 1 or replica == self.journal.replica:
             return True
-        heard = self.heard.holds(replica, head)  # first: what is let go of is in git by then
-        _, sealed, entry = self._tip(replica)
-        if head.seq > sealed:
-            return heard
-        return head.seq < sealed or head.id == entry
+        buffered = self.live_buffer.has_entry(
+            replica, head
+        )  # read first: lines trimmed from it are in git by then
+        _, committed_seq, entry_id = self._get_tip(replica)
+        if head.seq > committed_seq:
+            return buffered
+        return head.seq < committed_seq or head.id == entry_id
 
-    def stored(self, replica: str, oid: str | None, after: Head) -> Iterator[list[Link]]:
-        """What follows `after` in a log with one end, in batches.
+    def read_batches(self, replica: str, oid: str | None, after: Head) -> Iterator[list[Link]]:
+        """Yield batches of the entries that follow `after` in an unforked log.
 
-        Of the own log: from the journal, and from frames what left it. Of others': from the frames
-        up to `oid`, then what was heard. Raises `damaged` where the log does not verify,
-        PastChangedError where `after` is no longer in it.
+        This replica's log is read from the journal, and from segments for trimmed entries. Other
+        logs are read from the segments up to `oid` and then from the live buffer. Raise `damaged`
+        if the log fails verification, and HistoryChangedError if it no longer contains `after`.
         """
         if replica == self.journal.replica:
-            yield from self._own(replica, after)
+            yield from self._read_own_log(replica, after)
             return
         head = after
-        _, sealed, _ = self._tip(replica)
-        for links in self._framed(replica, oid, after) if oid and after.seq < sealed else ():
+        _, committed_seq, _ = self._get_tip(replica)
+        for links in (
+            self._read_segments(replica, oid, after) if oid and after.seq < committed_seq else ()
+        ):
             yield links
-            head = end_of(links)
-        while links := self.heard.read(replica, head, READ_ENTRIES):
+            head = get_head_after(links)
+        while links := self.live_buffer.read_links(replica, head, READ_BATCH_ENTRIES):
             yield links
-            if len(links) < READ_ENTRIES:
-                return  # the last of them: no need to look once more
-            head = end_of(links)
-        # What git has brought since the caller looked is no longer among what was heard.
-        tips = self.journal.tips_of(self.space, replica)
+            if len(links) < READ_BATCH_ENTRIES:
+                return  # a short batch is the last one
+            head = get_head_after(links)
+        # Lines that git has delivered since the caller checked are no longer in the live buffer.
+        tips = self.journal.get_tips(self.space, replica)
         if len(tips) == 1 and tips[0][0] != oid and tips[0][1] > head.seq:
-            yield from self.stored(replica, tips[0][0], head)
+            yield from self.read_batches(replica, tips[0][0], head)
 
-    def _own(self, replica: str, after: Head) -> Iterator[list[Link]]:
-        """What follows `after` in the own log.
+    def _read_own_log(self, replica: str, after: Head) -> Iterator[list[Link]]:
+        """Yield batches of the entries that follow `after` in this replica's log.
 
-        Another process may seal and trim meanwhile: then the gap is read from the new frames.
+        If another process commits and trims the journal meanwhile, the gap is read from the new
+        segments.
         """
         head = after
         while True:
-            rows = self.journal.read(self.space, head.seq, READ_ENTRIES)
+            rows = self.journal.read_entries(self.space, head.seq, READ_BATCH_ENTRIES)
             if rows and rows[0][0] == head.seq + 1:
-                links, refusal = chain.follow(head, [row[2] for row in rows])
+                links, refusal = chain.validate_lines(head, [row[2] for row in rows])
                 if refusal is not None or links[-1].id != rows[-1][1]:
-                    raise DamagedLineError(refusal or Refusal(rows[-1][0], "its hash differs"))
+                    raise DamagedLineError(
+                        refusal or Refusal(rows[-1][0], "its hash does not match")
+                    )
                 yield links
-                head = end_of(links)
+                head = get_head_after(links)
                 continue
-            tip, sealed, _ = self._tip(replica)
-            if tip is None or sealed <= head.seq:
+            tip, committed_seq, _ = self._get_tip(replica)
+            if tip is None or committed_seq <= head.seq:
                 if rows:
-                    raise _damaged(replica, Refusal(head.seq + 1, "the journal lacks it"))
+                    raise _make_damaged_error(
+                        replica, Refusal(head.seq + 1, "it is missing from the journal")
+                    )
                 return
-            for links in self._framed(replica, tip, head, folded=head == after):
+            for links in self._read_segments(replica, tip, head, folded=head == after):
                 yield links
-                head = end_of(links)
+                head = get_head_after(links)
 
-    def _framed(
+    def _read_segments(
         self, replica: str, oid: str, after: Head, *, folded: bool = True
     ) -> Iterator[list[Link]]:
-        """What follows `after` in frames; `folded` tells that it was read before."""
+        """Yield the entries in segments that follow `after`, which was read earlier if `folded`."""
         head = after
-        for part in self._logs().read(oid, self.space, replica, after):
+        for part in self._create_segment_reader().read_links(oid, self.space, replica, after):
             if isinstance(part, Refusal):
                 if folded and after.seq and head == after:
-                    # What was folded is in no frame: this store went back in time.
-                    raise PastChangedError(replica)
-                raise _damaged(replica, part)
+                    # No segment contains the folded entry, so this store was rolled back.
+                    raise HistoryChangedError(replica)
+                raise _make_damaged_error(replica, part)
             yield part
-            head = end_of(part)
+            head = get_head_after(part)
 
-    def _logs(self) -> Logs:
-        """What reads frames; the journal alone has what most readers ask for."""
-        from waggle.history.frames import Logs
+    def _create_segment_reader(self) -> SegmentReader:
+        """Return a segment reader. It is imported lazily, as most reads need only the journal."""
+        from waggle.history.frames import SegmentReader
 
-        return Logs(self._objects())
+        return SegmentReader(self._get_objects())
 
-    def _tip(self, replica: str) -> tuple[str | None, int, str]:
-        """The newest frame of a log as it is now, its last seq, and the id there."""
-        tips = self.journal.tips_of(self.space, replica)
+    def _get_tip(self, replica: str) -> tuple[str | None, int, str]:
+        """Return the newest segment of a log, its last seq and the id at that seq."""
+        tips = self.journal.get_tips(self.space, replica)
         return max(tips, key=lambda tip: tip[1], default=(None, 0, ""))
 
-    def written(self, seq: int, entry: str) -> bytes | None:
-        """The line that this store wrote as an entry; reads no more than the frame it is in.
+    def find_written_line(self, seq: int, entry_id: str) -> bytes | None:
+        """Return the line that this store wrote for an entry, normally reading only one segment.
 
-        Where a new replica writes here since, it is looked for in all logs, as itself or as what
-        was appended again.
+        If the store has since switched to a new replica, search all logs for the entry or its
+        re-appended copy.
         """
-        own = self.journal.replica
-        rows = self.journal.read(self.space, seq - 1, 1)
-        if rows and rows[0][:2] == (seq, entry):
+        own_replica = self.journal.replica
+        rows = self.journal.read_entries(self.space, seq - 1, 1)
+        if rows and rows[0][:2] == (seq, entry_id):
             return rows[0][2]
-        near = islice(self.stored(own, None, self.late_head(own, seq - 1)), 1)
-        logs = (
-            self.stored(name, ends[0][0], self.start(name)) for name, ends in self.ends().items()
+        nearby = islice(
+            self.read_batches(own_replica, None, self.find_segment_boundary(own_replica, seq - 1)),
+            1,
         )
-        for links in chain_all(near, *logs):
+        all_logs = (
+            self.read_batches(name, ends[0][0], self.get_initial_head(name))
+            for name, ends in self.get_log_ends().items()
+        )
+        for links in chain_all(nearby, *all_logs):
             for link in links:
-                if entry in {link.id, link.envelope.was}:
+                if entry_id in {link.id, link.envelope.was}:
                     return link.line
         return None
 
-    def carried(self, replica: str, at: int) -> str | None:
-        """Name the folder of an entry's files, by its clock; None while its frame is not here."""
-        tip, _, _ = self._tip(replica)
-        return self._logs().carried(tip, at) if tip else None
+    def find_content_tree(self, replica: str, timestamp: int) -> str | None:
+        """Return the `COMMIT:PATH` of an entry's files, or None if its segment is not here yet."""
+        tip, _, _ = self._get_tip(replica)
+        return self._create_segment_reader().find_content_tree(tip, timestamp) if tip else None
 
-    def late_head(self, replica: str, last: int) -> Head:
-        """Head at the newest end of a frame up to seq `last`, else before everything.
+    def find_segment_boundary(self, replica: str, last_seq: int) -> Head:
+        """Return the head at the latest segment end at or before `last_seq`, or the initial head.
 
-        What follows is verified against the hash that the frame states.
+        The entries that follow are verified against the hash that the segment states.
         """
-        ends = self.ends().get(replica, ())
+        ends = self.get_log_ends().get(replica, ())
         oid = ends[0][0] if len(ends) == 1 else None
-        for _, statement in self._logs().back(oid) if oid else ():
-            if statement.last <= last:
+        for _, statement in self._create_segment_reader().walk_backward(oid) if oid else ():
+            if statement.last <= last_seq:
                 return Head(statement.last, statement.hash, 0)
-        return self.start(replica)
+        return self.get_initial_head(replica)
 
 
-def end_of(links: Sequence[Link]) -> Head:
+def get_head_after(links: Sequence[Link]) -> Head:
     last = links[-1]
     return Head(last.seq, last.id, last.envelope.at)
 
 
-def _damaged(replica: str, refusal: Refusal) -> WaggleError:
+def _make_damaged_error(replica: str, refusal: Refusal) -> WaggleError:
     from waggle.git.program import MissingObjectError
     from waggle.history.frames import MissingObjectRefusal
 

@@ -1,8 +1,8 @@
-"""Up to where each log is verified: the journal's table `tip`, moved by what refs bring.
+"""Track how far each log is verified, in the journal's `tip` table.
 
-A tip is the end of a chain that was verified here from its first entry. A ref that shows less than
-a tip is not obeyed; one that goes on from it moves it; one that left its chain is a fork, and both
-ends are kept under refs of their own, so that git keeps the proof.
+A tip is the end of a chain that was verified locally from its first entry. A ref that is behind a
+tip is ignored, and one that extends a tip advances it. A ref that diverges is a fork; both ends are
+then stored under private refs so that git keeps the proof.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 from msgspec import Struct
 
-from waggle.base.ids import is_replica
-from waggle.base.shape import Shape
-from waggle.git.private import private_ref, private_refs
+from waggle.base.ids import is_replica_id
+from waggle.base.shape import Model
+from waggle.git.private import format_private_ref, list_private_refs
 from waggle.git.program import MissingObjectError
-from waggle.history.frames import BadFrameError, Logs, MissingObjectRefusal
-from waggle.history.seal import REFS
-from waggle.log.chain import Head, Refusal, start
+from waggle.history.frames import InvalidSegmentError, MissingObjectRefusal, SegmentReader
+from waggle.history.seal import LOG_REFS
+from waggle.log.chain import Head, Refusal, make_initial_head
 from waggle.store.journal import Journal
 
 if TYPE_CHECKING:
@@ -28,319 +28,339 @@ if TYPE_CHECKING:
     from waggle.store.journal import Journal
 
 
-# --- what was refused ----------------------------------------------------------------------------
-# A chain that does not verify stays on a remote for as long as the remote pleases. To walk it again
-# at every sync would let anybody who pushes one long bad log slow everybody down, so the judgement
-# is noted beside the journal. It holds for the tips that it was made against; rows are disposable.
+# --- refused chains ------------------------------------------------------------------------------
+# An invalid chain can stay on a remote indefinitely. Verifying it again on every sync would let
+# anyone slow everyone down by pushing one long invalid log, so the refusal is cached in the
+# journal's database. It is valid only for the tips that it was checked against, and the rows are
+# disposable.
 
-REFUSED_MAX = 8
-"""Tips of one log that are kept for inspection; more would let a hostile writer fill the disk."""
-REFUSED_ALL_MAX = 1000
-"""The same for all logs of a space together: whoever makes a key makes a log."""
-ROWS_MAX = 20_000
-"""Judgements that are kept, the latest: about 200 bytes each."""
-_VERSION = 2
-"""Raised whenever frames come to be judged in another way."""
+REFUSED_TIPS_PER_LOG_MAX = 8
+"""The refused tips kept per log for inspection, so a malicious writer cannot fill the disk."""
+REFUSED_TIPS_MAX = 1000
+"""The same limit for all logs of a space, because anyone can create a new log."""
+CACHED_REFUSALS_MAX = 20_000
+"""The number of recent refusals that are cached, at about 200 bytes each."""
+_VERIFIER_VERSION = 2
+"""Increase this whenever the rules for verifying segments change."""
 _SCHEMA = (
     "CREATE TABLE IF NOT EXISTS refused(space TEXT, replica TEXT, oid TEXT, state TEXT NOT NULL,"
     " seq INTEGER NOT NULL, reason TEXT NOT NULL, PRIMARY KEY(space, replica, oid))"
 )
 
 
-class Refusals:
-    """What was refused of one space's logs. Use from the thread of the journal."""
+class RefusalCache:
+    """The refused chains of one space's logs. Use only from the journal's thread."""
 
     def __init__(self, journal: Journal, objects: Repo, space: str) -> None:
         self._journal = journal
         self._objects = objects
         self._space = space
-        self._tips: dict[str, str] = {}
-        """What is to be kept: replica to commit."""
-        self._new: list[tuple[str, Finding]] = []
-        self._rows = self._load()
+        self._refused_tips: dict[str, str] = {}
+        """The refused commits that need a ref, by replica."""
+        self._unsaved: list[tuple[str, Finding]] = []
+        self._rows = self._load_rows()
 
-    def _load(self) -> dict[tuple[str, str], tuple[str, int, str]]:
+    def _load_rows(self) -> dict[tuple[str, str], tuple[str, int, str]]:
         query = "SELECT replica, oid, state, seq, reason FROM refused WHERE space=?"
-        rows = self._journal.beside("refused", query, (self._space,))
+        rows = self._journal.query_extra_table("refused", query, (self._space,))
         return {(replica, oid): (state, seq, reason) for replica, oid, state, seq, reason in rows}
 
-    def find(self, replica: str, oid: str) -> Finding | None:
-        """Why a log's chain that ends in `oid` was refused, None where it is to be judged."""
+    def get_cached_refusal(self, replica: str, oid: str) -> Finding | None:
+        """Return why the chain that ends at `oid` was refused, or None if it must be verified."""
         row = self._rows.get((replica, oid))
-        if row is None or row[0] != self._state(replica):
+        if row is None or row[0] != self._encode_tip_state(replica):
             return None
         return Finding(replica=replica, seq=row[1], what=row[2], kind="refused")
 
-    def note(self, oid: str, finding: Finding, *, final: bool) -> None:
-        """Note a refused chain; `final` where no object that comes later can change that."""
-        self._tips[finding.replica] = oid
+    def add_refusal(self, oid: str, finding: Finding, *, final: bool) -> None:
+        """Record a refused chain. It is `final` if no later object could make it valid."""
+        self._refused_tips[finding.replica] = oid
         if final:
-            self._new.append((oid, finding))
+            self._unsaved.append((oid, finding))
 
-    def _state(self, replica: str) -> str:
-        """What a judgement depends on besides the chain itself."""
-        tips = self._journal.tips_of(self._space, replica)
-        return msgspec.json.encode([_VERSION, tips]).decode()
+    def _encode_tip_state(self, replica: str) -> str:
+        """Encode everything besides the chain itself that a refusal depends on."""
+        tips = self._journal.get_tips(self._space, replica)
+        return msgspec.json.encode([_VERIFIER_VERSION, tips]).decode()
 
-    def keep(self) -> None:
-        """Keep what was noted, all at once; the judgements hold for the tips as they are now.
+    def save(self) -> None:
+        """Save the recorded refusals in one transaction, valid for the current tips.
 
-        Refused ends get refs, for when the remotes have lost them. Raises what
-        `Journal.transaction` does.
+        Refused commits get private refs in case the remotes lose them. Errors are the same as for
+        `Journal.transaction`.
         """
-        if self._tips:
-            self._objects.refs.point_all(self._refs())
-        if not self._new:
+        if self._refused_tips:
+            self._objects.refs.set_refs(self._plan_new_refs())
+        if not self._unsaved:
             return
         rows = [
-            (self._space, one.replica, oid, self._state(one.replica), one.seq, one.what)
-            for oid, one in self._new
+            (
+                self._space,
+                finding.replica,
+                oid,
+                self._encode_tip_state(finding.replica),
+                finding.seq,
+                finding.what,
+            )
+            for oid, finding in self._unsaved
         ]
         with self._journal.transaction() as db:
             db.execute(_SCHEMA)
             db.executemany("INSERT OR REPLACE INTO refused VALUES(?,?,?,?,?,?)", rows)
             db.execute(
                 "DELETE FROM refused WHERE rowid <= (SELECT max(rowid) FROM refused) - ?",
-                (ROWS_MAX,),
+                (CACHED_REFUSALS_MAX,),
             )
 
-    def _refs(self) -> dict[str, str]:
-        """Refs that are still to be made, as far as the limits let them."""
-        kept = private_refs(self._objects.refs, "refused", self._space)
-        many = Counter(name.split(",")[2] for name in kept)
-        new = [
+    def _plan_new_refs(self) -> dict[str, str]:
+        """Return the refs that still need to be created, within the limits."""
+        existing = list_private_refs(self._objects.refs, "refused", self._space)
+        count_by_replica = Counter(name.split(",")[2] for name in existing)
+        new_refs = [
             (name, oid)
-            for replica, oid in self._tips.items()
-            for name in (private_ref("refused", self._space, replica, oid),)
-            if many[replica] < REFUSED_MAX and name not in kept
+            for replica, oid in self._refused_tips.items()
+            for name in (format_private_ref("refused", self._space, replica, oid),)
+            if count_by_replica[replica] < REFUSED_TIPS_PER_LOG_MAX and name not in existing
         ]
-        return dict(new[: max(0, REFUSED_ALL_MAX - len(kept))])
+        return dict(new_refs[: max(0, REFUSED_TIPS_MAX - len(existing))])
 
 
 FORK_ENDS_MAX = 8
-"""Ends of one forked log that are kept: two prove it, more prove nothing else."""
-MOVES_MAX = 256
-"""Logs whose tips are moved at once: what was verified and not noted is lost by a crash."""
+"""The most ends kept for a forked log. Two prove the fork, and more add nothing."""
+MOVE_BATCH_SIZE = 256
+"""The number of tips moved per transaction. A crash loses only unsaved verification work."""
 
-Log = tuple[str, str]
-"""A log's name: its space and its replica."""
+LogKey = tuple[str, str]
+"""Identifies a log by its space and replica."""
 Tip = tuple[str, int, str]
-"""The end of a chain that was verified: newest frame, last seq, its id."""
-Kind = Literal["refused", "forked", "rewound", "stray"]
+"""The end of a verified chain: its newest segment, last seq and last entry id."""
+FindingKind = Literal["refused", "forked", "rewound", "stray"]
 
 
-class Finding(Shape, frozen=True, kw_only=True):
-    """Something about a log that a person should see: where, and what.
+class Finding(Model, frozen=True, kw_only=True):
+    """A problem with a log that a person should know about.
 
-    `refused`: something does not verify; `forked`: two histories are proved; `rewound`: a ref
-    shows less than it did; `stray`: a ref that is no log's.
+    `refused`: something failed verification. `forked`: the log provably has two histories.
+    `rewound`: a ref moved backward. `stray`: a ref does not belong to any log.
     """
 
     replica: str
     seq: int
     what: str
-    kind: Kind
+    kind: FindingKind
 
 
-class Move(Struct, frozen=True, kw_only=True):
-    """A new tip of a log, in place of those that its chain goes on from."""
+class TipMove(Struct, frozen=True, kw_only=True):
+    """A new tip of a log, which replaces the tips that its chain extends."""
 
-    log: Log
-    passed: tuple[str, ...]
+    log: LogKey
+    superseded: tuple[str, ...]
     end: Tip
 
 
 class TipUpdate(Struct, frozen=True, kw_only=True):
-    """What a frame means for its log's tips.
+    """The effect of a segment on the tips of its log.
 
-    `moved`: it goes on from one; `same`: it is one; `behind`: a tip goes on from it; `stopped`:
-    nothing new in it verifies; `forked`: it ends another history.
+    `moved`: it extends a tip. `same`: it is a tip. `behind`: a tip extends it. `stopped`: none of
+    its new entries are valid. `forked`: it ends a different history.
     """
 
-    how: Literal["moved", "same", "behind", "stopped", "forked"]
-    move: Move | None = None
-    """What is to be noted of it: of `moved` and `forked`, unless too many ends are known."""
+    status: Literal["moved", "same", "behind", "stopped", "forked"]
+    move: TipMove | None = None
+    """The move to record for `moved`, and for `forked` unless too many ends are known."""
     findings: tuple[Finding, ...] = ()
     final: bool = False
-    """Whether something is refused that no object which comes later can mend."""
+    """Whether something was refused that no later object could make valid."""
 
 
-class Moves:
-    """Moves tips, those of MOVES_MAX logs at a time: each time is a durable transaction."""
+class TipMoveBatch:
+    """Moves tips in batches of MOVE_BATCH_SIZE, each in one durable transaction."""
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
-        self._moves: list[Move] = []
+        self._moves: list[TipMove] = []
 
-    def add(self, step: TipUpdate) -> None:
-        """Take what a step moves; raise what `make` does."""
-        if step.move is not None:
-            self._moves.append(step.move)
-        if len(self._moves) >= MOVES_MAX:
-            self.make()
+    def add(self, update: TipUpdate) -> None:
+        """Queue the move of `update`, if any, and flush a full batch."""
+        if update.move is not None:
+            self._moves.append(update.move)
+        if len(self._moves) >= MOVE_BATCH_SIZE:
+            self.flush()
 
-    def make(self) -> None:
-        """Make the moves that are left; raise what `Journal.transaction` does."""
+    def flush(self) -> None:
+        """Apply the queued moves. Errors are the same as for `Journal.transaction`."""
         moves, self._moves = self._moves, []
         if moves:
-            self._journal.move_tips([(*one.log, one.passed, one.end) for one in moves])
+            self._journal.move_tips([(*move.log, move.superseded, move.end) for move in moves])
 
 
-class _Survey(Struct, frozen=True, kw_only=True):
-    """How a chain relates to the tips that are known."""
+class _ChainSurvey(Struct, frozen=True, kw_only=True):
+    """How a chain relates to the known tips."""
 
     end: Tip | None
-    """The end of what verifies; None where nothing beyond the tip does."""
-    passed: list[str]
-    """The tips that this chain goes on from."""
+    """The end of the valid part, or None if nothing beyond the tip is valid."""
+    superseded: list[str]
+    """The tips that this chain extends."""
     refusal: Refusal | None
 
 
-def discover(journal: Journal, logs: Logs, space: str) -> list[Finding]:
-    """Look at this repository's own refs and move the tips to what verifies."""
+def advance_tips_from_local_refs(
+    journal: Journal, logs: SegmentReader, space: str
+) -> list[Finding]:
+    """Verify the repository's own log refs, advance the tips and return any problems found."""
     findings: list[Finding] = []
-    moves = Moves(journal)
-    prefix = f"{REFS}/{space}/"
-    for name, oid in logs.objects.refs.under(prefix).items():
+    moves = TipMoveBatch(journal)
+    prefix = f"{LOG_REFS}/{space}/"
+    for name, oid in logs.objects.refs.list_refs(prefix).items():
         replica = name.removeprefix(prefix)
-        if not is_replica(replica):
-            what = f"{name} names no device"
-            findings.append(Finding(replica=replica, seq=0, what=what, kind="stray"))
+        if not is_replica_id(replica):
+            message = f"{name} does not belong to a device"
+            findings.append(Finding(replica=replica, seq=0, what=message, kind="stray"))
             continue
-        step = examine(journal, logs, (space, replica), oid)
-        moves.add(step)
-        findings += step.findings
-        if step.how == "behind":
-            what, seq = "its ref went back; ours is kept", frame_end(logs, oid)
-            findings.append(Finding(replica=replica, seq=seq, what=what, kind="rewound"))
-    moves.make()
+        update = plan_tip_update(journal, logs, (space, replica), oid)
+        moves.add(update)
+        findings += update.findings
+        if update.status == "behind":
+            message, seq = (
+                "its ref moved backward; the local log is kept",
+                get_claimed_last_seq(logs, oid),
+            )
+            findings.append(Finding(replica=replica, seq=seq, what=message, kind="rewound"))
+    moves.flush()
     return findings
 
 
-def advance(journal: Journal, logs: Logs, log: Log, oid: str) -> TipUpdate:
-    """Verify the chain that ends in the frame `oid` and move its log's tips accordingly."""
-    step = examine(journal, logs, log, oid)
-    moves = Moves(journal)
-    moves.add(step)
-    moves.make()
-    return step
+def advance_tip(journal: Journal, logs: SegmentReader, log: LogKey, oid: str) -> TipUpdate:
+    """Verify the chain that ends at the segment `oid` and update its log's tips."""
+    update = plan_tip_update(journal, logs, log, oid)
+    moves = TipMoveBatch(journal)
+    moves.add(update)
+    moves.flush()
+    return update
 
 
-def examine(journal: Journal, logs: Logs, log: Log, oid: str) -> TipUpdate:
-    """Verify the chain that ends in the frame `oid`, and say how its log's tips are to be moved.
+def plan_tip_update(journal: Journal, logs: SegmentReader, log: LogKey, oid: str) -> TipUpdate:
+    """Verify the chain that ends at the segment `oid` and return how its log's tips should move.
 
-    What verifies before a bad frame counts, so that those who had it before it went bad and those
-    who come later admit the same. Of a fork the ends get refs at once.
+    The valid entries before an invalid segment are accepted, so that devices agree whether they
+    fetched the log before or after it went bad. The ends of a fork get refs immediately.
     """
-    tips = journal.tips_of(*log)
+    tips = journal.get_tips(*log)
     if any(tip == oid for tip, _, _ in tips):
-        return TipUpdate(how="same")
-    if _passed_before(logs, tips, oid):
-        return TipUpdate(how="behind")
-    survey = _follow(logs, log, tips, oid)
+        return TipUpdate(status="same")
+    if _is_ancestor_of_tip(logs, tips, oid):
+        return TipUpdate(status="behind")
+    survey = _survey_from_tip(logs, log, tips, oid)
     if survey.end is None:
-        survey = _walk(logs, log, tips, oid, start(*log), [])
+        survey = _survey_chain(logs, log, tips, oid, make_initial_head(*log), [])
     findings = []
     final = survey.refusal is not None and not isinstance(survey.refusal, MissingObjectRefusal)
     if survey.refusal is not None:
         seq, reason = survey.refusal.seq, survey.refusal.reason
         findings.append(Finding(replica=log[1], seq=seq, what=reason, kind="refused"))
     if survey.end is None or survey.end[0] in {tip for tip, _, _ in tips}:
-        return TipUpdate(how="stopped", findings=tuple(findings), final=final)
-    if _known(logs, log, tips, survey.end):
-        how: Literal["stopped", "behind"] = "stopped" if survey.refusal else "behind"
-        return TipUpdate(how=how, findings=tuple(findings), final=final)
-    new = Move(log=log, passed=tuple(survey.passed), end=survey.end)
-    left = [tip for tip, _, _ in tips if tip not in survey.passed]
-    if not left:
-        return TipUpdate(how="moved", move=new, findings=tuple(findings), final=final)
-    what = "it wrote two histories: both are kept, and it is admitted up to the fork"
-    findings.append(Finding(replica=log[1], seq=survey.end[1], what=what, kind="forked"))
-    room = len(left) < FORK_ENDS_MAX
-    for known in (*left, survey.end[0]) if room else ():
-        logs.objects.refs.point(private_ref("fork", *log, known), known)
+        return TipUpdate(status="stopped", findings=tuple(findings), final=final)
+    if _is_end_in_known_chain(logs, log, tips, survey.end):
+        status: Literal["stopped", "behind"] = "stopped" if survey.refusal else "behind"
+        return TipUpdate(status=status, findings=tuple(findings), final=final)
+    move = TipMove(log=log, superseded=tuple(survey.superseded), end=survey.end)
+    other_tips = [tip for tip, _, _ in tips if tip not in survey.superseded]
+    if not other_tips:
+        return TipUpdate(status="moved", move=move, findings=tuple(findings), final=final)
+    message = "it wrote two histories; both are kept, and its entries are accepted up to the fork"
+    findings.append(Finding(replica=log[1], seq=survey.end[1], what=message, kind="forked"))
+    has_room = len(other_tips) < FORK_ENDS_MAX
+    for fork_end in (*other_tips, survey.end[0]) if has_room else ():
+        logs.objects.refs.set_ref(format_private_ref("fork", *log, fork_end), fork_end)
     return TipUpdate(
-        how="forked", move=new if room else None, findings=tuple(findings), final=final
+        status="forked", move=move if has_room else None, findings=tuple(findings), final=final
     )
 
 
-def held(journal: Journal, objects: Repo, log: Log, oid: str) -> int:
-    """Up to which seq whoever has a frame has a log; 0 where it is none of what we verified.
+def get_verified_seq(journal: Journal, objects: Repo, log: LogKey, oid: str) -> int:
+    """Return the last seq that the segment `oid` covers, or 0 if it is not in a verified chain.
 
-    What a commit states of itself is no proof: a filtered log states the same.
+    A commit's message proves nothing, because a rewritten log has the same messages.
     """
-    tips = journal.tips_of(*log)
+    tips = journal.get_tips(*log)
     for tip, seq, _ in tips:
         if tip == oid:
-            return seq  # as a rule, and git is not asked for it
-    logs = Logs(objects)
-    return frame_end(logs, oid) if _passed_before(logs, tips, oid) else 0
+            return seq  # the common case, which needs no git access
+    logs = SegmentReader(objects)
+    return get_claimed_last_seq(logs, oid) if _is_ancestor_of_tip(logs, tips, oid) else 0
 
 
-def frame_end(logs: Logs, oid: str) -> int:
-    """The last seq that a commit states as a frame, not verified; 0 where it is none."""
+def get_claimed_last_seq(logs: SegmentReader, oid: str) -> int:
+    """Return the last seq that a commit's message claims, unverified, or 0 if it is no segment."""
     try:
-        return next(logs.back(oid))[1].last
-    except (BadFrameError, MissingObjectError):
-        return 0  # verification says what is wrong with it
+        return next(logs.walk_backward(oid))[1].last
+    except (InvalidSegmentError, MissingObjectError):
+        return 0  # verification reports the problem
 
 
-def _passed_before(logs: Logs, tips: Sequence[Tip], oid: str) -> bool:
-    """Tell whether a frame is one that a tip's chain went through: then it is verified already.
+def _is_ancestor_of_tip(logs: SegmentReader, tips: Sequence[Tip], oid: str) -> bool:
+    """Return whether a segment is in the chain of a tip, and therefore already verified.
 
-    Costs a look at the frames between, so a remote that lags behind is not verified anew.
+    This reads only the segments in between, so a lagging remote is not verified again.
     """
-    last = frame_end(logs, oid)
+    last_seq = get_claimed_last_seq(logs, oid)
     try:
         for tip, seq, _ in tips:
-            if not 0 < last <= seq:
+            if not 0 < last_seq <= seq:
                 continue
-            for here, stated in logs.back(tip):
-                if here == oid:
+            for commit_id, statement in logs.walk_backward(tip):
+                if commit_id == oid:
                     return True
-                if stated.last <= last:
+                if statement.last <= last_seq:
                     break
-    except (BadFrameError, MissingObjectError):
-        return False  # walking it says what is wrong with it, and where
+    except (InvalidSegmentError, MissingObjectError):
+        return False  # verifying the chain reports the problem
     return False
 
 
-def _follow(logs: Logs, log: Log, tips: list[Tip], oid: str) -> _Survey:
-    """Survey a chain from its only tip on: what is verified already is not read again."""
+def _survey_from_tip(logs: SegmentReader, log: LogKey, tips: list[Tip], oid: str) -> _ChainSurvey:
+    """Survey a chain starting at the log's only tip, without rereading verified segments."""
     if len(tips) != 1:
-        return _Survey(end=None, passed=[], refusal=None)
-    tip, seq, entry = tips[0]
-    return _walk(logs, log, tips, oid, Head(seq, entry, logs.clock(tip)), [tip])
+        return _ChainSurvey(end=None, superseded=[], refusal=None)
+    tip, seq, entry_id = tips[0]
+    return _survey_chain(
+        logs, log, tips, oid, Head(seq, entry_id, logs.get_last_timestamp(tip)), [tip]
+    )
 
 
-def _walk(
-    logs: Logs, log: Log, tips: list[Tip], oid: str, after: Head, passed: list[str]
-) -> _Survey:
+def _survey_chain(
+    logs: SegmentReader, log: LogKey, tips: list[Tip], oid: str, after: Head, superseded: list[str]
+) -> _ChainSurvey:
     end = None
-    waiting = {(seq, entry): tip for tip, seq, entry in tips if seq > after.seq}
-    passed = list(passed)
-    for part in logs.walk(oid, *log, after):
+    unreached_tips = {(seq, entry_id): tip for tip, seq, entry_id in tips if seq > after.seq}
+    superseded = list(superseded)
+    for part in logs.walk_forward(oid, *log, after):
         if isinstance(part, Refusal):
-            return _Survey(end=end, passed=passed, refusal=part)
-        frame, links = part
-        end = (frame, links[-1].seq, links[-1].id)
-        if waiting:
-            passed += [
-                waiting[link.seq, link.id] for link in links if (link.seq, link.id) in waiting
+            return _ChainSurvey(end=end, superseded=superseded, refusal=part)
+        segment_oid, links = part
+        end = (segment_oid, links[-1].seq, links[-1].id)
+        if unreached_tips:
+            superseded += [
+                unreached_tips[link.seq, link.id]
+                for link in links
+                if (link.seq, link.id) in unreached_tips
             ]
-    return _Survey(end=end, passed=passed, refusal=None)
+    return _ChainSurvey(end=end, superseded=superseded, refusal=None)
 
 
-def _known(logs: Logs, log: Log, tips: Sequence[Tip], end: Tip) -> bool:
-    """Tell whether a tip's chain holds the very entry that another chain ends with."""
-    _, seq, entry = end
-    return any(known >= seq and _holds(logs, log, tip, seq, entry) for tip, known, _ in tips)
+def _is_end_in_known_chain(logs: SegmentReader, log: LogKey, tips: Sequence[Tip], end: Tip) -> bool:
+    """Return whether the chain of any tip contains the entry at `end`."""
+    _, seq, entry_id = end
+    return any(
+        tip_seq >= seq and _chain_has_entry(logs, log, tip, seq, entry_id)
+        for tip, tip_seq, _ in tips
+    )
 
 
-def _holds(logs: Logs, log: Log, tip: str, seq: int, entry: str) -> bool:
-    for links in logs.read(tip, *log, start(*log)):
+def _chain_has_entry(logs: SegmentReader, log: LogKey, tip: str, seq: int, entry_id: str) -> bool:
+    for links in logs.read_links(tip, *log, make_initial_head(*log)):
         if isinstance(links, Refusal):
             return False
         if links[-1].seq >= seq:
-            return links[seq - links[0].seq].id == entry
+            return links[seq - links[0].seq].id == entry_id
     return False

@@ -1,19 +1,19 @@
-"""What needs one order: effects on the outside world, locks, final choices.
+"""The ledger, for state that needs a total order: external effects, locks and final decisions.
 
-Everything else never comes here. A ledger is a small map that all devices of a space share, in
-which one write at a time wins: on the git remote that there is, or on etcd.
+No other state goes through it. A ledger is a small key-value map that all devices of a space share
+and update by compare-and-swap. It is stored on the existing git remote or on etcd.
 
-    ledger.py    what a ledger is: read, and compare-and-swap
-    on_git.py    one on a git remote, or in this repository
-    on_etcd.py   one on servers that run for it
-    opening.py   which one a space has; begins, moves and restores it
-    effects.py   what becomes of an effect: pure
-    once.py      an effect that runs here, at most once
-    command.py   a command as an effect, in a process that outlives its caller
-    locks.py     one at a time, with a fence
-    reserved.py  locks that no process holds: tasks
-    saga.py      steps that are undone where a later one fails
-    judge.py     whether what was seen of one can be: pure
-    trial.py     whether a git host can have one
-    requests.py  effects that others may only ask for, and who carries them out
+    base.py             the ledger interface: read and compare-and-swap
+    git_backend.py      a ledger on a git remote, or in this repository
+    etcd_backend.py     a ledger on an etcd cluster
+    factory.py          opens, initializes, moves and restores a space's ledger
+    effects.py          the state machine of an effect (pure)
+    once.py             runs an effect on this device, at most once
+    command.py          runs a command as an effect, in a process that outlives its caller
+    locks.py            leased locks with fencing tokens
+    task_locks.py       locks on tasks, which no process holds
+    saga.py             steps that are compensated if a later one fails
+    linearizability.py  checks an observed history of ledger operations (pure)
+    host_probe.py       tests whether a git host can store a ledger
+    requests.py         effects that one device requests and another executes
 """

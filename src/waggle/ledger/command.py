@@ -1,9 +1,9 @@
-"""A command as an effect, in a process that outlives whoever called.
+"""Run a command as an effect, in a process that outlives the caller.
 
-An agent's tool call is cut off after a minute, a terminal is closed, a laptop's session ends: the
-command goes on, and the next call with its key gets what it came to. So a runner with a session of
-its own holds the place, and the caller only follows what it prints. The command inherits the lock,
-so the place is free only when both are gone.
+An agent's tool call can time out after a minute, a terminal can be closed, and a login session can
+end. The command keeps running, and the next call with the same key gets its outcome. A runner
+process in its own session therefore locks the effect's directory, and the caller only streams the
+output. The command inherits the lock, so the lock is released only when both processes have exited.
 """
 
 from __future__ import annotations
@@ -21,268 +21,286 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError, unforeseen
-from waggle.base.process import default_for_children, end
+from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.process import reset_signals_for_children, terminate_process
 from waggle.ledger import effects
 from waggle.ledger.effects import Effect
-from waggle.ledger.ledger import not_run
-from waggle.ledger.once import LOOK_S, EffectFolder, OnceRequest
-from waggle.state.effects import OUT_CHARS_MAX, SAID_CHARS_MAX, EffectOutcome
+from waggle.ledger.ledger import make_not_run_error
+from waggle.ledger.once import LOCAL_POLL_INTERVAL_S, EffectDirectory, OnceRequest
+from waggle.state.effects import MESSAGE_CHARS_MAX, OUT_CHARS_MAX, EffectOutcome
 
 if TYPE_CHECKING:
     from waggle.ledger.ledger import Ledger
     from waggle.space import LocalSpace
 
-Show = Callable[[int, bytes], None]
-"""Is given what the command prints: 1 for its output, 2 for its errors."""
+OutputCallback = Callable[[int, bytes], None]
+"""Receives the command's output with its stream number: 1 for stdout, 2 for stderr."""
 
 
 class CommandResult(Struct, frozen=True, kw_only=True):
-    """What became of an effect."""
+    """The outcome of running a command as an effect."""
 
     effect: Effect
-    now: bool
-    """Whether this call, or one that still ran, did it; else it is the recorded one."""
-    note: str = ""
-    """Why the ledger does not know yet."""
+    ran_now: bool
+    """Whether this call or a concurrent one ran the command. If not, the outcome is a recorded one.
+    """
+    ledger_warning: str = ""
+    """Why the outcome is not in the ledger yet."""
 
 
 class _RunnerReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a runner tells its caller: where to read what is printed, and at last how it ended."""
+    """A message from the runner to its caller: the location of the output, or the final outcome."""
 
     follow: str = ""
     ran: CommandResult | None = None
     error: tuple[str, str, str] | None = None
 
 
-def run(
-    opened: Callable[[], tuple[LocalSpace, Ledger]],
-    asked: OnceRequest,
+def run_command_once(
+    open_space: Callable[[], tuple[LocalSpace, Ledger]],
+    request: OnceRequest,
     argv: Sequence[str],
     environ: Mapping[str, str],
-    show: Show,
+    on_output: OutputCallback,
 ) -> CommandResult:
-    """Run a command at most once for all devices, or give what it came to; raise as `begin` does.
+    """Run a command at most once across all devices, or return its recorded outcome.
 
-    `opened` opens the space in the runner: no file that is open here may be used there.
+    Raises the same errors as `EffectDirectory.begin`. The runner calls `open_space` to open the
+    space itself, because it must not use files that are open in this process.
     """
-    reading, writing = os.pipe()
-    runner = os.fork()
-    if runner == 0:
-        _run_apart(reading, writing, lambda tell: _attempt(*opened(), asked, argv, environ, tell))
-    os.close(writing)
+    read_fd, write_fd = os.pipe()
+    runner_pid = os.fork()
+    if runner_pid == 0:
+        _run_detached(
+            read_fd,
+            write_fd,
+            lambda send_report: _run_or_follow_attempt(
+                *open_space(), request, argv, environ, send_report
+            ),
+        )
+    os.close(write_fd)
     try:
-        ran = _followed(reading, show)
+        result = _follow_runner(read_fd, on_output)
     except WaggleError:
-        os.waitpid(runner, 0)
+        os.waitpid(runner_pid, 0)
         raise
     except KeyboardInterrupt:
         raise WaggleError(
             "interrupted",
-            f"{asked.key} goes on without you",
-            "The same command again shows what it came to; `waggle effects` lists what runs.",
+            f"{request.key} keeps running in the background",
+            "Run the same command again to see its outcome. `waggle effects` lists running "
+            "effects.",
         ) from None
     finally:
-        os.close(reading)
-    os.waitpid(runner, 0)
-    return ran
+        os.close(read_fd)
+    os.waitpid(runner_pid, 0)
+    return result
 
 
-# --- the caller --------------------------------------------------------------------------------
+# --- --- Caller --- ------------------------------------------------------------------------------
 
 
-def _followed(reading: int, show: Show) -> CommandResult:
-    """Hand on what the command prints until its runner says how it ended."""
+def _follow_runner(read_fd: int, on_output: OutputCallback) -> CommandResult:
+    """Forward the command's output until the runner reports the outcome."""
     streams: Iterator[None] = iter(())
-    said = b""
+    buffer = b""
     while True:
-        ready, _, _ = select.select([reading], [], [], LOOK_S)
+        ready, _, _ = select.select([read_fd], [], [], LOCAL_POLL_INTERVAL_S)
         next(streams, None)
         if not ready:
             continue
-        piece = os.read(reading, 65536)
-        said += piece
-        if not piece:
+        chunk = os.read(read_fd, 65536)
+        buffer += chunk
+        if not chunk:
             raise WaggleError(
                 "undecided",
-                "its runner was killed; what it came to is not known yet",
-                "Repeat the command: it finds out, and runs nothing twice.",
+                "the runner process was killed; the command's outcome is not known yet",
+                "Repeat the command. It checks what happened and never runs anything twice.",
             )
-        *rows, said = said.split(b"\n")
-        for row in rows:
-            told = msgspec.json.decode(row, type=_RunnerReport)
-            if told.follow:
-                streams = _printed(told.follow, show)
-            if told.error:
-                raise WaggleError(*told.error)
-            if told.ran:
+        *lines, buffer = buffer.split(b"\n")
+        for line in lines:
+            report = msgspec.json.decode(line, type=_RunnerReport)
+            if report.follow:
+                streams = _tail_output(report.follow, on_output)
+            if report.error:
+                raise WaggleError(*report.error)
+            if report.ran:
                 next(streams, None)
-                if not told.ran.now:
-                    show(1, told.ran.effect.out.encode())
-                return told.ran
+                if not report.ran.ran_now:
+                    on_output(1, report.ran.effect.out.encode())
+                return report.ran
 
 
-def _printed(stem: str, show: Show) -> Iterator[None]:
-    """Show what was added to both streams since the last step."""
+def _tail_output(output_prefix: str, on_output: OutputCallback) -> Iterator[None]:
+    """Forward new stdout and stderr output each time the generator is advanced."""
     with (
-        suppress(FileNotFoundError),  # the next attempt has taken its place
-        open(f"{stem}.out", "rb") as out,
-        open(f"{stem}.err", "rb") as err,
+        suppress(FileNotFoundError),  # a later attempt has removed the files
+        open(f"{output_prefix}.out", "rb") as out,
+        open(f"{output_prefix}.err", "rb") as err,
     ):
         while True:
-            for number, file in ((1, out), (2, err)):
-                while piece := file.read(65536):
-                    show(number, piece)
+            for stream_number, file in ((1, out), (2, err)):
+                while chunk := file.read(65536):
+                    on_output(stream_number, chunk)
             yield
 
 
-# --- the runner --------------------------------------------------------------------------------
+# --- --- Runner --- ------------------------------------------------------------------------------
 
 
-def _run_apart(
-    reading: int, writing: int, attempt: Callable[[Callable[[_RunnerReport], None]], CommandResult]
+def _run_detached(
+    read_fd: int, write_fd: int, attempt: Callable[[Callable[[_RunnerReport], None]], CommandResult]
 ) -> NoReturn:
-    """Be the runner: a session of its own, and nothing of the caller's but its environment."""
+    """Act as the runner process: start a new session and keep only the caller's environment."""
 
-    def tell(told: _RunnerReport) -> None:
-        with suppress(BrokenPipeError):  # the caller is gone, and the work goes on
-            os.write(writing, msgspec.json.encode(told) + b"\n")
+    def send_report(report: _RunnerReport) -> None:
+        with suppress(BrokenPipeError):  # the caller has exited, but the command continues
+            os.write(write_fd, msgspec.json.encode(report) + b"\n")
 
     try:
-        os.close(reading)
+        os.close(read_fd)
         os.setsid()
-        default_for_children()
+        reset_signals_for_children()
         signal.signal(signal.SIGPIPE, signal.SIG_IGN)
-        nowhere = os.open(os.devnull, os.O_RDWR)
+        devnull_fd = os.open(os.devnull, os.O_RDWR)
         for stream in range(3):
-            os.dup2(nowhere, stream)
-        tell(_RunnerReport(ran=attempt(tell)))
+            os.dup2(devnull_fd, stream)
+        send_report(_RunnerReport(ran=attempt(send_report)))
     except WaggleError as error:
-        tell(_RunnerReport(error=(error.code, error.message, error.next_step)))
-    except BaseException as error:  # noqa: BLE001 - nobody above would hear of it
-        told = unforeseen(error, f"Please report it with this:\n{traceback.format_exc()}")
-        tell(_RunnerReport(error=(told.code, told.message, told.next_step)))
+        send_report(_RunnerReport(error=(error.code, error.message, error.next_step)))
+    except BaseException as error:  # noqa: BLE001 - no caller in this process would see it
+        internal_error = wrap_unexpected_error(
+            error, f"Please report it and include this traceback:\n{traceback.format_exc()}"
+        )
+        send_report(
+            _RunnerReport(
+                error=(internal_error.code, internal_error.message, internal_error.next_step)
+            )
+        )
     finally:
         os._exit(0)
 
 
-def _attempt(
+def _run_or_follow_attempt(
     space: LocalSpace,
     ledger: Ledger,
-    asked: OnceRequest,
+    request: OnceRequest,
     argv: Sequence[str],
     environ: Mapping[str, str],
-    tell: Callable[[_RunnerReport], None],
+    send_report: Callable[[_RunnerReport], None],
 ) -> CommandResult:
-    place = EffectFolder(space, ledger, asked.key)
-    followed = ""
+    effect_dir = EffectDirectory(space, ledger, request.key)
+    followed_run = ""
     while True:
         try:
-            with place.held():
-                effect = _begun(place, asked)
+            with effect_dir.acquire():
+                effect = _begin_attempt(effect_dir, request)
                 if effect.state != "running":
-                    if followed:
-                        return CommandResult(effect=effect, now=True)
-                    return _recorded(place, effect, tell)
-                place.launch(effect)
-                return _do(place, space.outside.now_ms, effect, asked, argv, environ, tell)
+                    if followed_run:
+                        return CommandResult(effect=effect, ran_now=True)
+                    return _replay_recorded_result(effect_dir, effect, send_report)
+                effect_dir.mark_launched(effect)
+                return _execute_attempt(
+                    effect_dir, space.runtime.now_ms, effect, request, argv, environ, send_report
+                )
         except WaggleError as error:
             if error.code != "busy":
                 raise
-        # Another call on this device has it: what it comes to is ours, too.
-        run = place.at_work()
-        if run is not None and run != followed:
-            followed = run
-            tell(_RunnerReport(follow=place.path(run)))
-        time.sleep(LOOK_S)
+        # Another call on this device is running the effect, so share its outcome.
+        run = effect_dir.find_running_attempt()
+        if run is not None and run != followed_run:
+            followed_run = run
+            send_report(_RunnerReport(follow=effect_dir.get_path(run)))
+        time.sleep(LOCAL_POLL_INTERVAL_S)
 
 
-def _recorded(
-    place: EffectFolder, done: Effect, tell: Callable[[_RunnerReport], None]
+def _replay_recorded_result(
+    effect_dir: EffectDirectory, effect: Effect, send_report: Callable[[_RunnerReport], None]
 ) -> CommandResult:
-    """Effect that is done, with all that it printed; else raise `not_found`."""
-    if done.kept:
-        stem = place.path(done.run)
-        if not os.path.exists(f"{stem}.out"):
+    """Return the result of a finished effect, or raise `not_found` if its output is not here."""
+    if effect.kept:
+        output_prefix = effect_dir.get_path(effect.run)
+        if not os.path.exists(f"{output_prefix}.out"):
             raise WaggleError(
                 "not_found",
-                f"it is done, and what it printed stays on device {done.runner[:8]}: it is long, "
-                "or looks like a secret",
-                "Ask there, by the same command. It is not run again.",
+                f"the effect is done, but its output is only on device {effect.runner[:8]} "
+                "because it is long or looks like a secret",
+                "Run the same command on that device to see the output. The effect will not run "
+                "again.",
             )
-        tell(_RunnerReport(follow=stem))
-    return CommandResult(effect=done, now=False)
+        send_report(_RunnerReport(follow=output_prefix))
+    return CommandResult(effect=effect, ran_now=False)
 
 
-def _begun(place: EffectFolder, asked: OnceRequest) -> Effect:
-    """Begin it; whatever stands in the way, nothing was run."""
+def _begin_attempt(effect_dir: EffectDirectory, request: OnceRequest) -> Effect:
+    """Begin an attempt. If this raises, the command was not run."""
     try:
-        return place.begin(asked)
+        return effect_dir.begin(request)
     except WaggleError as error:
         if error.code in {"undecided", "invalid", "not_run"}:
             raise
-        raise not_run(error) from error
+        raise make_not_run_error(error) from error
 
 
-def _do(
-    place: EffectFolder,
+def _execute_attempt(
+    effect_dir: EffectDirectory,
     now_ms: Callable[[], int],
     effect: Effect,
-    asked: OnceRequest,
+    request: OnceRequest,
     argv: Sequence[str],
     environ: Mapping[str, str],
-    tell: Callable[[_RunnerReport], None],
+    send_report: Callable[[_RunnerReport], None],
 ) -> CommandResult:
-    stem = place.path(effect.run)
-    with open(f"{stem}.out", "w+b") as out, open(f"{stem}.err", "w+b") as err:
-        tell(_RunnerReport(follow=stem))
-        status, why = _waited(place, argv, environ, asked, effect, out, err)
-        printed = _end(out, OUT_CHARS_MAX + 1)
+    output_prefix = effect_dir.get_path(effect.run)
+    with open(f"{output_prefix}.out", "w+b") as out, open(f"{output_prefix}.err", "w+b") as err:
+        send_report(_RunnerReport(follow=output_prefix))
+        status, doubt_reason = _spawn_and_wait(effect_dir, argv, environ, request, effect, out, err)
+        stdout_tail = _read_tail(out, OUT_CHARS_MAX + 1)
         outcome = EffectOutcome(
-            state="in doubt" if why else effects.state_of(status),
+            state="in doubt" if doubt_reason else effects.classify_exit_status(status),
             ended_ms=now_ms(),
             exit=status,
-            out=printed if len(printed) <= OUT_CHARS_MAX else "",
-            kept=len(printed) > OUT_CHARS_MAX,
-            said=why or _end(err, SAID_CHARS_MAX),
+            out=stdout_tail if len(stdout_tail) <= OUT_CHARS_MAX else "",
+            kept=len(stdout_tail) > OUT_CHARS_MAX,
+            said=doubt_reason or _read_tail(err, MESSAGE_CHARS_MAX),
         )
-    after, note = place.finish(effect, outcome, asked.by)
-    return CommandResult(effect=after, now=True, note=note)
+    finished, ledger_warning = effect_dir.finish(effect, outcome, request.by)
+    return CommandResult(effect=finished, ran_now=True, ledger_warning=ledger_warning)
 
 
-def _waited(
-    place: EffectFolder,
+def _spawn_and_wait(
+    effect_dir: EffectDirectory,
     argv: Sequence[str],
     environ: Mapping[str, str],
-    asked: OnceRequest,
+    request: OnceRequest,
     effect: Effect,
-    out: Any,  # noqa: ANN401 - a file
-    err: Any,  # noqa: ANN401 - a file
+    out: Any,  # noqa: ANN401 - a file object
+    err: Any,  # noqa: ANN401 - a file object
 ) -> tuple[int, str]:
-    """Run the command to its end; give its exit status, and why it is in doubt where it is."""
-    more = {"WAGGLE_KEY": asked.key, "WAGGLE_ATTEMPT": str(effect.attempt)}
+    """Run the command and return its exit status and the reason its outcome is in doubt, if any."""
+    effect_env = {"WAGGLE_KEY": request.key, "WAGGLE_ATTEMPT": str(effect.attempt)}
     try:
-        command = subprocess.Popen(
+        process = subprocess.Popen(
             argv,
-            env={**environ, **more},
+            env={**environ, **effect_env},
             stdin=subprocess.DEVNULL,
             stdout=out,
             stderr=err,
             process_group=0,
-            pass_fds=[place.lock] if place.lock is not None else [],
+            pass_fds=[effect_dir.lock_fd] if effect_dir.lock_fd is not None else [],
         )
     except OSError as error:
         err.write(f"cannot start {argv[0]}: {error.strerror}\n".encode())
         err.flush()
-        return effects.NOTHING_HAPPENED, ""
+        return effects.EXIT_NOTHING_HAPPENED, ""
     try:
-        return command.wait(asked.limit_s or None), ""
+        return process.wait(request.limit_s or None), ""
     except subprocess.TimeoutExpired:
-        end(command, leads=True)
-        return command.returncode, f"it was ended after {asked.limit_s:g} s"
+        terminate_process(process, is_group_leader=True)
+        return process.returncode, f"it timed out after {request.limit_s:g} s"
 
 
-def _end(file: Any, size: int) -> str:  # noqa: ANN401 - a file
+def _read_tail(file: Any, size: int) -> str:  # noqa: ANN401 - a file object
     length = file.seek(0, os.SEEK_END)
     file.seek(max(0, length - size))
     return str(file.read().decode(errors="replace"))[-size:]

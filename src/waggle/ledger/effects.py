@@ -1,13 +1,13 @@
-"""What becomes of an effect on the outside world. Pure: each change is one write to a ledger.
+"""The state machine of an external effect. It is pure, and each transition is one ledger write.
 
-    none, open  -> running    it begins; its command starts only once this is written
-    running     -> done       it ended well
-    running     -> open       nothing happened, so it may be tried again
-    running     -> in doubt   it ended in any other way, or nobody knows how
-    in doubt    -> done, open a person, a probe, or a late word of whoever ran it says so
-    in doubt    -> running    it is repeated, where the outside system knows its key
+    none, open  -> running    an attempt begins; the command starts only after this write
+    running     -> done       the command succeeded
+    running     -> open       nothing happened, so it may be retried
+    running     -> in doubt   it ended in any other way, or its outcome is unknown
+    in doubt    -> done, open resolved by a person, a probe or a late report from the runner
+    in doubt    -> running    it is retried because the external system deduplicates its key
 
-What is done stays so. An outcome counts for its own attempt only.
+The state `done` is final. An outcome applies only to its own attempt.
 """
 
 from __future__ import annotations
@@ -18,76 +18,83 @@ import msgspec
 
 from waggle.state.effects import EffectOutcome, State
 
-NOTHING_HAPPENED = 75
-"""The exit status by which a command says so (EX_TEMPFAIL of sysexits.h)."""
-SLACK_MS = 5 * 60 * 1000
-"""How far the clocks of two devices may be apart."""
+EXIT_NOTHING_HAPPENED = 75
+"""The exit status by which a command reports that it had no effect (EX_TEMPFAIL in sysexits.h)."""
+CLOCK_SKEW_MS = 5 * 60 * 1000
+"""The largest tolerated difference between the clocks of two devices."""
 PREFIX = "effect/"
 
 
 class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
-    """What a ledger knows of an effect: its last attempt, and what became of that."""
+    """The ledger's record of an effect: its latest attempt and that attempt's outcome."""
 
     ended_ms: int = 0
-    said: str = ""  # a person's reason may be long
+    said: str = ""  # a reason given by a person may be long
     what: str
-    """A digest of the command: a key belongs to one."""
+    """A digest of the command. A key is bound to one command."""
     run: str
-    """Drawn for each attempt, so that no two look alike."""
+    """A random id that makes each attempt unique."""
     runner: str
-    """The replica that runs it, or did."""
+    """The replica that runs or ran the attempt."""
     by: str
-    """Who wanted it."""
+    """Who requested the effect."""
     attempt: int = 1
     first_ms: int
-    """When the first attempt began; outside systems forget keys after a while."""
+    """When the first attempt began. External systems forget idempotency keys after a while."""
     until_ms: int = 0
-    """When it is over at the latest; 0: nobody knows."""
+    """The attempt's deadline, or 0 if it has none."""
 
 
-def settling(key: str, more: str = "") -> str:
-    """Name the commands by which a person says that an effect has happened, or (`more`) has not."""
-    return f"`waggle effects resolve {shlex.quote(key)} --done`, or `--not-done{more}`"
+def format_resolve_commands(key: str, not_done_options: str = "") -> str:
+    """Return the commands that resolve an effect as done or not done, for use in a hint."""
+    return f"`waggle effects resolve {shlex.quote(key)} --done`, or `--not-done{not_done_options}`"
 
 
-def state_of(exit_status: int) -> State:
-    """What an exit status says."""
-    return {0: "done", NOTHING_HAPPENED: "open"}.get(exit_status, "in doubt")  # type: ignore[return-value]
+def classify_exit_status(exit_status: int) -> State:
+    """Return the effect state that an exit status implies."""
+    return {0: "done", EXIT_NOTHING_HAPPENED: "open"}.get(exit_status, "in doubt")  # type: ignore[return-value]
 
 
-def begun(
-    before: Effect | None, *, what: str, run: str, runner: str, by: str, now_ms: int, limit_s: float
+def begin_attempt(
+    previous: Effect | None,
+    *,
+    command_digest: str,
+    run: str,
+    runner: str,
+    by: str,
+    now_ms: int,
+    limit_s: float,
 ) -> Effect:
-    """The next attempt; what was there is open, in doubt, or nothing."""
+    """Return the record of a new attempt. `previous` must be open, in doubt or None."""
     return Effect(
         state="running",
-        what=what,
+        what=command_digest,
         run=run,
         runner=runner,
         by=by,
-        attempt=before.attempt + 1 if before else 1,
-        first_ms=before.first_ms if before and before.state != "open" else now_ms,
+        attempt=previous.attempt + 1 if previous else 1,
+        first_ms=previous.first_ms if previous and previous.state != "open" else now_ms,
         until_ms=now_ms + int(limit_s * 1000) if limit_s else 0,
     )
 
 
-def ended(effect: Effect, outcome: EffectOutcome) -> Effect:
-    """Effect as its attempt left it."""
+def apply_outcome(effect: Effect, outcome: EffectOutcome) -> Effect:
+    """Return `effect` updated with the outcome of its attempt."""
     fields = {name: getattr(outcome, name) for name in EffectOutcome.__struct_fields__}
     return msgspec.structs.replace(effect, **fields)
 
 
-def is_over(effect: Effect, now_ms: int) -> bool:
-    """Tell whether a running effect has had its time, by any clock."""
-    return 0 < effect.until_ms < now_ms - SLACK_MS
+def is_overdue(effect: Effect, now_ms: int) -> bool:
+    """Return whether a running effect is past its deadline, allowing for clock skew."""
+    return 0 < effect.until_ms < now_ms - CLOCK_SKEW_MS
 
 
-def joined(one: Effect, other: Effect) -> Effect:
-    """What holds where two copies of a ledger differ: nothing runs again that may be done."""
-    for known in (one, other):
-        if known.state == "done":
-            return known
-    latest = max(one, other, key=lambda known: (known.attempt, known.run))
+def merge_effects(first: Effect, second: Effect) -> Effect:
+    """Merge two diverged records of an effect so that nothing that may be done runs again."""
+    for effect in (first, second):
+        if effect.state == "done":
+            return effect
+    latest = max(first, second, key=lambda effect: (effect.attempt, effect.run))
     return msgspec.structs.replace(latest, state="in doubt", said="two copies of the ledger differ")
 
 
@@ -99,14 +106,15 @@ _UNREADABLE = Effect(
     runner="",
     by="nobody/unknown",
     first_ms=0,
-    said="the ledger holds what this version cannot read",
+    said="this version of waggle cannot read the ledger record",
 )
 
 
-def parsed(value: bytes) -> Effect:
-    """Read a value of a ledger's.
+def decode_effect(value: bytes) -> Effect:
+    """Decode a ledger value as an effect.
 
-    What is no effect, or one of a later version, is in doubt: it stops nobody, and does not run.
+    An invalid value, or one from a later version, is treated as in doubt. It causes no error, and
+    the effect does not run.
     """
     try:
         return _decoder.decode(value)
@@ -114,10 +122,10 @@ def parsed(value: bytes) -> Effect:
         return _UNREADABLE
 
 
-def read(value: bytes | None) -> Effect | None:
-    """Read what a ledger has; None where it has nothing."""
-    return None if value is None else parsed(value)
+def decode_optional_effect(value: bytes | None) -> Effect | None:
+    """Decode a ledger value as an effect, or return None if there is no value."""
+    return None if value is None else decode_effect(value)
 
 
-def written(effect: Effect) -> bytes:
+def encode_effect(effect: Effect) -> bytes:
     return msgspec.json.encode(effect)

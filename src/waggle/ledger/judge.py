@@ -1,8 +1,8 @@
-"""Whether what was seen of a ledger can have happened in one order; pure.
+"""A pure linearizability checker for observed histories of ledger operations.
 
-Every write makes the next version, and every answer names its version. So the order is given, and
-judging is a sort and no search (Gibbons and Korach, "Testing shared memories", 1997): in real time
-versions never go back, and each has one write that made it.
+Every write creates the next version, and every response includes its version. The order is
+therefore known, and checking is a sort instead of a search (Gibbons and Korach, "Testing shared
+memories", 1997): versions never decrease in real time, and exactly one write creates each version.
 """
 
 from __future__ import annotations
@@ -18,67 +18,81 @@ FaultKind = Literal["two writes", "unwritten", "went back"]
 
 
 class Access(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One operation on a key, as its caller saw it."""
+    """One operation on a key, as observed by its caller."""
 
     by: str
     start: int
-    """Milliseconds, or any other count that all callers share."""
+    """Milliseconds, or any other counter that all callers share."""
     end: int | None = None
-    """None where no answer came that says what was done: a write may then happen later, or never.
-    """
+    """None if there was no conclusive response. Such a write may take effect later, or never."""
     does: Literal["read", "write"] = "read"
     key: str = ""
     version: int = 0
-    """What was read, or what the write makes; 0 is nothing."""
+    """The version that was read, or that the write creates. 0 means that the key is absent."""
     value: str = ""
-    """What that version is, where two may make the same one."""
+    """The content of the version, to distinguish two writes that may create the same version."""
     said: str = ""
-    """Why there was no answer."""
+    """Why there was no response."""
 
 
 class Fault(Struct, frozen=True, kw_only=True):
-    """What no ledger does."""
+    """A violation of linearizability."""
 
     kind: FaultKind
     key: str
     version: int
     late: int = 0
-    """For how long there had been a newer version, where one went back."""
+    """For a stale access, how long a newer version had already existed."""
 
 
-def judge(history: Iterable[Access]) -> list[Fault]:
-    """Say what of a history cannot be; nothing where an order explains all answers."""
-    keys: dict[str, list[Access]] = defaultdict(list)
+def find_violations(history: Iterable[Access]) -> list[Fault]:
+    """Return the linearizability violations in `history`, or an empty list if it is linearizable."""
+    accesses_by_key: dict[str, list[Access]] = defaultdict(list)
     for access in history:
-        keys[access.key].append(access)
-    return [fault for accesses in keys.values() for fault in _judge(accesses)]
+        accesses_by_key[access.key].append(access)
+    return [
+        fault for accesses in accesses_by_key.values() for fault in _find_key_violations(accesses)
+    ]
 
 
-def _judge(accesses: Sequence[Access]) -> Iterator[Fault]:
-    """Judge one key's history, from its newest version to its oldest."""
-    reads, done, open_ = (defaultdict[int, list[Access]](list) for _ in range(3))
-    for one in accesses:
-        if one.does == "write":
-            (open_ if one.end is None else done)[one.version].append(one)
-        elif one.end is not None:
-            reads[one.version].append(one)
-    key, answered = accesses[0].key, inf
-    for version in range(max((*reads, *done), default=0), -1, -1):
-        read = reads[version]
-        wrote = done[version] or _maker(open_[version], read)
-        if version and not wrote:
+def _find_key_violations(accesses: Sequence[Access]) -> Iterator[Fault]:
+    """Yield the violations in one key's history, from its newest version to its oldest."""
+    reads, completed_writes, pending_writes = (
+        defaultdict[int, list[Access]](list) for _ in range(3)
+    )
+    for access in accesses:
+        if access.does == "write":
+            (pending_writes if access.end is None else completed_writes)[access.version].append(
+                access
+            )
+        elif access.end is not None:
+            reads[access.version].append(access)
+    key, earliest_response = accesses[0].key, inf
+    for version in range(max((*reads, *completed_writes), default=0), -1, -1):
+        version_reads = reads[version]
+        version_writes = completed_writes[version] or _find_creating_write(
+            pending_writes[version], version_reads
+        )
+        if version and not version_writes:
             yield Fault(kind="unwritten", key=key, version=version)
-        if len(wrote) > 1 or (version and len({one.value for one in (*read, *wrote)}) > 1):
+        if len(version_writes) > 1 or (
+            version and len({access.value for access in (*version_reads, *version_writes)}) > 1
+        ):
             yield Fault(kind="two writes", key=key, version=version)
-        for group in (read, wrote):  # a version is read after its write, and before the next one
-            for one in group:
-                if one.start > answered:
-                    late = one.start - int(answered)
-                    yield Fault(kind="went back", key=key, version=version, late=late)
-            answered = min([answered, *(one.end for one in group if one.end is not None)])
+        for group in (
+            version_reads,
+            version_writes,
+        ):  # a version is read after its write and before the next write
+            for access in group:
+                if access.start > earliest_response:
+                    staleness = access.start - int(earliest_response)
+                    yield Fault(kind="went back", key=key, version=version, late=staleness)
+            earliest_response = min(
+                [earliest_response, *(access.end for access in group if access.end is not None)]
+            )
 
 
-def _maker(writes: Sequence[Access], reads: Sequence[Access]) -> list[Access]:
-    """Give the write without an answer that must have made a version: the first that fits."""
-    fits = [one for one in writes if not reads or one.value == reads[0].value]
-    return [min(fits, key=lambda one: one.start)] if fits else []
+def _find_creating_write(writes: Sequence[Access], reads: Sequence[Access]) -> list[Access]:
+    """Return, as a list, the earliest unanswered write that could have created a version."""
+    matching = [write for write in writes if not reads or write.value == reads[0].value]
+    return [min(matching, key=lambda write: write.start)] if matching else []

@@ -1,4 +1,4 @@
-"""A ledger: values by key, changed one write at a time, in one order for all devices."""
+"""The ledger interface: a key-value map whose writes have the same order on all devices."""
 
 from __future__ import annotations
 
@@ -10,137 +10,141 @@ from typing import Protocol
 from waggle.base.errors import WaggleError
 from waggle.state.effects import KEY_CHARS_MAX
 
-Settle = Callable[[str, bytes, bytes], bytes]
-"""Gives the value that a key has where two copies of a ledger differ."""
+ConflictResolver = Callable[[str, bytes, bytes], bytes]
+"""Returns the value to keep for a key on which two copies of a ledger differ."""
 
 
-class BeatenError(Exception):
-    """Somebody else's write came first; `now` is what the key has."""
+class WriteConflictError(Exception):
+    """Another write came first. `current` is the key's current value."""
 
-    def __init__(self, now: bytes | None) -> None:
+    def __init__(self, current: bytes | None) -> None:
         super().__init__("another write came first")
-        self.now = now
+        self.current = current
 
 
-def check_name(name: str) -> str:
-    """Check the name of an effect or a lock; raise `invalid`."""
+def validate_name(name: str) -> str:
+    """Return the name of an effect or a lock, or raise `invalid` if it is not allowed."""
     if not (0 < len(name) <= KEY_CHARS_MAX and name.isprintable()):
         raise WaggleError(
             "invalid",
-            f"{name[:40]!r} cannot name an effect or a lock; nothing was run",
-            f"Name it by 1 to {KEY_CHARS_MAX} printable characters.",
+            f"{name[:40]!r} is not a valid name for an effect or a lock; nothing was run",
+            f"Use 1 to {KEY_CHARS_MAX} printable characters.",
         )
     return name
 
 
-def moved(old: str, new: str) -> WaggleError:
-    """Error for a ledger that was closed."""
+def make_moved_error(old: str, new: str) -> WaggleError:
+    """Return the error for a ledger that was closed and moved to a new address."""
     return WaggleError(
         "environment",
         f"the ledger moved from {old} to {new}; nothing was written",
-        f"Follow it: `waggle ledger move {new}`.",
+        f"Switch to the new address with `waggle ledger move {new}`.",
     )
 
 
-def had_one(address: str) -> WaggleError:
-    """Error for a place where a ledger was closed: old values must not come back."""
+def make_closed_error(address: str) -> WaggleError:
+    """Return the error for reusing a closed ledger's address, which could revive old values."""
     return WaggleError(
         "environment",
-        f"{address} had this ledger before, and is closed for good; nothing was changed",
-        "Name another place: a remote, a repository or an etcd that had none.",
+        f"{address} hosted this ledger before and is permanently closed; nothing was changed",
+        "Choose a remote, repository or etcd cluster that has never hosted it.",
     )
 
 
-def missing(address: str, back: str) -> WaggleError:
-    """Error for a place without a ledger; `back` says how one that was lost comes back."""
+def make_missing_error(address: str, recovery_hint: str) -> WaggleError:
+    """Return the error for an address with no ledger. `recovery_hint` says how to restore one."""
     return WaggleError(
         "not_initialised",
         f"there is no ledger at {address}; nothing was done",
-        f"If there was one, {back}. Else begin one, once for all devices: `waggle ledger init`.",
+        f"If there was one, {recovery_hint}. Otherwise run `waggle ledger init`, once for all "
+        "devices.",
     )
 
 
-def silent(address: str, why: str, code: str) -> WaggleError:
-    """Error for a ledger that did not answer; `code` says if it may have written."""
+def make_no_response_error(address: str, reason: str, code: str) -> WaggleError:
+    """Return the error for a ledger that did not respond. `code` says whether it may have written."""
     return WaggleError(
         code,
-        f"the ledger at {address} gave no answer: {why}",
-        "Repeat the command when it can be reached: it finds out what happened.",
+        f"the ledger at {address} did not respond: {reason}",
+        "Repeat the command when the ledger is reachable. It checks what happened.",
     )
 
 
-def not_run(error: WaggleError) -> WaggleError:
-    """Error for what was not run since the ledger said this."""
-    words = error.message.partition("; nothing was ")[0]
-    return WaggleError("not_run", f"{words}; nothing was run", error.next_step)
+def make_not_run_error(error: WaggleError) -> WaggleError:
+    """Return the `not_run` error for something that did not run because of a ledger error."""
+    reason = error.message.partition("; nothing was ")[0]
+    return WaggleError("not_run", f"{reason}; nothing was run", error.next_step)
 
 
 class Ledger(Protocol):
-    """One ledger. Whoever asks for a write gives the value that it builds on.
+    """A compare-and-swap store in which every write names the value that it expects to replace.
 
-    Values that come back are told apart by what is drawn in them, never by a counter of the
-    engine's: one that was restored from a backup counts anew.
+    A value that recurs is distinguished by a random token inside it, never by the backend's
+    revision counter, because that counter starts over after a restore from a backup.
     """
 
     address: str
-    """Where it is, as people name it."""
-    pause_s: float
-    """How long to wait between two looks."""
+    """The ledger's location, in the form that users type."""
+    poll_interval_s: float
+    """How long to wait between two polls."""
 
     @abstractmethod
     def get(self, key: str) -> bytes | None:
-        """Value as this device knows it, or as the ledger does where no copy is kept here.
+        """Return the locally cached value of `key`, or query the ledger if there is no cache.
 
-        It may be old: build on it, since `put` finds out; but refuse nobody because of it.
+        The value may be stale. It is safe to pass to `put`, which detects that, but it must not be
+        the reason for refusing a request.
         """
 
-    def hurried(self) -> AbstractContextManager[None]:
-        """Wait less long for answers meanwhile, if that can be long.
+    def use_short_timeout(self) -> AbstractContextManager[None]:
+        """Return a context in which requests time out sooner, if the normal timeout is long.
 
-        For who has done what matters: what is not given back lapses, and the log tells outcomes.
+        Use it once the important work is done: a lock that is not released expires, and outcomes
+        are also recorded in the log.
         """
         return nullcontext()
 
-    def guess(self, key: str) -> bytes | None:
-        """What a write may build on, without asking anybody, though there is no copy here."""
+    def guess_value(self, key: str) -> bytes | None:
+        """Return a likely value of `key` to pass to `put`, without contacting the ledger."""
         return self.get(key)
 
-    def remembered(self, prefix: str) -> Mapping[str, bytes]:  # noqa: ARG002 - of who has a copy
-        """Values whose keys begin so, as this device saw them last; none where it has no copy."""
+    def get_cached_values(self, prefix: str) -> Mapping[str, bytes]:  # noqa: ARG002 - used by backends with a cache
+        """Return the locally cached values whose keys start with `prefix`, if there is a cache."""
         return {}
 
     @abstractmethod
-    def look(self, prefix: str) -> Mapping[str, bytes]:
-        """Ask the ledger, and give all values whose keys begin so.
+    def fetch_values(self, prefix: str) -> Mapping[str, bytes]:
+        """Query the ledger for all values whose keys start with `prefix`.
 
         Raises `unreachable`.
         """
 
-    def fresh(self, key: str) -> bytes | None:
-        """Ask the ledger for one value."""
-        return self.look(key).get(key)
+    def fetch_value(self, key: str) -> bytes | None:
+        """Query the ledger for the current value of `key`."""
+        return self.fetch_values(key).get(key)
 
     @abstractmethod
-    def put(self, key: str, value: bytes, over: bytes | None) -> None:
-        """Change a key that has `over` (None: nothing yet); raise BeatenError where it has not.
+    def put(self, key: str, value: bytes, expected: bytes | None) -> None:
+        """Set `key` if its value is `expected` (None if absent), or raise `WriteConflictError`.
 
-        Raises `unreachable`, or `in_doubt` where no answer came: then it may be written yet, and
-        the same call again finds out. So a value that is there already counts as written: draw
-        something into it where two must not write the same.
+        Raises `unreachable`, or `list_effects_in_doubt` if there was no response. In that case the
+        write may still take effect, and repeating the call finds out. A key that already has
+        `value` therefore counts as written, so include a random token if two writers must not both
+        succeed.
         """
 
     @abstractmethod
-    def check_place(self) -> None:
-        """Raise where a ledger cannot move to, before the old one is closed."""
+    def check_move_target(self) -> None:
+        """Raise if a ledger cannot be moved here. Call this before closing the old ledger."""
 
     @abstractmethod
-    def close_for(self, address: str) -> Mapping[str, bytes]:
-        """Let nobody write any more, name the ledger that follows, and give all values."""
+    def close_and_redirect(self, address: str) -> Mapping[str, bytes]:
+        """Reject all further writes, record `address` as the successor, and return all values."""
 
     @abstractmethod
-    def take_over(self, values: Mapping[str, bytes]) -> None:
-        """Begin with these values, or add those that are lacking; repeating it does no harm."""
+    def initialize(self, values: Mapping[str, bytes]) -> None:
+        """Create the ledger with `values`, or add those that are missing. This is idempotent."""
 
     @abstractmethod
-    def restore(self, settle: Settle) -> int:
-        """Join what this device has seen with what is there; give how many values differed."""
+    def restore(self, resolve_conflict: ConflictResolver) -> int:
+        """Merge this device's copy into the ledger and return how many values differed."""

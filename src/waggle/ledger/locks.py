@@ -1,9 +1,9 @@
-"""Locks for all devices: one holder at a time, with a number that grows from holder to holder.
+"""Locks shared by all devices, with a fencing token that increases with each holder.
 
-A lease, since a holder may never come back (Gray and Cheriton, "Leases", SOSP 1989). A device that
-sleeps beyond its lease does not know that it lost it; so the protected system has to refuse the
-smaller number (a fence: Kleppmann, "How to do distributed locking", 2016). The fence is never below
-the clock, so it grows even where a ledger was restored from a backup.
+A lock is a lease, because a holder may never come back (Gray and Cheriton, "Leases", SOSP 1989). A
+device that sleeps past its lease does not know that it lost the lock, so the protected system must
+reject lower fencing tokens (Kleppmann, "How to do distributed locking", 2016). The token is never
+lower than the current time, so it increases even after a ledger is restored from a backup.
 """
 
 from __future__ import annotations
@@ -18,199 +18,220 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.ledger.effects import SLACK_MS
-from waggle.ledger.ledger import BeatenError, Ledger, check_name, not_run
-from waggle.ledger.once import hold
-from waggle.log.entry import called
+from waggle.ledger.effects import CLOCK_SKEW_MS
+from waggle.ledger.ledger import Ledger, WriteConflictError, make_not_run_error, validate_name
+from waggle.ledger.once import acquire_file_lock
+from waggle.log.entry import format_writer
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 PREFIX = "lock/"
 NOTE_BYTES_MAX = 40
-"""Two turns."""
+"""Enough for two turn ids."""
 LEASE_S = 1800
-SOON = 0.1
-"""After this part of a lease a renewal without an answer is tried again."""
+RENEW_RETRY_FRACTION = 0.1
+"""The fraction of a lease after which an unanswered renewal is retried."""
 LEASE_S_MAX = 7 * 24 * 3600
 
 
 class Lease(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a ledger knows of a lock."""
+    """The ledger's record of a lock."""
 
     fence: int
     turn: str = ""
-    """Drawn for each turn; empty: it is free."""
+    """A random id for each acquisition. Empty if the lock is free."""
     holder: str = ""
-    """Who has it, as `replica/agent`."""
+    """The holder, as `replica/agent`."""
     until_ms: int = 0
     ended: str = ""
-    """Of a task: the entry by which its last holder said that it is done."""
+    """For a task lock, the entry in which its last holder marked the task as done."""
 
     def is_held(self, now_ms: int) -> bool:
-        """Tell whether somebody may still have it, by any clock."""
-        return bool(self.turn) and now_ms < self.until_ms + SLACK_MS
+        """Return whether the lock may still be held, allowing for clock skew."""
+        return bool(self.turn) and now_ms < self.until_ms + CLOCK_SKEW_MS
 
 
-def lease_of(value: bytes | None) -> Lease | None:
-    """Read what a ledger has of a lock; None where it has none, or what is none."""
+def decode_lease(value: bytes | None) -> Lease | None:
+    """Decode a ledger value as a lease, or return None if it is absent or invalid."""
     try:
         return None if value is None else msgspec.json.decode(value, type=Lease)
     except msgspec.DecodeError:
-        return None  # it keeps nobody out
+        return None  # an invalid record blocks nobody
 
 
-def is_ours(known: Lease | None, noted: str) -> bool:
-    """Tell whether this very store has a turn; `noted` is what `note_of` gave it to keep.
+def is_own_lease(current: Lease | None, saved_turns: str) -> bool:
+    """Return whether this store holds the lease. `saved_turns` comes from `format_saved_turns`.
 
-    The holder's name does not tell: a copied disk has the same, until a sync shows that it is one.
+    The holder's name is not enough, because a copied disk has the same name until a sync detects
+    the copy.
     """
-    return known is not None and bool(known.turn) and known.turn in noted
+    return current is not None and bool(current.turn) and current.turn in saved_turns
 
 
-def note_of(lease: Lease, known: Lease | None, noted: str) -> str:
-    """What to keep before a turn is asked for: that one, and the one that may stay."""
-    before = known.turn if known is not None and is_ours(known, noted) else ""
-    return f"{lease.turn} {before}"
+def format_saved_turns(lease: Lease, current: Lease | None, saved_turns: str) -> str:
+    """Return the turn ids to save before acquiring: the new one, and ours that may remain."""
+    previous_turn = (
+        current.turn if current is not None and is_own_lease(current, saved_turns) else ""
+    )
+    return f"{lease.turn} {previous_turn}"
 
 
-def next_lease(space: LocalSpace, known: Lease | None, holder: str, lease_s: float) -> Lease:
-    """The lease of a new turn."""
-    now_ms = space.outside.now_ms()
+def create_next_lease(
+    space: LocalSpace, current: Lease | None, holder: str, lease_s: float
+) -> Lease:
+    """Return the lease for a new acquisition, with a higher fencing token."""
+    now_ms = space.runtime.now_ms()
     return Lease(
-        fence=max(now_ms, known.fence + 1 if known else 0),
-        turn=space.outside.entropy(8).hex(),
+        fence=max(now_ms, current.fence + 1 if current else 0),
+        turn=space.runtime.entropy(8).hex(),
         holder=holder,
         until_ms=now_ms + int(lease_s * 1000),
     )
 
 
 class Lock:
-    """One lock, as one holder takes it."""
+    """One holder's handle on a lock."""
 
     def __init__(self, space: LocalSpace, ledger: Ledger, name: str, holder: str) -> None:
-        self.name = check_name(name)
-        self.handle: int | None = None
-        """Whoever inherits it keeps the lock on this device; see `hold`."""
+        self.name = validate_name(name)
+        self.lock_fd: int | None = None
+        """Any process that inherits it keeps the lock on this device. See `acquire_file_lock`."""
         self._space = space
         self._ledger = ledger
         self._holder = f"{space.replica}/{holder}"
-        self._mine: Lease | None = None
+        self._lease: Lease | None = None
 
-    def take(self, lease_s: float, wait_s: float = 0.0) -> int:
-        """Take it and give its fence; raise `not_run` where another has it when the time is over.
+    def acquire(self, lease_s: float, wait_s: float = 0.0) -> int:
+        """Acquire the lock and return its fencing token, or raise `not_run` after `wait_s`.
 
-        Where the same holder has it already, that is a new turn only if its processes are gone.
+        If the same holder already has the lock, it can acquire it again only after its earlier
+        processes have exited.
         """
-        until = self._space.outside.now_ms() + int(wait_s * 1000)
-        value, asked = self._ledger.guess(PREFIX + self.name), False
+        deadline_ms = self._space.runtime.now_ms() + int(wait_s * 1000)
+        value, is_fresh = self._ledger.guess_value(PREFIX + self.name), False
         while True:
-            known = lease_of(value)
-            now_ms = self._space.outside.now_ms()
-            if self._is_free(known, now_ms):
-                lease = next_lease(self._space, known, self._holder, lease_s)
-                self._note(note_of(lease, known, self._noted()))
+            current = decode_lease(value)
+            now_ms = self._space.runtime.now_ms()
+            if self._try_lock_locally(current, now_ms):
+                lease = create_next_lease(self._space, current, self._holder, lease_s)
+                self._write_saved_turns(
+                    format_saved_turns(lease, current, self._read_saved_turns())
+                )
                 try:
                     self._ledger.put(PREFIX + self.name, msgspec.json.encode(lease), value)
-                except BeatenError as beaten:
-                    self._let_go()
-                    value, asked = beaten.now, True
+                except WriteConflictError as conflict:
+                    self._unlock_locally()
+                    value, is_fresh = conflict.current, True
                     continue
                 except WaggleError as error:
-                    self._let_go()
-                    raise not_run(error) from error
-                self._mine = lease
+                    self._unlock_locally()
+                    raise make_not_run_error(error) from error
+                self._lease = lease
                 return lease.fence
-            left = (until - now_ms) / 1000
-            if left <= 0 and asked:
-                who = called(known.holder) if known and known.turn else "another process here"
+            remaining_s = (deadline_ms - now_ms) / 1000
+            if remaining_s <= 0 and is_fresh:
+                holder = (
+                    format_writer(current.holder)
+                    if current and current.turn
+                    else "another process on this device"
+                )
                 raise WaggleError(
                     "not_run",
-                    f"{who} has the lock {self.name}; nothing was run",
-                    "Wait for it with `--wait S`.",
+                    f"{holder} holds the lock {self.name}; nothing was run",
+                    "Use `--wait S` to wait for it.",
                 )
-            if asked:
-                time.sleep(min(self._ledger.pause_s, left))
-            value, asked = self._ledger.fresh(PREFIX + self.name), True
+            if is_fresh:
+                time.sleep(min(self._ledger.poll_interval_s, remaining_s))
+            value, is_fresh = self._ledger.fetch_value(PREFIX + self.name), True
 
-    def _is_free(self, known: Lease | None, now_ms: int) -> bool:
-        """Tell whether nobody has it, here or elsewhere; then this device's part is ours."""
-        if self.handle is None:
+    def _try_lock_locally(self, current: Lease | None, now_ms: int) -> bool:
+        """Take this device's file lock if the lock is free everywhere, and return whether it is."""
+        if self.lock_fd is None:
             name = blake2b(self.name.encode(), digest_size=12).hexdigest()
-            folder = os.path.join(self._space.store_dir, "locks", self._space.name)
-            os.makedirs(folder, mode=0o700, exist_ok=True)
-            self.handle = hold(os.path.join(folder, name))
-        if self.handle is None:
+            directory = os.path.join(self._space.store_dir, "locks", self._space.name)
+            os.makedirs(directory, mode=0o700, exist_ok=True)
+            self.lock_fd = acquire_file_lock(os.path.join(directory, name))
+        if self.lock_fd is None:
             return False
-        if known is None or is_ours(known, self._noted()) or not known.is_held(now_ms):
+        if (
+            current is None
+            or is_own_lease(current, self._read_saved_turns())
+            or not current.is_held(now_ms)
+        ):
             return True
-        self._let_go()
+        self._unlock_locally()
         return False
 
-    def _noted(self) -> str:
-        assert self.handle is not None  # noqa: S101 - nobody else writes there
-        return os.pread(self.handle, NOTE_BYTES_MAX, 0).decode()
+    def _read_saved_turns(self) -> str:
+        assert self.lock_fd is not None  # noqa: S101 - only the holder writes the file
+        return os.pread(self.lock_fd, NOTE_BYTES_MAX, 0).decode()
 
-    def _note(self, text: str) -> None:
-        assert self.handle is not None  # noqa: S101 - the same
-        os.pwrite(self.handle, text.ljust(NOTE_BYTES_MAX).encode(), 0)
+    def _write_saved_turns(self, text: str) -> None:
+        assert self.lock_fd is not None  # noqa: S101 - only the holder writes the file
+        os.pwrite(self.lock_fd, text.ljust(NOTE_BYTES_MAX).encode(), 0)
 
     def renew(self, lease_s: float) -> float:
-        """Have it for longer; give after how many seconds to do so again.
+        """Extend the lease and return the number of seconds until the next renewal.
 
-        That is soon where no ledger answers; once the lease is nearly over, its error is raised.
-        Raises `undecided` where another has it now.
+        If the ledger does not respond, the interval is short, and the ledger's error is raised once
+        the lease has nearly expired. Raises `undecided` if another holder has the lock.
         """
-        assert self._mine is not None  # noqa: S101 - it was taken
-        now_ms = self._space.outside.now_ms()
-        lease = msgspec.structs.replace(self._mine, until_ms=now_ms + int(lease_s * 1000))
+        assert self._lease is not None  # noqa: S101 - the lock was acquired
+        now_ms = self._space.runtime.now_ms()
+        lease = msgspec.structs.replace(self._lease, until_ms=now_ms + int(lease_s * 1000))
         try:
-            is_ours = self._change(lease)
+            is_still_held = self._update_lease(lease)
         except WaggleError:
-            if self._mine.until_ms - now_ms <= lease_s * 1000 * SOON:
+            if self._lease.until_ms - now_ms <= lease_s * 1000 * RENEW_RETRY_FRACTION:
                 raise
-            return lease_s * SOON
-        if not is_ours:
+            return lease_s * RENEW_RETRY_FRACTION
+        if not is_still_held:
             raise WaggleError(
                 "undecided",
-                f"the lock {self.name} was lost to another holder{self._clock_ahead(now_ms)}",
-                "What it protects refuses your fence, if it looks; take the lock again.",
+                f"the lock {self.name} was lost to another "
+                f"holder{self._describe_clock_skew(now_ms)}",
+                "The protected system will reject your fencing token if it checks it. Acquire "
+                "the lock again.",
             )
-        self._mine = lease
+        self._lease = lease
         return lease_s / 2
 
-    def _clock_ahead(self, now_ms: int) -> str:
-        """Tell of a clock that is wrong, there or here: the other's fence has its time."""
-        known = lease_of(self._ledger.get(PREFIX + self.name))
-        ahead_ms = known.fence - now_ms if known is not None else 0
-        if ahead_ms <= SLACK_MS:
+    def _describe_clock_skew(self, now_ms: int) -> str:
+        """Describe any clock difference that the new holder's fencing token reveals."""
+        current = decode_lease(self._ledger.get(PREFIX + self.name))
+        ahead_ms = current.fence - now_ms if current is not None else 0
+        if ahead_ms <= CLOCK_SKEW_MS:
             return ""
         ahead = f"{ahead_ms // 60_000} minutes ahead of this device's"
-        return f": by a clock {ahead} its lease was over"
+        return f": the lease had expired according to a clock {ahead}"
 
-    def give(self) -> None:
-        """Let the next one have it."""
-        if self._mine is not None:
-            with suppress(WaggleError), self._ledger.hurried():  # or it lapses
-                self._change(Lease(fence=self._mine.fence))
-            self._mine = None
-        self._let_go()
+    def release(self) -> None:
+        """Release the lock."""
+        if self._lease is not None:
+            with (
+                suppress(WaggleError),
+                self._ledger.use_short_timeout(),
+            ):  # on failure, the lease expires
+                self._update_lease(Lease(fence=self._lease.fence))
+            self._lease = None
+        self._unlock_locally()
 
-    def _change(self, lease: Lease) -> bool:
-        """Change it as long as this is our turn, whatever a renewal without an answer wrote."""
-        assert self._mine is not None  # noqa: S101 - it was taken
-        known: Lease | None = self._mine
-        while known is not None and known.turn == self._mine.turn:
-            before = msgspec.json.encode(known)
+    def _update_lease(self, lease: Lease) -> bool:
+        """Replace our lease if we still hold it, whatever an unanswered renewal may have written."""
+        assert self._lease is not None  # noqa: S101 - the lock was acquired
+        current: Lease | None = self._lease
+        while current is not None and current.turn == self._lease.turn:
+            expected = msgspec.json.encode(current)
             try:
-                self._ledger.put(PREFIX + self.name, msgspec.json.encode(lease), before)
-            except BeatenError as beaten:
-                known = lease_of(beaten.now)
+                self._ledger.put(PREFIX + self.name, msgspec.json.encode(lease), expected)
+            except WriteConflictError as conflict:
+                current = decode_lease(conflict.current)
             else:
                 return True
         return False
 
-    def _let_go(self) -> None:
-        if self.handle is not None:
-            os.close(self.handle)
-            self.handle = None
+    def _unlock_locally(self) -> None:
+        if self.lock_fd is not None:
+            os.close(self.lock_fd)
+            self.lock_fd = None

@@ -1,11 +1,11 @@
-"""A ledger on etcd: its members agree by Raft, and answer in milliseconds.
+"""A ledger on etcd, whose members agree through Raft and respond in milliseconds.
 
-By the gateway that every member has for JSON, with the standard library: three calls need no
-client. A transaction compares the whole value, which has something drawn in it, so a repeat after a
-lost answer recognises its own write.
+It uses each member's JSON gateway through the standard library, because three calls do not justify
+a client package. A transaction compares the whole value, which contains a random token, so a retry
+after a lost response recognizes its own write.
 
-Every write asks for the ledger's book, too, which says whether it is open. An etcd that lost its
-data has none, so nothing happens a second time because of it.
+Every write also checks the ledger's status key (`book`), which says whether the ledger is open. An
+etcd cluster that lost its data has no status key, so data loss cannot make an effect run twice.
 """
 
 from __future__ import annotations
@@ -23,245 +23,295 @@ from urllib.parse import urlsplit
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.ledger.ledger import BeatenError, Ledger, Settle, had_one, missing, moved, silent
+from waggle.ledger.ledger import (
+    ConflictResolver,
+    Ledger,
+    WriteConflictError,
+    make_closed_error,
+    make_missing_error,
+    make_moved_error,
+    make_no_response_error,
+)
 
 TIMEOUT_S = 5.0
-PAUSE_S = 0.2
-PASSWORD_VARIABLE = "WAGGLE_LEDGER_PASSWORD"  # noqa: S105 - its name
-_UNTOLD = frozenset({408, 499})
-"""Of the statuses that refuse, those that leave open whether something was written."""
+POLL_INTERVAL_S = 0.2
+PASSWORD_VARIABLE = "WAGGLE_LEDGER_PASSWORD"  # noqa: S105 - the variable's name
+_INCONCLUSIVE_STATUSES = frozenset({408, 499})
+"""The 4xx statuses that do not say whether the write happened."""
 _OPEN, _FILLING = b"open", b"filling"
-"""What the book says; anything else is the address of the ledger that follows."""
+"""Values of the status key. Any other value is the address of the successor ledger."""
 
 
-class _DeclinedError(Exception):
-    """A member answered that it does not do it: nothing was written."""
+class _RequestRejectedError(Exception):
+    """A member rejected the request, so nothing was written."""
 
 
 class EtcdLedger(Ledger):
-    """The ledger of a space on members at an address: etcd://HOST:2379,HOST:2379/PROJECT."""
+    """A space's ledger on an etcd cluster, addressed as etcd://HOST:2379,HOST:2379/PROJECT."""
 
-    pause_s = PAUSE_S
+    poll_interval_s = POLL_INTERVAL_S
 
     def __init__(self, address: str, space: str, settings: Mapping[str, str]) -> None:
-        """`settings`: ca, certificate and key (paths) for etcds://, and user."""
-        self._line: http.client.HTTPConnection | None = None
+        """Configure the client. `settings` has `user` and, for etcds://, TLS file paths.
+
+        The paths are `ca`, `certificate` and `key`.
+        """
+        self._connection: http.client.HTTPConnection | None = None
         scheme, _, rest = address.partition("://")
         hosts, _, project = rest.partition("/")
         self.address = address
-        self._members = [urlsplit(f"//{one}") for one in hosts.split(",")]
-        self._tls = _tls(settings) if scheme == "etcds" else None
+        self._members = [urlsplit(f"//{member}") for member in hosts.split(",")]
+        self._tls = _create_tls_context(settings) if scheme == "etcds" else None
         self._user = settings.get("user")
         self._token: str | None = None
         self._prefix = f"waggle/{project}/{space}/"
-        self._book = _text(f"{self._prefix}book".encode())
+        self._status_key = _encode_base64(f"{self._prefix}book".encode())
         self._lock = threading.Lock()
 
     def __del__(self) -> None:
-        if self._line is not None:
-            self._line.close()
+        if self._connection is not None:
+            self._connection.close()
 
     def get(self, key: str) -> bytes | None:
-        """Ask for a value: the answer is near, and no copy is kept here."""
-        return self._read(key).get(key)
+        """Query etcd for the value of `key`. Responses are fast, so there is no local cache."""
+        return self._read_range(key).get(key)
 
-    def guess(self, key: str) -> None:
-        """Guess that a key is new: where it is not, the write itself brings what it has."""
+    def guess_value(self, key: str) -> None:
+        """Assume that `key` is absent. If it is not, the failed write returns its value."""
         del key
 
-    def look(self, prefix: str) -> Mapping[str, bytes]:
-        return self._read(prefix, many=True)
+    def fetch_values(self, prefix: str) -> Mapping[str, bytes]:
+        return self._read_range(prefix, is_prefix=True)
 
-    def _read(self, key: str, *, many: bool = False) -> dict[str, bytes]:
-        start = self._place(key)
-        asked = {"key": _text(start)}
-        if many:
-            asked["range_end"] = _text(start[:-1] + bytes([start[-1] + 1]))
-        found = self._ask("kv/range", asked, "unreachable")[0].get("kvs", ())
-        skip = len(self._place(""))
-        return {_bytes(one["key"])[skip:].decode(): _bytes(one.get("value", "")) for one in found}
+    def _read_range(self, key: str, *, is_prefix: bool = False) -> dict[str, bytes]:
+        start = self._build_storage_key(key)
+        request = {"key": _encode_base64(start)}
+        if is_prefix:
+            request["range_end"] = _encode_base64(start[:-1] + bytes([start[-1] + 1]))
+        pairs = self._send_request("kv/range", request, "unreachable")[0].get("kvs", ())
+        prefix_length = len(self._build_storage_key(""))
+        return {
+            _decode_base64(pair["key"])[prefix_length:].decode(): _decode_base64(
+                pair.get("value", "")
+            )
+            for pair in pairs
+        }
 
-    def _place(self, key: str) -> bytes:
+    def _build_storage_key(self, key: str) -> bytes:
         return f"{self._prefix}v/{key}".encode()
 
-    def put(self, key: str, value: bytes, over: bytes | None) -> None:
-        """Change a key in one transaction, as long as the ledger is open."""
-        name = _text(self._place(key))
-        wanted = [_has(name, over), _has(self._book, _OPEN)]
-        written, now, book, again = self._change(name, value, wanted)
+    def put(self, key: str, value: bytes, expected: bytes | None) -> None:
+        """Set `key` in one transaction, provided that the ledger is open."""
+        name = _encode_base64(self._build_storage_key(key))
+        conditions = [
+            _build_value_condition(name, expected),
+            _build_value_condition(self._status_key, _OPEN),
+        ]
+        written, current, status, was_retried = self._put_if(name, value, conditions)
         if written:
             return
-        if book != _OPEN:
-            self._refuse(book)
-        if now == value:
-            return  # an earlier try got through, whose answer was lost
-        if again:
+        if status != _OPEN:
+            self._raise_not_writable(status)
+        if current == value:
+            return  # an earlier try succeeded, but its response was lost
+        if was_retried:
             raise WaggleError(
                 "in_doubt",
-                f"the ledger at {self.address} gave no answer, and another write came since",
-                "Repeat the command: it finds out what happened.",
+                f"the ledger at {self.address} did not respond, and another write has happened "
+                "since",
+                "Repeat the command. It checks what happened.",
             )
-        raise BeatenError(now)
+        raise WriteConflictError(current)
 
-    def _change(
-        self, name: str, value: bytes, wanted: Sequence[Mapping[str, str]]
+    def _put_if(
+        self, name: str, value: bytes, conditions: Sequence[Mapping[str, str]]
     ) -> tuple[bool, bytes | None, bytes | None, bool]:
-        """Change a name if all that is wanted holds.
+        """Set the key `name` if all `conditions` hold.
 
-        Gives whether it was changed, or what it and the book have; and whether it was asked twice.
+        Returns whether it was set, the current values of the key and of the status key if it was
+        not, and whether the request was sent again after a lost response.
         """
-        done, again = self._ask(
+        response, was_retried = self._send_request(
             "kv/txn",
             {
-                "compare": wanted,
-                "success": [{"request_put": {"key": name, "value": _text(value)}}],
-                "failure": [{"request_range": {"key": one}} for one in (name, self._book)],
+                "compare": conditions,
+                "success": [{"request_put": {"key": name, "value": _encode_base64(value)}}],
+                "failure": [{"request_range": {"key": item}} for item in (name, self._status_key)],
             },
             "in_doubt",
         )
-        if done.get("succeeded"):
-            return True, None, None, again
-        found = [one["response_range"].get("kvs", ()) for one in done["responses"]]
-        now, book = (_bytes(kvs[0].get("value", "")) if kvs else None for kvs in found)
-        return False, now, book, again
+        if response.get("succeeded"):
+            return True, None, None, was_retried
+        ranges = [item["response_range"].get("kvs", ()) for item in response["responses"]]
+        current, status = (
+            _decode_base64(kvs[0].get("value", "")) if kvs else None for kvs in ranges
+        )
+        return False, current, status, was_retried
 
-    def _refuse(self, book: bytes | None) -> NoReturn:
-        """Say why nobody writes here now."""
-        if book is None:
-            raise missing(self.address, "its data is lost: restore etcd from its snapshot")
-        if book == _FILLING:
+    def _raise_not_writable(self, status: bytes | None) -> NoReturn:
+        """Raise the error that explains why the ledger does not accept writes."""
+        if status is None:
+            raise make_missing_error(
+                self.address, "its data is lost: restore etcd from its snapshot"
+            )
+        if status == _FILLING:
             raise WaggleError(
                 "busy",
-                f"a ledger is on its way to {self.address}; nothing was written",
-                f"If nobody ends it, do: `waggle ledger move {self.address}`.",
+                f"a ledger is being moved to {self.address}; nothing was written",
+                f"If the move was interrupted, finish it with `waggle ledger move {self.address}`.",
             )
-        raise moved(self.address, book.decode())
+        raise make_moved_error(self.address, status.decode())
 
-    # --- its beginning and its end -----------------------------------------------------------
+    # --- --- Initializing and closing --- --------------------------------------------------------
 
-    def check_place(self) -> None:
-        if self._read_book() not in {None, _OPEN, _FILLING}:
-            raise had_one(self.address)
+    def check_move_target(self) -> None:
+        if self._read_status() not in {None, _OPEN, _FILLING}:
+            raise make_closed_error(self.address)
 
-    def take_over(self, values: Mapping[str, bytes]) -> None:
-        """Begin it; nobody writes before all values are there."""
-        self._change(self._book, _FILLING if values else _OPEN, [_has(self._book, None)])
+    def initialize(self, values: Mapping[str, bytes]) -> None:
+        """Create the ledger, and accept no other writes until all `values` are stored."""
+        self._put_if(
+            self._status_key,
+            _FILLING if values else _OPEN,
+            [_build_value_condition(self._status_key, None)],
+        )
         for key, value in values.items():
-            name = _text(self._place(key))
-            self._change(name, value, [_has(name, None)])  # or it was added before
+            name = _encode_base64(self._build_storage_key(key))
+            self._put_if(
+                name, value, [_build_value_condition(name, None)]
+            )  # no-op if the key already exists
         if values:
-            self._change(self._book, _OPEN, [_has(self._book, _FILLING)])
-        book = self._read_book()
-        if book != _OPEN:
-            self._refuse(book)
+            self._put_if(
+                self._status_key, _OPEN, [_build_value_condition(self._status_key, _FILLING)]
+            )
+        status = self._read_status()
+        if status != _OPEN:
+            self._raise_not_writable(status)
 
-    def close_for(self, address: str) -> Mapping[str, bytes]:
-        """Let every later write fail, since each one asks for the book."""
-        last = address.encode()
-        closed, _, book, _ = self._change(self._book, last, [_has(self._book, _OPEN)])
-        if not closed and book != last:
-            self._refuse(book)
-        return self.look("")
+    def close_and_redirect(self, address: str) -> Mapping[str, bytes]:
+        """Store the successor in the status key, which makes every later write fail."""
+        successor = address.encode()
+        closed, _, status, _ = self._put_if(
+            self._status_key, successor, [_build_value_condition(self._status_key, _OPEN)]
+        )
+        if not closed and status != successor:
+            self._raise_not_writable(status)
+        return self.fetch_values("")
 
-    def _read_book(self) -> bytes | None:
-        found = self._ask("kv/range", {"key": self._book}, "unreachable")[0].get("kvs", ())
-        return _bytes(found[0]["value"]) if found else None
+    def _read_status(self) -> bytes | None:
+        pairs = self._send_request("kv/range", {"key": self._status_key}, "unreachable")[0].get(
+            "kvs", ()
+        )
+        return _decode_base64(pairs[0]["value"]) if pairs else None
 
-    def restore(self, settle: Settle) -> int:
-        """Refuse: no device keeps a copy of it."""
-        del settle
+    def restore(self, resolve_conflict: ConflictResolver) -> int:
+        """Raise `usage`, because no device keeps a copy of an etcd ledger."""
+        del resolve_conflict
         raise WaggleError(
             "usage",
-            f"{self.address} is etcd's to restore; nothing was changed",
-            "Restore its members from their snapshot (`etcdutl snapshot restore`), then look "
-            "through `waggle effects`.",
+            f"{self.address} must be restored with etcd's own tools; nothing was changed",
+            "Restore its members from a snapshot (`etcdutl snapshot restore`), then review "
+            "`waggle effects`.",
         )
 
-    # --- the gateway -------------------------------------------------------------------------
+    # --- --- JSON gateway --- --------------------------------------------------------------------
 
-    def _ask(self, call: str, asked: Mapping[str, Any], code: str) -> tuple[dict[str, Any], bool]:
-        """Ask one member after the other; give the answer, and whether an earlier one was lost."""
-        why, is_lost, refusals = "", False, 0
+    def _send_request(
+        self, endpoint: str, request: Mapping[str, Any], code: str
+    ) -> tuple[dict[str, Any], bool]:
+        """Try each member in turn. Return the response and whether an earlier one was lost."""
+        reason, is_response_lost, refusals = "", False, 0
         with self._lock:
             for _ in range(2 * len(self._members)):
                 is_sent = False
                 try:
-                    line = self._line = self._line or self._connected()
+                    connection = self._connection = self._connection or self._connect()
                     if self._user and self._token is None:
-                        word = os.environ.get(PASSWORD_VARIABLE, "")
-                        login = {"name": self._user, "password": word}
-                        self._token = self._post(line, "auth/authenticate", login)["token"]
+                        password = os.environ.get(PASSWORD_VARIABLE, "")
+                        login = {"name": self._user, "password": password}
+                        self._token = self._post_json(connection, "auth/authenticate", login)[
+                            "token"
+                        ]
                     is_sent = True
-                    return self._post(line, call, asked), is_lost
-                except _DeclinedError as error:
-                    why, refusals = str(error), refusals + 1
+                    return self._post_json(connection, endpoint, request), is_response_lost
+                except _RequestRejectedError as error:
+                    reason, refusals = str(error), refusals + 1
                 except (OSError, http.client.HTTPException, ValueError) as error:
-                    why, is_lost = str(error) or type(error).__name__, is_lost or is_sent
+                    reason, is_response_lost = (
+                        str(error) or type(error).__name__,
+                        is_response_lost or is_sent,
+                    )
                     refusals = 0
-                if self._line is not None:
-                    self._line.close()
-                self._line, self._token = None, None
-                if refusals > 1:  # after the first one its login may have lapsed
+                if self._connection is not None:
+                    self._connection.close()
+                self._connection, self._token = None, None
+                if refusals > 1:  # the first refusal may only mean that the auth token expired
                     break
                 self._members.append(self._members.pop(0))
-        code = code if is_lost else "unreachable"
+        code = code if is_response_lost else "unreachable"
         if not refusals:
-            raise silent(self.address, why, code)
+            raise make_no_response_error(self.address, reason, code)
         raise WaggleError(
             code,
-            f"the ledger at {self.address} refused: {why}",
-            f"Check `user` under [ledger] in config.toml, its password in {PASSWORD_VARIABLE}, and "
-            f"that it may read and write keys that begin with {self._prefix}; then repeat.",
+            f"the ledger at {self.address} refused the request: {reason}",
+            f"Check `user` under [ledger] in config.toml, its password in {PASSWORD_VARIABLE}, "
+            f"and that it may read and write keys that start with {self._prefix}. Then try again.",
         )
 
-    def _connected(self) -> http.client.HTTPConnection:
+    def _connect(self) -> http.client.HTTPConnection:
         host, port = self._members[0].hostname or "localhost", self._members[0].port or 2379
-        line = (
+        connection = (
             http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=self._tls)
             if self._tls
             else http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
         )
-        line.connect()
-        return line
+        connection.connect()
+        return connection
 
-    def _post(
-        self, line: http.client.HTTPConnection, call: str, asked: Mapping[str, Any]
+    def _post_json(
+        self, connection: http.client.HTTPConnection, endpoint: str, request: Mapping[str, Any]
     ) -> dict[str, Any]:
         headers = {"Authorization": self._token} if self._token else {}
-        line.request("POST", f"/v3/{call}", msgspec.json.encode(asked), headers)
-        answer = line.getresponse()
-        said = answer.read()
-        if answer.status != http.client.OK:
-            why = f"{answer.status}: {said[:200].decode(errors='replace')}"
-            is_refused = 400 <= answer.status < 500 and answer.status not in _UNTOLD
-            raise _DeclinedError(_reason(said) or why) if is_refused else ValueError(why)
-        return msgspec.json.decode(said, type=dict[str, Any])
+        connection.request("POST", f"/v3/{endpoint}", msgspec.json.encode(request), headers)
+        response = connection.getresponse()
+        body = response.read()
+        if response.status != http.client.OK:
+            reason = f"{response.status}: {body[:200].decode(errors='replace')}"
+            is_refused = (
+                400 <= response.status < 500 and response.status not in _INCONCLUSIVE_STATUSES
+            )
+            raise (
+                _RequestRejectedError(_extract_error_message(body) or reason)
+                if is_refused
+                else ValueError(reason)
+            )
+        return msgspec.json.decode(body, type=dict[str, Any])
 
 
-def _tls(settings: Mapping[str, str]) -> ssl.SSLContext:
+def _create_tls_context(settings: Mapping[str, str]) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=settings.get("ca"))
     if "certificate" in settings:
         context.load_cert_chain(settings["certificate"], settings.get("key"))
     return context
 
 
-def _reason(said: bytes) -> str:
-    """Why etcd refused, in its words; empty where the answer is not etcd's."""
-    with suppress(msgspec.MsgspecError):  # a proxy said it
-        return str(msgspec.json.decode(said, type=dict[str, Any]).get("message", ""))
+def _extract_error_message(body: bytes) -> str:
+    """Return etcd's error message, or an empty string if the response is not from etcd."""
+    with suppress(msgspec.MsgspecError):  # the response came from a proxy
+        return str(msgspec.json.decode(body, type=dict[str, Any]).get("message", ""))
     return ""
 
 
-def _has(name: str, value: bytes | None) -> dict[str, str]:
-    """Condition that a key has a value; None: that it is not there."""
+def _build_value_condition(name: str, value: bytes | None) -> dict[str, str]:
+    """Return the condition that a key has `value`, or is absent if `value` is None."""
     if value is None:
         return {"key": name, "target": "CREATE", "create_revision": "0"}
-    return {"key": name, "target": "VALUE", "value": _text(value)}
+    return {"key": name, "target": "VALUE", "value": _encode_base64(value)}
 
 
-def _text(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
-def _bytes(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     return base64.b64decode(text)

@@ -1,15 +1,15 @@
-"""A ledger on a git remote, or in this repository where there is none: no server to run.
+"""A ledger on a git remote, or in this repository if there is no remote. It needs no server.
 
-One ref, whose commits are its writes. A write is a signed commit on the newest one, pushed with the
-condition that the ref still points there (`--force-with-lease`), which the host checks under its
-lock. Whatever git or the host says, what the ref holds afterwards decides:
+The ledger is one ref, and each write is a signed commit on its tip. The commit is pushed on the
+condition that the ref still points to that tip (`--force-with-lease`), which the host checks under
+its lock. Whatever git or the host reports, the state of the ref afterwards decides the outcome:
 
-    the commit is in its history     it is written
-    a successor without it           it never will be: the ref does not come back to where it was
-    still where it was               pushed again, the very same commit, as long as there is time
+    its history contains the commit  the write succeeded
+    it advanced without the commit   the write can never succeed, as the ref never moves back
+    it has not moved                 the same commit is pushed again until the timeout
 
-Whoever writes has verified what it builds on. So the newest commit, signed by a device that counts,
-vouches for all before it, as long as it follows what was seen here before.
+Every writer verifies the commit that it builds on. The tip, signed by a trusted device, therefore
+vouches for all its ancestors, provided that it descends from the last tip that this device saw.
 """
 
 from __future__ import annotations
@@ -25,409 +25,492 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked
+from waggle.base.files import hold_lock
 from waggle.base.process import ProcessResult
 from waggle.git import host
-from waggle.git.private import private_ref
-from waggle.git.program import FOLDER_BYTES_MAX, Git, MissingObjectError
+from waggle.git.private import format_private_ref
+from waggle.git.program import SEGMENT_OBJECT_BYTES_MAX, Git, MissingObjectError
 from waggle.git.remote import Remote
-from waggle.git.repo import BLOB, TREE, Entries, entries, tree_bytes
-from waggle.git.trouble import Kind, classify
-from waggle.history.frames import parents_of, signer_of
-from waggle.ledger.ledger import BeatenError, Ledger, Settle, had_one, missing, moved, silent
-from waggle.log.frame import commit_bytes, identity, signed_bytes
-from waggle.log.sshsig import sign
+from waggle.git.repo import BLOB_MODE, TREE_MODE, TreeEntries, encode_tree, parse_tree
+from waggle.git.trouble import FailureKind, classify_remote_failure
+from waggle.history.frames import get_commit_signer, parse_commit_parents
+from waggle.ledger.ledger import (
+    ConflictResolver,
+    Ledger,
+    WriteConflictError,
+    make_closed_error,
+    make_missing_error,
+    make_moved_error,
+    make_no_response_error,
+)
+from waggle.log.frame import add_commit_signature, encode_commit, format_commit_identity
+from waggle.log.sshsig import sign_message
 from waggle.view import trust
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
-HERE = "this repository"
+LOCAL_ADDRESS = "this repository"
 REFS = "refs/waggle-ledger"
-BOOK = b"ledger.json"
+METADATA_FILE = b"ledger.json"
 VALUE_BYTES_MAX = 256 * 1024
 TIMEOUT_S = 60.0
-HURRIED_S = 10.0
-"""The same for who is in a hurry: enough for a push of a few hundred bytes."""
-REFUSALS: frozenset[Kind] = frozenset({"denied", "readonly", "layout", "full"})
-"""Answers that say that nothing was written, and that asking again changes nothing."""
-NEAR = 100
-"""So many writes are looked through one by one, which is faster than to start a git."""
-PAUSE_S_MAX = 2.0
-"""The longest pause between two tries of a write."""
+SHORT_TIMEOUT_S = 10.0
+"""The timeout under `use_short_timeout`, which is enough to push a few hundred bytes."""
+REFUSALS: frozenset[FailureKind] = frozenset({"denied", "readonly", "layout", "full"})
+"""The kinds of failure that mean that nothing was written and that retrying will not help."""
+ANCESTOR_WALK_MAX = 100
+"""Up to this many commits are walked in process, which is faster than starting git."""
+BACKOFF_S_MAX = 2.0
+"""The longest delay between two tries of a write."""
 
 
-class Book(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a ledger says of itself."""
+class LedgerMetadata(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The contents of a ledger's `ledger.json`."""
 
     at: str
-    """Where it was begun: a mirror has another address, and must not be written to."""
+    """Where the ledger was created. A mirror has a different address and must not be written to."""
     closed: str = ""
-    """The ledger that follows."""
+    """The address of the successor ledger."""
 
 
 class GitLedger(Ledger):
-    """The ledger of a space at a remote."""
+    """A space's ledger on a git remote."""
 
     def __init__(
-        self, space: LocalSpace, remote: Remote, at: str, *, named: bool, pause_s: float
+        self,
+        space: LocalSpace,
+        remote: Remote,
+        expected_address: str,
+        *,
+        is_explicit: bool,
+        poll_interval_s: float,
     ) -> None:
-        """`at` has to stand in its book as the place where it was begun, unless it was `named`."""
-        self.address = remote.where if remote.track.startswith("url-") else remote.name
-        self.pause_s = pause_s
+        """Open the ledger. Unless `is_explicit`, it must originate at `expected_address`."""
+        self.address = remote.location if remote.cache_key.startswith("url-") else remote.name
+        self.poll_interval_s = poll_interval_s
         self._space = space
         self._remote = remote
-        self._at = at
-        self._named = named
-        self._now_ms = space.outside.now_ms
-        self._patience_s = TIMEOUT_S
-        heads = "refs/heads/waggle-ledger" if remote.prefix.startswith("refs/heads/") else REFS
-        self._ref = f"{heads}/{space.name}"
-        self._seen_ref = private_ref("ledger", space.name, remote.track)
-        self._there_ref = private_ref("ledger", space.name, remote.track, "there")
+        self._expected_address = expected_address
+        self._is_explicit = is_explicit
+        self._now_ms = space.runtime.now_ms
+        self._timeout_s = TIMEOUT_S
+        ref_prefix = "refs/heads/waggle-ledger" if remote.prefix.startswith("refs/heads/") else REFS
+        self._ref = f"{ref_prefix}/{space.name}"
+        self._verified_ref = format_private_ref("ledger", space.name, remote.cache_key)
+        self._fetched_ref = format_private_ref("ledger", space.name, remote.cache_key, "there")
         common_dir = space.repository.common_dir
-        self._git = Git(common_dir, environ=host.unattended(os.environ))
+        self._git = Git(common_dir, environ=host.build_noninteractive_env(os.environ))
 
-    # --- reading -----------------------------------------------------------------------------
+    # --- --- Reading --- -------------------------------------------------------------------------
 
     @contextmanager
-    def hurried(self) -> Iterator[None]:
-        """Give a silent host up sooner."""
-        self._patience_s = HURRIED_S
+    def use_short_timeout(self) -> Iterator[None]:
+        """Give up on an unresponsive host sooner within this context."""
+        self._timeout_s = SHORT_TIMEOUT_S
         try:
             yield
         finally:
-            self._patience_s = TIMEOUT_S
+            self._timeout_s = TIMEOUT_S
 
     def get(self, key: str) -> bytes | None:
-        """Value as it was when this device last looked."""
-        return self._value(self.seen(), key)
+        """Return the value of `key` as of this device's last fetch."""
+        return self._read_value(self.get_verified_tip(), key)
 
-    def look(self, prefix: str) -> Mapping[str, bytes]:
-        """Fetch, and give all values whose keys begin so."""
-        with self._alone():
-            tip = self._newest()
-        return {key: value for key, value in self._values(tip) if key.startswith(prefix)}
+    def fetch_values(self, prefix: str) -> Mapping[str, bytes]:
+        """Fetch the ledger and return all values whose keys start with `prefix`."""
+        with self._lock_locally():
+            tip = self._fetch_verified_tip()
+        return {key: value for key, value in self._iter_values(tip) if key.startswith(prefix)}
 
-    def remembered(self, prefix: str) -> Mapping[str, bytes]:
-        """Values as they were when this device last looked."""
-        return {key: value for key, value in self._values(self.seen()) if key.startswith(prefix)}
+    def get_cached_values(self, prefix: str) -> Mapping[str, bytes]:
+        """Return the values whose keys start with `prefix`, as of this device's last fetch."""
+        return {
+            key: value
+            for key, value in self._iter_values(self.get_verified_tip())
+            if key.startswith(prefix)
+        }
 
-    def seen(self) -> str | None:
-        """The newest commit that was verified here; None where there is none, or the last.
+    def get_verified_tip(self) -> str | None:
+        """Return the newest locally verified commit, or None if absent or closed.
 
-        What follows the last one is another ledger, with a history of its own.
+        The successor of a closed ledger is a different ledger with its own history.
         """
         objects = self._space.objects
-        _ = objects.library  # or what lies in packs would take a git for each object
-        tip = objects.refs.get(self._seen_ref)
-        return None if tip is None or self._book(tip).closed else tip
+        _ = objects.library  # load libgit2, or reading packed objects would start git for each one
+        tip = objects.refs.get(self._verified_ref)
+        return None if tip is None or self._read_metadata(tip).closed else tip
 
-    def is_begun(self) -> bool:
-        """Tell whether it lies in this repository."""
+    def exists_locally(self) -> bool:
+        """Return whether the ledger's ref exists in this repository."""
         return self._space.objects.refs.get(self._ref) is not None
 
-    def _value(self, tip: str | None, key: str) -> bytes | None:
+    def _read_value(self, tip: str | None, key: str) -> bytes | None:
         if tip is None:
             return None
-        folder, name = _place(key)
+        directory, name = _hash_key_to_path(key)
         objects = self._space.objects
-        root = self._root(tip)
-        if folder not in root:
+        root = self._read_root_tree(tip)
+        if directory not in root:
             return None
-        found = entries(objects.raw(root[folder][1])).get(name)
-        return None if found is None else objects.raw(found[1], VALUE_BYTES_MAX).partition(b"\n")[2]
+        tree_entry = parse_tree(objects.read_bytes(root[directory][1])).get(name)
+        return (
+            None
+            if tree_entry is None
+            else objects.read_bytes(tree_entry[1], VALUE_BYTES_MAX).partition(b"\n")[2]
+        )
 
-    def _values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
+    def _iter_values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
         if tip is None:
             return
         objects = self._space.objects
-        for mode, folder in self._root(tip).values():
-            if mode == TREE:
-                for _, file in entries(objects.raw(folder)).values():
-                    key, _, value = objects.raw(file, VALUE_BYTES_MAX).partition(b"\n")
+        for mode, directory in self._read_root_tree(tip).values():
+            if mode == TREE_MODE:
+                for _, file in parse_tree(objects.read_bytes(directory)).values():
+                    key, _, value = objects.read_bytes(file, VALUE_BYTES_MAX).partition(b"\n")
                     yield key.decode(), value
 
-    def _root(self, tip: str) -> Entries:
+    def _read_root_tree(self, tip: str) -> TreeEntries:
         objects = self._space.objects
-        return entries(objects.raw(objects.raw(tip, FOLDER_BYTES_MAX)[5:45].decode()))
+        return parse_tree(
+            objects.read_bytes(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX)[5:45].decode())
+        )
 
-    def _book(self, tip: str) -> Book:
-        return msgspec.json.decode(self._space.objects.file(tip, BOOK.decode()), type=Book)
+    def _read_metadata(self, tip: str) -> LedgerMetadata:
+        return msgspec.json.decode(
+            self._space.objects.read_file(tip, METADATA_FILE.decode()), type=LedgerMetadata
+        )
 
-    # --- writing -----------------------------------------------------------------------------
+    # --- --- Writing --- -------------------------------------------------------------------------
 
-    def put(self, key: str, value: bytes, over: bytes | None) -> None:
-        """Change a key at the remote."""
-        with self._alone():
-            tip = self.seen()
+    def put(self, key: str, value: bytes, expected: bytes | None) -> None:
+        """Set `key` on the remote by compare-and-swap."""
+        with self._lock_locally():
+            tip = self.get_verified_tip()
             if tip is None:
-                tip = self._newest()
-            else:  # the remote's address may be another one since
-                self._check_address(self._book(tip))
-            until, longest_s = self._until(), 0.0
+                tip = self._fetch_verified_tip()
+            else:  # the remote's address may have changed since
+                self._check_address(self._read_metadata(tip))
+            deadline_ms, backoff_s = self._compute_deadline_ms(), 0.0
             while True:
-                now = self._value(tip, key)
-                if tip and now != over:
-                    self._keep(tip)
-                if now == value:
-                    return  # an earlier try got through
-                if now != over:
-                    raise BeatenError(now)
-                commit, began_ms = self._commit([tip] if tip else [], {key: value}), self._now_ms()
-                after = self._offer(commit, tip, until)
-                if after is None:
+                current = self._read_value(tip, key)
+                if tip and current != expected:
+                    self._save_verified_tip(tip)
+                if current == value:
+                    return  # an earlier try succeeded
+                if current != expected:
+                    raise WriteConflictError(current)
+                commit, started_ms = (
+                    self._create_commit([tip] if tip else [], {key: value}),
+                    self._now_ms(),
+                )
+                new_tip = self._push_until_settled(commit, tip, deadline_ms)
+                if new_tip is None:
                     return
-                tip = after
-                # Another write was first: make room for as many more as there may be, each time.
-                longest_s = 2 * longest_s or (self._now_ms() - began_ms) / 1000
-                self._rest(longest_s)
+                tip = new_tip
+                # Another write came first. There may be many more writers, so back off
+                # exponentially.
+                backoff_s = 2 * backoff_s or (self._now_ms() - started_ms) / 1000
+                self._sleep_with_jitter(backoff_s)
 
-    def _rest(self, longest_s: float) -> None:
-        """Pause, never in step with others."""
-        chance = self._space.outside.entropy(1)[0] / 255
-        time.sleep(min(PAUSE_S_MAX, max(0.0, longest_s)) * chance)
+    def _sleep_with_jitter(self, backoff_s: float) -> None:
+        """Sleep for a random time up to `backoff_s`, so that writers do not retry in lockstep."""
+        jitter = self._space.runtime.entropy(1)[0] / 255
+        time.sleep(min(BACKOFF_S_MAX, max(0.0, backoff_s)) * jitter)
 
-    def _offer(self, commit: str, tip: str | None, until: int) -> str | None:
-        """Push a commit on the tip; give None once it is written, or the tip that came before it.
+    def _push_until_settled(self, commit: str, tip: str | None, deadline_ms: int) -> str | None:
+        """Push `commit` onto `tip`. Return None once it is written, or the tip that won the race.
 
-        Raises `unreachable` where the host refuses it; that or `in_doubt` when the time is over.
+        Raises `unreachable` if the host refuses the push, and `unreachable` or
+        `list_effects_in_doubt` at the deadline.
         """
-        is_lost = False
+        is_response_lost = False
         while True:
-            pushed = self._push(commit, tip)
-            if pushed.status == 0:
-                self._keep(commit)
+            push_result = self._push_commit(commit, tip)
+            if push_result.status == 0:
+                self._save_verified_tip(commit)
                 return None
-            there = self._fetch("in_doubt")
-            if there is not None and self._follows(commit, there, tip):
-                self._keep(self._accepted(there))
+            remote_tip = self._fetch_tip("in_doubt")
+            if remote_tip is not None and self._is_ancestor(commit, remote_tip, tip):
+                self._save_verified_tip(self._verify_tip(remote_tip))
                 return None
-            if there != tip:
-                return self._accepted(there)
-            is_refused = classify(pushed.said, pushed.status).kind in REFUSALS
-            is_lost = is_lost or not is_refused  # an answer, and perhaps the write with it
-            if is_refused or self._now_ms() > until:
-                self._give_up(pushed, "in_doubt" if is_lost else "unreachable")
-            self._rest(PAUSE_S_MAX / 2)
+            if remote_tip != tip:
+                return self._verify_tip(remote_tip)
+            is_refused = (
+                classify_remote_failure(push_result.stderr, push_result.status).kind in REFUSALS
+            )
+            is_response_lost = is_response_lost or not is_refused  # the write may have succeeded
+            if is_refused or self._now_ms() > deadline_ms:
+                self._raise_remote_error(
+                    push_result, "in_doubt" if is_response_lost else "unreachable"
+                )
+            self._sleep_with_jitter(BACKOFF_S_MAX / 2)
 
-    def _push(self, commit: str, tip: str | None) -> ProcessResult:
-        """Push a commit on the tip. Git itself then points what was seen here at it."""
-        where, settings = self._remote.where, list[str]()
-        if where != self._remote.name:
-            where = "waggle-ledger"  # only what has a name can be followed
-            settings = ["-c", f"remote.{where}.url={self._remote.where}"]
-        if "=" not in where:  # a name that no setting can have
-            settings += ["-c", f"remote.{where}.fetch=+{self._ref}:{self._seen_ref}"]
-        return self._run(
-            *settings, *host.PUSH, f"--force-with-lease={self._ref}:{tip or ''}", "--", where,
+    def _push_commit(self, commit: str, tip: str | None) -> ProcessResult:
+        """Push `commit` onto `tip`. On success, git itself moves the verified ref to it."""
+        destination, settings = self._remote.location, list[str]()
+        if destination != self._remote.name:
+            destination = "waggle-ledger"  # only a named remote has tracking refs
+            settings = ["-c", f"remote.{destination}.url={self._remote.location}"]
+        if "=" not in destination:  # a `-c` key cannot contain "="
+            settings += ["-c", f"remote.{destination}.fetch=+{self._ref}:{self._verified_ref}"]
+        return self._run_git(
+            *settings,
+            *host.PUSH_ARGS,
+            f"--force-with-lease={self._ref}:{tip or ''}",
+            "--",
+            destination,
             f"{commit}:{self._ref}",
-        )  # fmt: skip
+        )
 
-    def _commit(self, parents: Sequence[str], values: Mapping[str, bytes], closed: str = "") -> str:
-        """Write the commit that changes values of the first of its parents; give its id."""
+    def _create_commit(
+        self, parents: Sequence[str], values: Mapping[str, bytes], closed: str = ""
+    ) -> str:
+        """Write a commit that applies `values` to the first of `parents`, and return its id."""
         objects, now_ms = self._space.objects, self._now_ms()
-        root = self._root(parents[0]) if parents else {}
+        root = self._read_root_tree(parents[0]) if parents else {}
         if closed or not parents:
-            at = self._book(parents[0]).at if parents else self._at
-            root[BOOK] = (BLOB, objects.blob(msgspec.json.encode(Book(at=at, closed=closed))))
+            created_at = self._read_metadata(parents[0]).at if parents else self._expected_address
+            root[METADATA_FILE] = (
+                BLOB_MODE,
+                objects.write_blob(
+                    msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
+                ),
+            )
         for key, value in values.items():
-            folder, name = _place(key)
-            inner = entries(objects.raw(root[folder][1])) if folder in root else {}
-            inner[name] = (BLOB, objects.blob(key.encode() + b"\n" + value))
-            root[folder] = (TREE, objects.write("tree", tree_bytes(inner)))
-        unsigned = commit_bytes(
-            tree=objects.write("tree", tree_bytes(root)),
+            directory, name = _hash_key_to_path(key)
+            subtree = (
+                parse_tree(objects.read_bytes(root[directory][1])) if directory in root else {}
+            )
+            subtree[name] = (BLOB_MODE, objects.write_blob(key.encode() + b"\n" + value))
+            root[directory] = (TREE_MODE, objects.write_object("tree", encode_tree(subtree)))
+        unsigned = encode_commit(
+            tree=objects.write_object("tree", encode_tree(root)),
             parents=parents,
-            who=identity(self._space.replica, now_ms // 1000),
+            author=format_commit_identity(self._space.replica, now_ms // 1000),
             text="waggle ledger\n",
         )
-        signed = signed_bytes(unsigned, sign(self._space.owner.private_key(), unsigned))
-        commit = objects.commit(signed)
-        objects.sync()
+        signed = add_commit_signature(
+            unsigned, sign_message(self._space.owner.get_private_key(), unsigned)
+        )
+        commit = objects.write_commit(signed)
+        objects.fsync_objects()
         return commit
 
-    # --- what the remote has -----------------------------------------------------------------
+    # --- --- Remote state --- --------------------------------------------------------------------
 
-    def _until(self) -> int:
-        return self._now_ms() + int(self._patience_s * 1000)
+    def _compute_deadline_ms(self) -> int:
+        return self._now_ms() + int(self._timeout_s * 1000)
 
-    def _newest(self) -> str | None:
-        """Fetch the ledger's newest commit, verified; None where the first write begins it."""
-        there = self._fetch()
-        if there is None and self.address == HERE and self.seen() is None:
+    def _fetch_verified_tip(self) -> str | None:
+        """Fetch and verify the tip. Return None if the first write will create the ledger."""
+        remote_tip = self._fetch_tip()
+        if remote_tip is None and self.address == LOCAL_ADDRESS and self.get_verified_tip() is None:
             return None
-        self._keep(self._accepted(there))
-        return there
+        self._save_verified_tip(self._verify_tip(remote_tip))
+        return remote_tip
 
-    def _fetch(self, code: str = "unreachable") -> str | None:
-        """The commit that the ledger's ref has at the remote now; None where there is none.
+    def _fetch_tip(self, code: str = "unreachable") -> str | None:
+        """Return the commit that the ledger's ref points to on the remote, if any.
 
-        Raises `code` where the remote does not tell.
+        Raises an error with `code` if the remote does not respond.
         """
-        spec = f"+{self._ref}*:{self._there_ref}*"  # a name that is not there would be an error
-        for left in reversed(range(host.LOOKS)):
-            fetched = self._run(*host.FETCH, "--prune", "--", self._remote.where, spec)
-            if fetched.status != 0:
-                self._give_up(fetched, code)
-            there, seen = self._space.objects.refs.get(self._there_ref), self.seen()
-            if there == seen or seen is None or (there and not self._follows(there, seen)):
+        refspec = (
+            f"+{self._ref}*:{self._fetched_ref}*"  # without the glob, a missing ref is an error
+        )
+        for tries_left in reversed(range(host.HOST_LAG_POLLS)):
+            fetch_result = self._run_git(
+                *host.FETCH_ARGS, "--prune", "--", self._remote.location, refspec
+            )
+            if fetch_result.status != 0:
+                self._raise_remote_error(fetch_result, code)
+            remote_tip, verified_tip = (
+                self._space.objects.refs.get(self._fetched_ref),
+                self.get_verified_tip(),
+            )
+            if (
+                remote_tip == verified_tip
+                or verified_tip is None
+                or (remote_tip and not self._is_ancestor(remote_tip, verified_tip))
+            ):
                 break
-            time.sleep(host.LATE_S / host.LOOKS if left else 0)  # it shows what was there before
-        return there
+            time.sleep(
+                host.HOST_LAG_S / host.HOST_LAG_POLLS if tries_left else 0
+            )  # the host served a stale ref
+        return remote_tip
 
-    def _follows(self, older: str, newer: str, before: str | None = None) -> bool:
-        """Tell whether a commit is another one, or came after it; of the last ones without git.
+    def _is_ancestor(self, older: str, newer: str, older_parent: str | None = None) -> bool:
+        """Return whether `older` is `newer` or an ancestor, avoiding git for recent commits.
 
-        `before`: the older one's parent, so that where it is met, the other one is not there.
+        If the walk reaches `older_parent` first, `older` cannot be an ancestor.
         """
-        objects, at = self._space.objects, newer
-        for _ in range(NEAR):
-            if at in {older, before}:
-                return at == older
-            parents = parents_of(objects.raw(at, FOLDER_BYTES_MAX))
+        objects, commit = self._space.objects, newer
+        for _ in range(ANCESTOR_WALK_MAX):
+            if commit in {older, older_parent}:
+                return commit == older
+            parents = parse_commit_parents(objects.read_bytes(commit, SEGMENT_OBJECT_BYTES_MAX))
             if len(parents) != 1:
                 break
-            at = parents[0]
+            commit = parents[0]
         return objects.is_ancestor(older, newer)
 
-    def _accepted(self, tip: str | None) -> str:
-        """Check that a commit counts as the ledger's newest here; or raise `damaged`."""
+    def _verify_tip(self, tip: str | None) -> str:
+        """Return `tip` if it is valid as the ledger's newest commit, or raise `damaged`."""
         if tip is None:
-            self._missing()
-        seen, objects = self.seen(), self._space.objects
-        if seen is not None and not self._follows(seen, tip):
-            self._stop("is not what it was: it went back, or somebody wrote it anew")
+            self._raise_missing()
+        verified_tip, objects = self.get_verified_tip(), self._space.objects
+        if verified_tip is not None and not self._is_ancestor(verified_tip, tip):
+            self._raise_damaged("was rolled back or rewritten")
         try:
-            signer = signer_of(objects.raw(tip, FOLDER_BYTES_MAX))
-            book = self._book(tip)
+            signer = get_commit_signer(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX))
+            metadata = self._read_metadata(tip)
         except (ValueError, MissingObjectError) as error:
-            self._stop(f"holds what is no write of a ledger ({error})")
-        if not self._counts(signer):
-            self._stop(f"was last written by {signer[:12]}, whose log does not count here")
-        if book.closed:
-            raise moved(self.address, book.closed)
-        self._check_address(book)
+            self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
+        if not self._is_trusted(signer):
+            self._raise_damaged(
+                f"was last written by {signer[:12]}, which this device does not trust"
+            )
+        if metadata.closed:
+            raise make_moved_error(self.address, metadata.closed)
+        self._check_address(metadata)
         return tip
 
-    def _check_address(self, book: Book) -> None:
-        """Raise where a ledger lies elsewhere than where it was begun, unless the user said so."""
-        if book.at != self._at and not self._named:
+    def _check_address(self, metadata: LedgerMetadata) -> None:
+        """Raise if the ledger is not at its original address, unless the user chose this address."""
+        if metadata.at != self._expected_address and not self._is_explicit:
             raise WaggleError(
                 "environment",
-                f"this ledger was begun at {book.at}, and {self.address} is another place: a "
-                "mirror of it must not be written to",
-                "If it is the same place under another name, or all devices have moved there: "
-                f"`waggle ledger init {self.address}`.",
+                f"this ledger was created at {metadata.at}, but {self.address} is a different "
+                "location; a mirror must not be written to",
+                "If it is the same location under another name, or all devices have moved there, "
+                f"run `waggle ledger init {self.address}`.",
             )
 
-    def _counts(self, replica: str) -> bool:
-        policy, db = self._space.view.policy, self._space.fresh()
-        if replica in trust.decrees(db).distrusted:
+    def _is_trusted(self, replica: str) -> bool:
+        policy, db = self._space.view.policy, self._space.refresh_view()
+        if replica in trust.load_decisions(db).distrusted:
             return False
-        known = policy.trusted | trust.believed(db, self._space.replica)
-        return not policy.listed or replica in known
+        trusted = policy.trusted | trust.get_trusted_replicas(db, self._space.replica)
+        return not policy.listed or replica in trusted
 
-    def _keep(self, tip: str) -> None:
+    def _save_verified_tip(self, tip: str) -> None:
         refs = self._space.objects.refs
-        if refs.get(self._seen_ref) == tip:
-            refs.sync(self._seen_ref)
+        if refs.get(self._verified_ref) == tip:
+            refs.fsync_ref(self._verified_ref)
         else:
-            refs.point(self._seen_ref, tip)
+            refs.set_ref(self._verified_ref, tip)
 
-    def _missing(self) -> NoReturn:
-        if self.seen() is not None:
-            self._stop("is gone from there (`git push --mirror` deletes it)")
-        restore = "it was deleted: run `waggle ledger restore` on a device that used it"
-        raise missing(self.address, restore)
+    def _raise_missing(self) -> NoReturn:
+        if self.get_verified_tip() is not None:
+            self._raise_damaged("was deleted (`git push --mirror` does that)")
+        recovery_hint = "it was deleted: run `waggle ledger restore` on a device that used it"
+        raise make_missing_error(self.address, recovery_hint)
 
-    def _stop(self, what: str) -> NoReturn:
+    def _raise_damaged(self, problem: str) -> NoReturn:
         raise WaggleError(
             "damaged",
-            f"the ledger at {self.address} {what}; what has to happen once stops until it is whole",
-            "Bring back what this device knows of it: `waggle ledger restore`.",
+            f"the ledger at {self.address} {problem}; effects and locks are blocked until it is "
+            "restored",
+            "Run `waggle ledger restore` to restore it from this device's copy.",
         )
 
-    # --- its beginning and its end -----------------------------------------------------------
+    # --- --- Initializing and closing --- --------------------------------------------------------
 
-    def check_place(self) -> None:
-        with self._alone():
-            there = self._fetch()
-        if there is not None and self._book(there).closed:
-            raise had_one(self.address)
+    def check_move_target(self) -> None:
+        with self._lock_locally():
+            remote_tip = self._fetch_tip()
+        if remote_tip is not None and self._read_metadata(remote_tip).closed:
+            raise make_closed_error(self.address)
 
-    def take_over(self, values: Mapping[str, bytes]) -> None:
-        """Begin it, where there is none; add what is lacking where there is."""
-        with self._alone():
-            until, there = self._until(), self._fetch()
+    def initialize(self, values: Mapping[str, bytes]) -> None:
+        """Create the ledger if it does not exist, or add the values that it is missing."""
+        with self._lock_locally():
+            deadline_ms, remote_tip = self._compute_deadline_ms(), self._fetch_tip()
             while True:
-                if there is not None:
-                    self._keep(self._accepted(there))
-                elif self.seen() is not None:
-                    self._missing()
-                lacking = {
+                if remote_tip is not None:
+                    self._save_verified_tip(self._verify_tip(remote_tip))
+                elif self.get_verified_tip() is not None:
+                    self._raise_missing()
+                missing_values = {
                     key: value
                     for key, value in values.items()
-                    if there is None or self._value(there, key) is None
+                    if remote_tip is None or self._read_value(remote_tip, key) is None
                 }
-                if there is not None and not lacking:
+                if remote_tip is not None and not missing_values:
                     return
-                commit = self._commit([there] if there else [], lacking)
-                there = self._offer(commit, there, until)
-                if there is None:
+                commit = self._create_commit([remote_tip] if remote_tip else [], missing_values)
+                remote_tip = self._push_until_settled(commit, remote_tip, deadline_ms)
+                if remote_tip is None:
                     return
 
-    def close_for(self, address: str) -> Mapping[str, bytes]:
-        """Write the last commit, which names the ledger that follows."""
-        with self._alone():
-            until, tip = self._until(), self._fetch()
-            while tip is None or self._book(tip).closed != address:
-                tip = self._accepted(tip)
-                last = self._commit([tip], {}, closed=address)
-                tip = self._offer(last, tip, until) or last
-            self._keep(tip)
-            return dict(self._values(tip))
+    def close_and_redirect(self, address: str) -> Mapping[str, bytes]:
+        """Write the final commit, which names the successor ledger."""
+        with self._lock_locally():
+            deadline_ms, tip = self._compute_deadline_ms(), self._fetch_tip()
+            while tip is None or self._read_metadata(tip).closed != address:
+                tip = self._verify_tip(tip)
+                closing_commit = self._create_commit([tip], {}, closed=address)
+                tip = self._push_until_settled(closing_commit, tip, deadline_ms) or closing_commit
+            self._save_verified_tip(tip)
+            return dict(self._iter_values(tip))
 
-    def restore(self, settle: Settle) -> int:
-        with self._alone():
-            seen, there = self.seen(), self._fetch()
-            if there is not None and self._book(there).closed:
-                raise moved(self.address, self._book(there).closed)
-            if seen is None:
-                self._missing()
-            mine, changed, differed = dict(self._values(seen)), dict[str, bytes](), 0
-            for key, value in self._values(there) if there else ():
-                if key not in mine:
-                    changed[key] = value
-                elif mine[key] != value:
-                    changed[key], differed = settle(key, mine[key], value), differed + 1
-            # It has both histories behind it, so it follows whatever any device has seen of them.
-            commit = self._commit([seen, there] if there else [seen], changed)
-            if self._offer(commit, there, self._until()) is not None:
-                raise WaggleError(
-                    "busy", "another device restores it, too", "Repeat `waggle ledger restore`."
-                )
-            return differed
-
-    # --- git ---------------------------------------------------------------------------------
-
-    def _alone(self) -> AbstractContextManager[None]:
-        return locked(self._space.store_dir, "ledger")
-
-    def _run(self, *args: str) -> ProcessResult:
-        with host.job_at(self._git, self._patience_s) as job:
-            return host.talk(job, self._git, self._remote, args)
-
-    def _give_up(self, ended: ProcessResult, code: str) -> NoReturn:
-        trouble = classify(ended.said, ended.status)
-        if trouble.kind in REFUSALS:
-            raise WaggleError(
-                code, f"the ledger at {self.address} refused: {trouble.text}", trouble.next_step
+    def restore(self, resolve_conflict: ConflictResolver) -> int:
+        with self._lock_locally():
+            verified_tip, remote_tip = self.get_verified_tip(), self._fetch_tip()
+            if remote_tip is not None and self._read_metadata(remote_tip).closed:
+                raise make_moved_error(self.address, self._read_metadata(remote_tip).closed)
+            if verified_tip is None:
+                self._raise_missing()
+            local_values, changed, conflict_count = (
+                dict(self._iter_values(verified_tip)),
+                dict[str, bytes](),
+                0,
             )
-        raise silent(self.address, trouble.text, code)
+            for key, value in self._iter_values(remote_tip) if remote_tip else ():
+                if key not in local_values:
+                    changed[key] = value
+                elif local_values[key] != value:
+                    changed[key], conflict_count = (
+                        resolve_conflict(key, local_values[key], value),
+                        conflict_count + 1,
+                    )
+            # The commit has both histories as parents, so it descends from any tip that a device
+            # has seen.
+            commit = self._create_commit(
+                [verified_tip, remote_tip] if remote_tip else [verified_tip], changed
+            )
+            if (
+                self._push_until_settled(commit, remote_tip, self._compute_deadline_ms())
+                is not None
+            ):
+                raise WaggleError(
+                    "busy",
+                    "another device is also restoring the ledger",
+                    "Run `waggle ledger restore` again.",
+                )
+            return conflict_count
+
+    # --- --- Running git --- ---------------------------------------------------------------------
+
+    def _lock_locally(self) -> AbstractContextManager[None]:
+        return hold_lock(self._space.store_dir, "ledger")
+
+    def _run_git(self, *args: str) -> ProcessResult:
+        with host.create_remote_job(self._git, self._timeout_s) as job:
+            return host.run_remote_command(job, self._git, self._remote, args)
+
+    def _raise_remote_error(self, result: ProcessResult, code: str) -> NoReturn:
+        failure = classify_remote_failure(result.stderr, result.status)
+        if failure.kind in REFUSALS:
+            raise WaggleError(
+                code,
+                f"the ledger at {self.address} refused the request: {failure.text}",
+                failure.next_step,
+            )
+        raise make_no_response_error(self.address, failure.text, code)
 
 
-def _place(key: str) -> tuple[bytes, bytes]:
-    """Folder and the file of a key: a write of many thousand records stays small."""
+def _hash_key_to_path(key: str) -> tuple[bytes, bytes]:
+    """Return the directory and file name of `key`. Sharding keeps writes to a large ledger small."""
     name = blake2b(key.encode(), digest_size=16).hexdigest().encode()
     return name[:2], name[2:]

@@ -1,14 +1,15 @@
-"""An effect that runs here, at most once.
+"""Run an effect on this device, at most once.
 
-    with Place(space, ledger, key).held() as place:    nobody else on this device has it now
-        effect = place.begin(asked)                    done before, or running: ours
-        place.launch(effect)                           from here on it may have happened
-        ...                                            it happens
-        place.finish(effect, outcome)
+    with EffectDirectory(space, ledger, key).acquire() as effect_dir:  # excludes local callers
+        effect = effect_dir.begin(request)      # already done, or running and ours
+        effect_dir.mark_launched(effect)        # from here on it may have happened
+        ...                                     # perform the effect
+        effect_dir.finish(effect, outcome, by)
 
-Whatever kills us, the next one who holds the place knows what to believe. `begin` makes an empty
-file for the attempt, and `launch` writes into it: while it is empty, nothing has happened; if it is
-not, or is lost, and the log tells no outcome, nobody knows.
+Wherever the process is killed, the next holder of the directory can determine what happened.
+`begin` creates an empty marker file for the attempt, and `mark_launched` writes to it. If the
+marker is empty, nothing has happened. If it is not empty or is missing, and the log has no outcome,
+the effect is in doubt.
 """
 
 from __future__ import annotations
@@ -26,324 +27,366 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_note, write_private
+from waggle.base.files import read_cache_file, write_cache_file, write_private_file
 from waggle.ledger import effects
 from waggle.ledger.effects import PREFIX, Effect
-from waggle.ledger.ledger import BeatenError, Ledger, check_name
-from waggle.log.entry import Agent, called
+from waggle.ledger.ledger import Ledger, WriteConflictError, validate_name
+from waggle.log.entry import Agent, format_writer
 from waggle.space import Draft
 from waggle.state.effects import (
+    MESSAGE_CHARS_MAX,
     OUT_CHARS_MAX,
-    SAID_CHARS_MAX,
     EffectEnd,
     EffectOutcome,
     State,
-    end_of,
-    told_done,
+    find_attempt_outcome,
+    find_first_done_outcome,
 )
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
-FOLDER = "effects"
-_MARK = ".begun"
-_DONE = "done"
-LOOK_S = 0.02
-"""How often somebody who waits looks at what runs on this device."""
-PROBE_REST_MS = 60_000
-"""So long after its end may what a runner had sent still arrive."""
+EFFECTS_DIR = "effects"
+_MARKER_SUFFIX = ".begun"
+_DONE_FILE = "done"
+LOCAL_POLL_INTERVAL_S = 0.02
+"""How often a waiting caller polls an effect that is running on this device."""
+PROBE_GRACE_MS = 60_000
+"""How long after a runner has ended its requests may still reach the external system."""
 
 
 class OnceRequest(Struct, frozen=True, kw_only=True):
-    """What somebody wants to happen once."""
+    """A request to run an effect at most once."""
 
     key: str
-    what: str
+    command_digest: str
     """A digest of the command."""
     by: Agent
     limit_s: float = 0.0
-    """After so long it is over, whatever became of its device; 0: nobody knows."""
+    """The time after which the attempt is over, whatever happened to its device. 0 means no limit.
+    """
     wait_s: float = 0.0
-    """How long to wait for another device that has it."""
-    again_s: float = 0.0
-    """So long after the first attempt the outside system knows its key; 0: it does not."""
+    """How long to wait for another device that is running the effect."""
+    idempotency_window_s: float = 0.0
+    """How long after the first attempt the external system deduplicates the key. 0 if it does not.
+    """
     probe: Callable[[], bool | None] | None = None
-    """Looks whether it has happened; None: it cannot tell."""
+    """Checks whether the effect has happened, and returns None if it cannot tell."""
 
 
-def digest(*parts: str) -> str:
-    """Digest by which a command is the same."""
+def compute_command_digest(*parts: str) -> str:
+    """Return the digest that identifies a command."""
     return blake2b("\0".join(parts).encode(errors="surrogateescape"), digest_size=16).hexdigest()
 
 
-def hold(path: str, *, wait: bool = False) -> int | None:
-    """Lock a file and give its handle, or None where somebody has it.
+def acquire_file_lock(path: str, *, wait: bool = False) -> int | None:
+    """Lock a file and return its descriptor, or None if it is already locked.
 
-    The handle may be inherited: the lock is free when all who have it are gone.
+    Child processes may inherit the descriptor. The lock is released when all its holders have
+    exited.
     """
     if sys.platform == "win32":
         raise WaggleError(
-            "environment", "what happens once needs Linux or macOS", "Run it there, or in WSL."
+            "environment",
+            "effects and locks require Linux or macOS",
+            "Run the command on one of those systems, or in WSL.",
         )
     import fcntl
 
-    handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
-        fcntl.flock(handle, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
+        fcntl.flock(fd, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
     except OSError:
-        os.close(handle)
+        os.close(fd)
         return None
-    return handle
+    return fd
 
 
-def _folder(store_dir: str, space: str, key: str) -> str:
-    name = blake2b(check_name(key).encode(), digest_size=12).hexdigest()
-    return os.path.join(store_dir, FOLDER, space, name)
+def _get_effect_dir(store_dir: str, space: str, key: str) -> str:
+    name = blake2b(validate_name(key).encode(), digest_size=12).hexdigest()
+    return os.path.join(store_dir, EFFECTS_DIR, space, name)
 
 
-def recorded(store_dir: str, space: str, asked: OnceRequest) -> Effect | None:
-    """Effect that this device has seen done, which is final: nobody needs to be asked."""
-    known = read_note(os.path.join(_folder(store_dir, space, asked.key), _DONE), Effect)
-    return known if known is not None and known.what == asked.what else None
+def read_cached_effect(store_dir: str, space: str, request: OnceRequest) -> Effect | None:
+    """Return the effect if this device has seen it done. That is final, so no ledger is queried."""
+    effect = read_cache_file(
+        os.path.join(_get_effect_dir(store_dir, space, request.key), _DONE_FILE), Effect
+    )
+    return effect if effect is not None and effect.what == request.command_digest else None
 
 
-class EffectFolder:
-    """Where the attempts at one effect are kept on this device."""
+class EffectDirectory:
+    """The directory that holds this device's attempts at one effect."""
 
     def __init__(self, space: LocalSpace, ledger: Ledger, key: str) -> None:
-        self.folder = _folder(space.store_dir, space.name, key)
-        os.makedirs(self.folder, mode=0o700, exist_ok=True)
-        self.lock: int | None = None
+        self.directory = _get_effect_dir(space.store_dir, space.name, key)
+        os.makedirs(self.directory, mode=0o700, exist_ok=True)
+        self.lock_fd: int | None = None
         self._space = space
         self._ledger = ledger
         self._key = key
-        self._now_ms = space.outside.now_ms
+        self._now_ms = space.runtime.now_ms
 
-    def path(self, name: str) -> str:
-        return os.path.join(self.folder, name)
+    def get_path(self, name: str) -> str:
+        return os.path.join(self.directory, name)
 
     @contextmanager
-    def held(self, *, wait: bool = False) -> Iterator[EffectFolder]:
-        """Keep others on this device out; where one has it, `wait` for that, or raise `busy`."""
-        self.lock = hold(self.path("lock"), wait=wait)
-        if self.lock is None:
+    def acquire(self, *, wait: bool = False) -> Iterator[EffectDirectory]:
+        """Lock out other callers on this device. If one holds the lock, wait or raise `busy`."""
+        self.lock_fd = acquire_file_lock(self.get_path("lock"), wait=wait)
+        if self.lock_fd is None:
             raise WaggleError(
-                "busy", f"{self._key} runs on this device", "Wait for it: repeat the command."
+                "busy",
+                f"{self._key} is already running on this device",
+                "Repeat the command to wait for it.",
             )
         try:
             yield self
         finally:
-            os.close(self.lock)
-            self.lock = None
+            os.close(self.lock_fd)
+            self.lock_fd = None
 
-    def at_work(self) -> str | None:
-        """Attempt that runs here, once there is anything to read of it."""
-        names = set(os.listdir(self.folder))
-        runs = (name.removesuffix(_MARK) for name in names if name.endswith(_MARK))
+    def find_running_attempt(self) -> str | None:
+        """Return the id of the attempt that is running here, once its output files exist."""
+        names = set(os.listdir(self.directory))
+        runs = (
+            name.removesuffix(_MARKER_SUFFIX) for name in names if name.endswith(_MARKER_SUFFIX)
+        )
         return next((run for run in runs if f"{run}.err" in names), None)
 
-    # --- beginning ---------------------------------------------------------------------------
+    # --- --- Beginning an attempt --- ------------------------------------------------------------
 
-    def begin(self, asked: OnceRequest) -> Effect:
-        """Effect: done before, or running, and then it is ours to launch.
+    def begin(self, request: OnceRequest) -> Effect:
+        """Return the effect, either already done or newly running and ours to launch.
 
-        Raises `not_run` where another device has it, or no ledger answers; `undecided` where it
-        may have happened; `invalid` where the key belongs to something else.
+        Raises `not_run` if another device is running it or the ledger does not respond, `undecided`
+        if it may have happened, and `invalid` if the key belongs to a different command.
         """
-        value, is_fresh = self._ledger.guess(PREFIX + asked.key), False
-        until = self._now_ms() + int(asked.wait_s * 1000)
+        value, is_fresh = self._ledger.guess_value(PREFIX + request.key), False
+        deadline_ms = self._now_ms() + int(request.wait_s * 1000)
         while True:
-            known = effects.read(value)
-            if known and known.state in {"running", "in doubt"} and not is_fresh:
-                value, is_fresh = self._ledger.fresh(PREFIX + asked.key), True
+            effect = effects.decode_optional_effect(value)
+            if effect and effect.state in {"running", "in doubt"} and not is_fresh:
+                value, is_fresh = self._ledger.fetch_value(PREFIX + request.key), True
                 continue
-            if known and known.state != "open" and known.what not in {asked.what, ""}:
+            if (
+                effect
+                and effect.state != "open"
+                and effect.what not in {request.command_digest, ""}
+            ):
                 raise WaggleError(
                     "invalid",
-                    f"{asked.key!r} was another command, by {called(known.by)}; nothing was run",
-                    "Give what is new a key of its own; a key names one intention.",
+                    f"the key {request.key!r} was used for a different command by "
+                    f"{format_writer(effect.by)}; nothing was run",
+                    "Use a new key for the new command. Each key identifies one action.",
                 )
-            if known is not None and known.state == "done":
-                self._remember(known)
-                return known
-            after = known and self._settled(known, asked, until)
-            if known is None or after is None or after.state == "open":
-                new = self._next(after or known, asked)
-            elif after != known:
-                new = after  # it is over, and the ledger does not know yet
-            elif known.state == "in doubt":
-                raise undecided(asked.key, known)
+            if effect is not None and effect.state == "done":
+                self._cache_done_effect(effect)
+                return effect
+            reconciled = effect and self._reconcile_attempt(effect, request, deadline_ms)
+            if effect is None or reconciled is None or reconciled.state == "open":
+                updated = self._prepare_next_attempt(reconciled or effect, request)
+            elif reconciled != effect:
+                updated = reconciled  # the attempt has ended, but the ledger does not know yet
+            elif effect.state == "in doubt":
+                raise make_undecided_error(request.key, effect)
             else:
-                value = self._wait(known, until)
+                value = self._poll_running_effect(effect, deadline_ms)
                 continue
             try:
-                self._ledger.put(PREFIX + asked.key, effects.written(new), value)
-            except BeatenError as beaten:
-                value, is_fresh = beaten.now, True
+                self._ledger.put(PREFIX + request.key, effects.encode_effect(updated), value)
+            except WriteConflictError as conflict:
+                value, is_fresh = conflict.current, True
                 continue
-            if new.state == "running" and new.runner == self._space.replica:
-                return new
-            value, is_fresh = effects.written(new), True
+            if updated.state == "running" and updated.runner == self._space.replica:
+                return updated
+            value, is_fresh = effects.encode_effect(updated), True
 
-    def _next(self, before: Effect | None, asked: OnceRequest) -> Effect:
-        """The next attempt, or what the logs know of an earlier one that is done."""
-        new = effects.begun(
-            before,
-            what=asked.what,
-            run=self._space.outside.entropy(8).hex(),
+    def _prepare_next_attempt(self, previous: Effect | None, request: OnceRequest) -> Effect:
+        """Return a new attempt, or the finished earlier attempt if the logs record one."""
+        attempt = effects.begin_attempt(
+            previous,
+            command_digest=request.command_digest,
+            run=self._space.runtime.entropy(8).hex(),
             runner=self._space.replica,
-            by=f"{self._space.replica}/{asked.by.name}",
+            by=f"{self._space.replica}/{request.by.name}",
             now_ms=self._now_ms(),
-            limit_s=asked.limit_s,
+            limit_s=request.limit_s,
         )
-        said = told_done(self._space.fresh(), self._key)
-        if said is None:
-            with open(self.path(new.run + _MARK), "xb"):
+        logged = find_first_done_outcome(self._space.refresh_view(), self._key)
+        if logged is None:
+            with open(self.get_path(attempt.run + _MARKER_SUFFIX), "xb"):
                 pass
-            return new
-        runner, end = said  # the ledger was restored from a backup, or begun anew
-        return effects.ended(msgspec.structs.replace(new, run=end.run, runner=runner), end)
+            return attempt
+        runner, end = logged  # the ledger was restored from a backup or recreated
+        return effects.apply_outcome(
+            msgspec.structs.replace(attempt, run=end.run, runner=runner), end
+        )
 
-    def _wait(self, known: Effect, until: int) -> bytes | None:
-        """Look again after a pause; raise `not_run` when the time is over."""
-        left_s = (until - self._now_ms()) / 1000
-        if left_s > 0:
-            time.sleep(min(self._ledger.pause_s, left_s))
-            return self._ledger.fresh(PREFIX + self._key)
-        over = datetime.fromtimestamp((known.until_ms + effects.SLACK_MS) / 1000, UTC)
-        given_up = f"it is given up at {over:%Y-%m-%d %H:%MZ}"
+    def _poll_running_effect(self, effect: Effect, deadline_ms: int) -> bytes | None:
+        """Sleep and fetch the effect again, or raise `not_run` if the deadline has passed."""
+        remaining_s = (deadline_ms - self._now_ms()) / 1000
+        if remaining_s > 0:
+            time.sleep(min(self._ledger.poll_interval_s, remaining_s))
+            return self._ledger.fetch_value(PREFIX + self._key)
+        expires_at = datetime.fromtimestamp((effect.until_ms + effects.CLOCK_SKEW_MS) / 1000, UTC)
+        expiry_text = f"the attempt expires at {expires_at:%Y-%m-%d %H:%MZ}"
         raise WaggleError(
             "not_run",
-            f"{self._key} runs on device {known.runner[:8]}, for {called(known.by)}; if that is "
-            f"gone, {given_up if known.until_ms else 'nobody can tell'}",
-            "Wait with `--wait S`. Its device tells as soon as it is back. If it never comes, look "
-            f"whether it happened: {effects.settling(self._key, ' --gone')}.",
+            f"{self._key} is running on device {effect.runner[:8]} for "
+            f"{format_writer(effect.by)}; if that device is gone, "
+            f"{expiry_text if effect.until_ms else 'the outcome stays unknown'}",
+            "Use `--wait S` to wait. The device reports the outcome as soon as it is back. If it "
+            "never returns, check whether the effect happened and run "
+            f"{effects.format_resolve_commands(self._key, ' --gone')}.",
         )
 
-    # --- what became of an earlier attempt ---------------------------------------------------
+    # --- --- Reconciling an earlier attempt --- --------------------------------------------------
 
-    def _settled(self, known: Effect, asked: OnceRequest, until: int) -> Effect | None:
-        """Effect with what can be found out of its last attempt; None: it runs again."""
-        if known.state == "open":
-            return known
-        outcome = self._outcome(known)
+    def _reconcile_attempt(
+        self, effect: Effect, request: OnceRequest, deadline_ms: int
+    ) -> Effect | None:
+        """Return `effect` updated with what is known of its last attempt, or None to run it again."""
+        if effect.state == "open":
+            return effect
+        outcome = self._find_outcome(effect)
         if outcome is not None:
-            known = effects.ended(known, outcome)
-        elif known.state == "running" and effects.is_over(known, self._now_ms()):
-            why = "its device did not come back in time"
-            known = effects.ended(known, EffectOutcome(state="in doubt", ended_ms=0, said=why))
-        if known.state != "in doubt":  # it runs elsewhere, or its device is gone
-            is_due = known.state == "running" and self._now_ms() >= until
-            is_done = is_due and asked.probe is not None and asked.probe()
-            return self._resolved(known, "done", "a probe found it") if is_done else known
-        if self._now_ms() < known.first_ms + asked.again_s * 1000:
+            effect = effects.apply_outcome(effect, outcome)
+        elif effect.state == "running" and effects.is_overdue(effect, self._now_ms()):
+            reason = "its device did not report back in time"
+            effect = effects.apply_outcome(
+                effect, EffectOutcome(state="in doubt", ended_ms=0, said=reason)
+            )
+        if effect.state != "in doubt":  # it is running elsewhere, or its device is gone
+            is_due = effect.state == "running" and self._now_ms() >= deadline_ms
+            is_done = is_due and request.probe is not None and request.probe()
+            return (
+                self._resolve_effect(effect, "done", "a probe confirmed that it happened")
+                if is_done
+                else effect
+            )
+        if self._now_ms() < effect.first_ms + request.idempotency_window_s * 1000:
             return None
-        found = asked.probe() if asked.probe is not None else None
-        if found:
-            return self._resolved(known, "done", "a probe found it")
-        is_late = known.ended_ms and self._now_ms() > known.ended_ms + PROBE_REST_MS
-        if found is False and is_late:
-            return self._resolved(known, "open", "a probe did not find it")
-        return known
+        has_happened = request.probe() if request.probe is not None else None
+        if has_happened:
+            return self._resolve_effect(effect, "done", "a probe confirmed that it happened")
+        is_past_grace = effect.ended_ms and self._now_ms() > effect.ended_ms + PROBE_GRACE_MS
+        if has_happened is False and is_past_grace:
+            return self._resolve_effect(effect, "open", "a probe found that it did not happen")
+        return effect
 
-    def _outcome(self, known: Effect) -> EffectOutcome | None:
-        """How the attempt ended that a ledger has as running, or in doubt: here, or by log."""
-        said = end_of(self._space.fresh(), self._key, known.run, known.runner)
-        if said is not None:
-            return None if said.state == known.state else said
-        if known.runner != self._space.replica or known.state != "running":
+    def _find_outcome(self, effect: Effect) -> EffectOutcome | None:
+        """Return the outcome of a running or in-doubt attempt, from the log or the local marker."""
+        logged = find_attempt_outcome(
+            self._space.refresh_view(), self._key, effect.run, effect.runner
+        )
+        if logged is not None:
+            return None if logged.state == effect.state else logged
+        if effect.runner != self._space.replica or effect.state != "running":
             return None
-        # We hold the place, so its runner and command are gone.
-        mark, now_ms = self.path(known.run + _MARK), self._now_ms()
-        if os.path.exists(mark) and not os.path.getsize(mark):
+        # We hold the directory's lock, so the attempt's runner and command have exited.
+        marker_path, now_ms = self.get_path(effect.run + _MARKER_SUFFIX), self._now_ms()
+        if os.path.exists(marker_path) and not os.path.getsize(marker_path):
             return EffectOutcome(state="open", ended_ms=now_ms)
-        return EffectOutcome(state="in doubt", ended_ms=now_ms, said="it was killed at work")
+        return EffectOutcome(state="in doubt", ended_ms=now_ms, said="it was killed while running")
 
-    def _resolved(self, known: Effect, state: State, why: str) -> Effect:
-        return effects.ended(known, EffectOutcome(state=state, ended_ms=self._now_ms(), said=why))
+    def _resolve_effect(self, effect: Effect, state: State, reason: str) -> Effect:
+        return effects.apply_outcome(
+            effect, EffectOutcome(state=state, ended_ms=self._now_ms(), said=reason)
+        )
 
-    # --- at work -----------------------------------------------------------------------------
+    # --- --- Running an attempt --- --------------------------------------------------------------
 
-    def launch(self, effect: Effect) -> None:
-        """Write down, durably, that it may have happened from now on.
+    def mark_launched(self, effect: Effect) -> None:
+        """Record durably that the effect may have happened from now on.
 
-        Raises `not_run` where this device slept until others may have given it up.
+        Raises `not_run` if this device slept for so long that others may have given up on the
+        attempt.
         """
         if 0 < effect.until_ms <= self._now_ms():
             raise WaggleError(
                 "not_run",
-                f"this device slept through the time that {self._key} had; nothing was run",
+                f"the time limit for {self._key} expired while this device was asleep; nothing "
+                "was run",
                 "Repeat the command.",
             )
-        for name in os.listdir(self.folder):  # what earlier attempts left
+        for name in os.listdir(self.directory):  # remove the files of earlier attempts
             if name != "lock" and not name.startswith(effect.run):
-                os.remove(self.path(name))
-        with open(self.path(effect.run + _MARK), "ab") as file:
+                os.remove(self.get_path(name))
+        with open(self.get_path(effect.run + _MARKER_SUFFIX), "ab") as file:
             file.write(b"launched")
             file.flush()
             os.fsync(file.fileno())
 
-    def _told_to_all(self, outcome: EffectOutcome) -> EffectOutcome:
-        """Outcome without what is long, or looks like a secret: that stays here."""
+    def _redact_outcome(self, outcome: EffectOutcome) -> EffectOutcome:
+        """Return `outcome` without output that is long or looks like a secret, which stays local."""
         is_long = len(outcome.out) > OUT_CHARS_MAX
-        if is_long or (outcome.out and self._space.suspects(outcome.out, place="out")):
+        if is_long or (outcome.out and self._space.scan_for_secrets(outcome.out, location="out")):
             outcome = msgspec.structs.replace(outcome, out="", kept=True)
-        if outcome.said and self._space.suspects(outcome.said, place="said"):
+        if outcome.said and self._space.scan_for_secrets(outcome.said, location="said"):
             outcome = msgspec.structs.replace(outcome, said="")
         return outcome
 
     def finish(self, effect: Effect, outcome: EffectOutcome, by: Agent) -> tuple[Effect, str]:
-        """Write down how it ended: in the log, then in the ledger.
+        """Record the outcome, first in the log and then in the ledger.
 
-        Gives the effect, and why the ledger does not know yet: any device that reads the log can
-        enter it later.
+        Returns the effect and, if the ledger write failed, the reason. Any device that reads the
+        log can complete that write later.
         """
-        out, outcome = outcome.out, self._told_to_all(outcome)
-        if outcome.kept and not os.path.exists(kept := self.path(f"{effect.run}.out")):
-            write_private(kept, out)
-        after = effects.ended(effect, outcome)
-        said = {**msgspec.structs.asdict(outcome), "said": outcome.said[-SAID_CHARS_MAX:]}
+        out, outcome = outcome.out, self._redact_outcome(outcome)
+        if outcome.kept and not os.path.exists(output_path := self.get_path(f"{effect.run}.out")):
+            write_private_file(output_path, out)
+        finished = effects.apply_outcome(effect, outcome)
+        fields = {**msgspec.structs.asdict(outcome), "said": outcome.said[-MESSAGE_CHARS_MAX:]}
         try:
-            self._space.append(Draft(body=EffectEnd(effect=self._key, run=effect.run, **said)), by)
+            self._space.append(
+                Draft(body=EffectEnd(effect=self._key, run=effect.run, **fields)), by
+            )
         except WaggleError:
-            if self._enter(effect, after):
-                raise  # nobody knows: it is in doubt
-            return after, ""
-        with suppress(FileNotFoundError):  # somebody took it away: the log tells the outcome
-            os.remove(self.path(effect.run + _MARK))
-        with self._ledger.hurried():
-            return after, self._enter(effect, after)
+            if self._write_outcome(effect, finished):
+                raise  # recorded nowhere, so the effect is in doubt
+            return finished, ""
+        with suppress(FileNotFoundError):  # already removed; the log has the outcome
+            os.remove(self.get_path(effect.run + _MARKER_SUFFIX))
+        with self._ledger.use_short_timeout():
+            return finished, self._write_outcome(effect, finished)
 
-    def _enter(self, effect: Effect, after: Effect) -> str:
-        """Enter an outcome in the ledger; give why it does not know yet."""
-        before, new = effects.written(effect), effects.written(after)
+    def _write_outcome(self, effect: Effect, finished: Effect) -> str:
+        """Write an outcome to the ledger. Return why that failed, or an empty string."""
+        expected, value = effects.encode_effect(effect), effects.encode_effect(finished)
         while True:
             try:
-                self._ledger.put(PREFIX + self._key, new, before)
-            except BeatenError as beaten:
-                now = effects.read(beaten.now)
-                if now is None or beaten.now is None or now.run != effect.run:
-                    return "another attempt was begun meanwhile: it may have happened twice"
-                if now.state == "done":
+                self._ledger.put(PREFIX + self._key, value, expected)
+            except WriteConflictError as conflict:
+                current = effects.decode_optional_effect(conflict.current)
+                if current is None or conflict.current is None or current.run != effect.run:
+                    return (
+                        "another attempt began in the meantime, so the effect may have happened "
+                        "twice"
+                    )
+                if current.state == "done":
                     return ""
-                before = beaten.now  # somebody gave it up, and whoever ran it knows better
+                expected = (
+                    conflict.current
+                )  # another caller gave up on the attempt, but its runner knows better
             except WaggleError as error:
-                return f"{error.message}; the log tells it"
+                return f"{error.message}; the outcome is recorded in the log"
             else:
-                if after.state == "done":
-                    self._remember(after)
+                if finished.state == "done":
+                    self._cache_done_effect(finished)
                 return ""
 
-    def _remember(self, done: Effect) -> None:
-        """Keep what is final, so that repeating it asks nobody."""
-        write_note(self.path(_DONE), effects.written(done))
+    def _cache_done_effect(self, effect: Effect) -> None:
+        """Cache a finished effect, so that repeating the request needs no ledger query."""
+        write_cache_file(self.get_path(_DONE_FILE), effects.encode_effect(effect))
 
 
-def undecided(key: str, known: Effect) -> WaggleError:
-    """Error for what may have happened."""
-    why = f" ({known.said.strip().splitlines()[-1]})" if known.said.strip() else ""
+def make_undecided_error(key: str, effect: Effect) -> WaggleError:
+    """Return the error for an effect that may or may not have happened."""
+    reason = f" ({effect.said.strip().splitlines()[-1]})" if effect.said.strip() else ""
     return WaggleError(
         "undecided",
-        f"{key} may have happened, by {called(known.by)}{why}; it was not run again",
-        f"Look, and say which: {effects.settling(key)}.",
+        f"{key} was started by {format_writer(effect.by)} and may have happened{reason}; it was "
+        "not run again",
+        f"Check whether it happened, then run {effects.format_resolve_commands(key)}.",
     )

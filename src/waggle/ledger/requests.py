@@ -1,9 +1,10 @@
-"""Effects that others may only ask for, and who carries them out.
+"""Effects that other devices can only request, and the coordinator that executes them.
 
-Whoever runs `waggle up` with a file `effects.toml` in the store is a coordinator: it has the
-secrets and says what there is to ask for. Nothing of a request is ever run but the values that its
-settings allow, as arguments, without a shell. There may be several coordinators, and no election:
-the write to the ledger decides who runs an effect, and `after` lets one go first.
+A device that runs `waggle up` with an `effects.toml` in its store is a coordinator. It holds the
+secrets and defines which effects can be requested. A request contributes only values that this file
+allows, and they are passed as arguments without a shell. There may be several coordinators and
+there is no election: the ledger write decides which one runs an effect, and `after` gives one of
+them priority.
 """
 
 from __future__ import annotations
@@ -24,272 +25,291 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.process import end
+from waggle.base.process import terminate_process
 from waggle.ledger import effects, opening
 from waggle.log.entry import Agent
-from waggle.log.statements import rejection_reason
+from waggle.log.statements import find_rejection_reason
 from waggle.space import Draft
 from waggle.state import effects as said
-from waggle.state.effects import (
-    SAID_CHARS_MAX,
-    EffectApproval,
-    EffectEnd,
-    RecordedRequest,
-)
-from waggle.store.identity import acting
+from waggle.state.effects import MESSAGE_CHARS_MAX, EffectApproval, EffectEnd, RecordedRequest
+from waggle.store.identity import resolve_agent_fields
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
-FILE = "effects.toml"
-LOOK_S = 1.0
-"""How often a coordinator looks what there is to do."""
-REST_MS = 2000
-REST_MS_MAX = 60_000
-"""How long it leaves alone what was not done: twice as long each time, up to this."""
-AT_WORK_MAX = 8
-"""How many effects it carries out at once."""
-_OWN = ("run", "approve", "after", "once")
-_FIELD = re.compile(r"\{(\w+)\}")
+OFFERS_FILE = "effects.toml"
+POLL_INTERVAL_S = 1.0
+"""How often a coordinator checks for requests."""
+BACKOFF_MS = 2000
+BACKOFF_MS_MAX = 60_000
+"""The longest delay before a failed effect is retried. The delay doubles each time."""
+CONCURRENT_EFFECTS_MAX = 8
+"""How many effects a coordinator runs concurrently."""
+_OFFER_KEYS = ("run", "approve", "after", "once")
+_PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
 
 class Offer(Struct, frozen=True, kw_only=True):
-    """An effect that can be asked for."""
+    """An effect that can be requested."""
 
     run: tuple[str, ...]
-    """The command's words, with {name} where a value goes."""
+    """The command's arguments, with {name} as the placeholder for a value."""
     approve: bool = True
-    """Whether an operator has to allow each request."""
+    """Whether an operator must approve each request."""
     after: int = 0
-    """How many seconds others have to be first: 0 for the one that should, 120 for a backup."""
+    """Seconds to wait so that others can go first: 0 for the primary, 120 for a backup."""
     once: tuple[str, ...] = ("--timeout", "3600")
-    """Options of `waggle once`. Without a timeout nobody else learns that its device is gone."""
+    """Options for `waggle once`. Without a timeout, others never learn that this device is gone."""
     values: Mapping[str, str] = {}
-    """What each value has to match, as a whole."""
+    """For each value, the regular expression that it must match in full."""
 
 
-def offers(store_dir: str) -> dict[str, Offer]:
-    """What this device carries out, by name; nothing where it has no such file."""
-    path = os.path.join(store_dir, FILE)
+def load_offers(store_dir: str) -> dict[str, Offer]:
+    """Return the effects that this device offers, by name. Without `effects.toml` there are none."""
+    path = os.path.join(store_dir, OFFERS_FILE)
     try:
         with open(path, "rb") as file:
             tables = tomllib.load(file)
-        found = {}
+        offers = {}
         for name, table in tables.items():
-            own = {key: table.pop(key) for key in _OWN if key in table}
-            found[name] = msgspec.convert({**own, "values": table}, Offer)
-            for pattern in found[name].values.values():
+            settings = {key: table.pop(key) for key in _OFFER_KEYS if key in table}
+            offers[name] = msgspec.convert({**settings, "values": table}, Offer)
+            for pattern in offers[name].values.values():
                 re.compile(pattern)
     except FileNotFoundError:
         return {}
     except (OSError, ValueError, AttributeError, re.error) as error:
-        raise WaggleError("invalid", f"{path}: {error}", "Correct that line.") from error
-    return found
+        raise WaggleError("invalid", f"{path}: {error}", "Correct the file.") from error
+    return offers
 
 
-def command_of(offer: Offer, arguments: Sequence[str]) -> list[str]:
-    """The command for a request; raise `invalid` where a value is not as it has to be."""
-    pairs = [one.partition("=")[::2] for one in arguments]
-    given = {**dict.fromkeys(offer.values, ""), **dict(pairs)}
+def build_command(offer: Offer, arguments: Sequence[str]) -> list[str]:
+    """Return the command for a request, or raise `invalid` if a value is not allowed."""
+    pairs = [argument.partition("=")[::2] for argument in arguments]
+    values = {**dict.fromkeys(offer.values, ""), **dict(pairs)}
     names = [name for name, _ in pairs]
-    wrong = [
+    invalid_names = [
         name
-        for name, value in given.items()
+        for name, value in values.items()
         if name not in offer.values
         or names.count(name) > 1
         or not re.fullmatch(offer.values[name], value)
     ]
-    if wrong:
+    if invalid_names:
         raise WaggleError(
             "invalid",
-            f"{', '.join(sorted(wrong))}: not as {FILE} allows it",
-            "Ask again with a value that it allows.",
+            f"{', '.join(sorted(invalid_names))}: not allowed by {OFFERS_FILE}",
+            "Request it again with an allowed value.",
         )
-    return [_FIELD.sub(lambda field: given.get(field[1], field[0]), word) for word in offer.run]
+    return [
+        _PLACEHOLDER.sub(lambda field: values.get(field[1], field[0]), template)
+        for template in offer.run
+    ]
 
 
-def check(store_dir: str, name: str, arguments: Sequence[str]) -> None:
-    """Raise `invalid` for a request that this device would not carry out, though it offers that."""
-    offer = offers(store_dir).get(name)
+def validate_request(store_dir: str, name: str, arguments: Sequence[str]) -> None:
+    """Raise `invalid` if this device offers the effect but would reject these arguments."""
+    offer = load_offers(store_dir).get(name)
     if offer is not None:
-        command_of(offer, arguments)
+        build_command(offer, arguments)
 
 
-def open_ones(space: LocalSpace) -> Iterator[RecordedRequest]:
-    """Requests whose time is not over."""
-    return said.requests(space.fresh(), space.outside.now_ms())
+def iter_open_requests(space: LocalSpace) -> Iterator[RecordedRequest]:
+    """Return the requests that have not expired."""
+    return said.iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
 
 
-def is_allowed(space: LocalSpace, request: str) -> bool | None:
-    """The last word of this store's operators on a request; None where there is none."""
-    word = _last_word(space, request)
-    return None if word is None else not word.refused
+def is_approved(space: LocalSpace, request_id: str) -> bool | None:
+    """Return whether the operators' latest decision approves a request, or None if there is none."""
+    approval = _find_latest_approval(space, request_id)
+    return None if approval is None else not approval.refused
 
 
-def last_said(space: LocalSpace, request: str) -> int:
-    """When an operator last spoke of a request, in milliseconds; 0 where none did."""
-    word = _last_word(space, request)
-    return 0 if word is None else word.made
+def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
+    """Return when an operator last decided on a request, in milliseconds, or 0 if none did."""
+    approval = _find_latest_approval(space, request_id)
+    return 0 if approval is None else approval.made
 
 
-def _last_word(space: LocalSpace, request: str) -> EffectApproval | None:
-    approvals = said.approvals(space.fresh(), request)
+def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
+    approvals = said.list_approvals(space.refresh_view(), request_id)
     operators = space.config.operators
-    # What somebody made up in an operator's name has a flaw.
-    words = (
-        one for one in approvals if rejection_reason(one, one.said(space.name), operators) is None
+    # An approval that was forged in an operator's name has a rejection reason.
+    valid_approvals = (
+        approval
+        for approval in approvals
+        if find_rejection_reason(approval, approval.said(space.name), operators) is None
     )
-    return max(words, key=lambda one: (one.made, one.refused), default=None)
+    return max(
+        valid_approvals, key=lambda approval: (approval.made, approval.refused), default=None
+    )
 
 
-# --- the coordinator -----------------------------------------------------------------------------
+# --- --- Coordinator --- -------------------------------------------------------------------------
 
 
 class Coordinator:
-    """Carries out what was asked for and allowed, as long as it is looked at.
+    """Executes requested and approved effects each time it is polled.
 
-    Each effect is a `waggle once` of its own, whose work outlives this process.
+    Each effect is a separate `waggle once`, whose command outlives this process.
     """
 
     def __init__(
-        self, space: LocalSpace, environ: Mapping[str, str], tell: Callable[[str], None]
+        self, space: LocalSpace, environ: Mapping[str, str], report: Callable[[str], None]
     ) -> None:
         self._space = space
         self._environ = dict(environ)
-        self._say = tell
-        self._told: set[str] = set()
-        self._over: set[str] = set()
-        """Requests whose effect is done: that is final."""
+        self._report = report
+        self._reported: set[str] = set()
+        self._finished: set[str] = set()
+        """The requests whose effect is done, which is final."""
         self._refused: set[str] = set()
-        self._rests: dict[str, tuple[int, int]] = {}
-        """What was tried and not done: until when it is left alone, and how long that is."""
-        self._at_work: dict[str, tuple[RecordedRequest, subprocess.Popen[bytes], IO[bytes]]] = {}
+        self._backoffs: dict[str, tuple[int, int]] = {}
+        """For each failed request, the time of its next try and the current delay."""
+        self._running: dict[str, tuple[RecordedRequest, subprocess.Popen[bytes], IO[bytes]]] = {}
 
-    def look(self) -> None:
-        """See what ended, and begin what is due. Raises WaggleError."""
-        for id_, (one, process, errors) in list(self._at_work.items()):
+    def poll(self) -> None:
+        """Collect finished effects and start those that are due. Raises `WaggleError`."""
+        for request_id, (request, process, stderr_file) in list(self._running.items()):
             if process.poll() is not None:
-                del self._at_work[id_]
-                with errors:
-                    self._note_end(one, process.returncode, errors)
-        offered = offers(self._space.store_dir)
-        for one in open_ones(self._space):
-            if len(self._at_work) >= AT_WORK_MAX:
+                del self._running[request_id]
+                with stderr_file:
+                    self._handle_exit(request, process.returncode, stderr_file)
+        offers = load_offers(self._space.store_dir)
+        for request in iter_open_requests(self._space):
+            if len(self._running) >= CONCURRENT_EFFECTS_MAX:
                 return
-            offer = offered.get(one.asked.offer)
+            offer = offers.get(request.body.offer)
             if offer is None:
-                continue  # somebody else's
+                continue  # offered by another coordinator
             try:
-                argv = command_of(offer, one.asked.values)
+                argv = build_command(offer, request.body.values)
             except WaggleError as error:
-                self._refuse(one, error.message)
+                self._reject_request(request, error.message)
                 continue
-            if self._is_due(one, offer):
-                self._begin(one, offer, argv)
+            if self._is_due(request, offer):
+                self._start_effect(request, offer, argv)
 
-    def _is_due(self, one: RecordedRequest, offer: Offer) -> bool:
-        now_ms = self._space.outside.now_ms()
-        if one.id in self._over or one.id in self._at_work:
+    def _is_due(self, request: RecordedRequest, offer: Offer) -> bool:
+        now_ms = self._space.runtime.now_ms()
+        if request.id in self._finished or request.id in self._running:
             return False
-        if now_ms < max(one.asked_ms + offer.after * 1000, self._rests.get(one.id, (0, 0))[0]):
+        if now_ms < max(
+            request.requested_ms + offer.after * 1000, self._backoffs.get(request.id, (0, 0))[0]
+        ):
             return False
-        word = _last_word(self._space, one.id)
-        if word is None:
+        approval = _find_latest_approval(self._space, request.id)
+        if approval is None:
             return not offer.approve
-        return not word.refused and now_ms >= word.made + offer.after * 1000
+        return not approval.refused and now_ms >= approval.made + offer.after * 1000
 
-    def _refuse(self, one: RecordedRequest, why: str) -> None:
-        """Tell whoever asked, by the log; once, whoever says it and however often."""
-        if one.id not in self._refused:
-            self._refused.add(one.id)
-            self.tell(f"{one.asked.effect}: not run: {why}")
-            now_ms = self._space.outside.now_ms()
+    def _reject_request(self, request: RecordedRequest, reason: str) -> None:
+        """Record the rejection in the log, once, so that the requester sees it."""
+        if request.id not in self._refused:
+            self._refused.add(request.id)
+            self.report_once(f"{request.body.effect}: not run: {reason}")
+            now_ms = self._space.runtime.now_ms()
             body = EffectEnd(
-                effect=one.asked.effect,
-                run=one.run,
+                effect=request.body.effect,
+                run=request.run_id,
                 state="open",
                 ended_ms=now_ms,
-                said=why[:SAID_CHARS_MAX],
+                said=reason[:MESSAGE_CHARS_MAX],
             )
-            by = Agent(**acting(self._environ))
-            self._space.append(Draft(body=body, key=f"refuse {one.id}"), by)
+            by = Agent(**resolve_agent_fields(self._environ))
+            self._space.append(Draft(body=body, key=f"refuse {request.id}"), by)
 
-    def _begin(self, one: RecordedRequest, offer: Offer, argv: Sequence[str]) -> None:
-        space, key = self._space, one.asked.effect
-        known = effects.read(opening.find(space).get(effects.PREFIX + key))
-        if known is not None and known.state == "done":
-            self._over.add(one.id)
+    def _start_effect(self, request: RecordedRequest, offer: Offer, argv: Sequence[str]) -> None:
+        space, key = self._space, request.body.effect
+        effect = effects.decode_optional_effect(
+            opening.open_ledger(space).get(effects.PREFIX + key)
+        )
+        if effect is not None and effect.state == "done":
+            self._finished.add(request.id)
             return
-        # What others wrote stands behind two dashes, where nothing is an option; and -P keeps
-        # Python from loading modules out of the work tree.
-        waggle = [sys.executable, "-P", "-m", "waggle", "once", "--space", space.name, *offer.once]
-        errors = tempfile.TemporaryFile()  # noqa: SIM115 - closed when the process has ended
+        # Values from other devices come after `--`, so they cannot be options. -P keeps Python from
+        # importing modules from the working tree.
+        once_argv = [
+            sys.executable,
+            "-P",
+            "-m",
+            "waggle",
+            "once",
+            "--space",
+            space.name,
+            *offer.once,
+        ]
+        stderr_file = tempfile.TemporaryFile()  # noqa: SIM115 - closed when the process exits
         process = subprocess.Popen(
-            [*waggle, "--", key, *argv],
+            [*once_argv, "--", key, *argv],
             cwd=space.repository.work_tree or space.repository.common_dir,
             env=self._environ,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
-            stderr=errors,
+            stderr=stderr_file,
         )
-        self._at_work[one.id] = one, process, errors
+        self._running[request.id] = request, process, stderr_file
 
-    def _note_end(self, one: RecordedRequest, status: int, errors: IO[bytes]) -> None:
+    def _handle_exit(self, request: RecordedRequest, status: int, stderr_file: IO[bytes]) -> None:
         if status == 0:
-            self._over.add(one.id)
-            self.tell(f"{one.asked.effect}: done")
+            self._finished.add(request.id)
+            self.report_once(f"{request.body.effect}: done")
             return
-        _, rest = self._rests.get(one.id, (0, REST_MS // 2))
-        rest = min(REST_MS_MAX, 2 * rest)
-        self._rests[one.id] = self._space.outside.now_ms() + rest, rest
-        errors.seek(max(0, errors.seek(0, os.SEEK_END) - SAID_CHARS_MAX))
-        words = " ".join(errors.read().decode(errors="replace").split())
-        self.tell(f"{one.asked.effect}: exit status {status}; see `waggle effects`. {words}")
+        _, backoff_ms = self._backoffs.get(request.id, (0, BACKOFF_MS // 2))
+        backoff_ms = min(BACKOFF_MS_MAX, 2 * backoff_ms)
+        self._backoffs[request.id] = self._space.runtime.now_ms() + backoff_ms, backoff_ms
+        stderr_file.seek(max(0, stderr_file.seek(0, os.SEEK_END) - MESSAGE_CHARS_MAX))
+        stderr_tail = " ".join(stderr_file.read().decode(errors="replace").split())
+        self.report_once(
+            f"{request.body.effect}: exit status {status}; see `waggle effects`. {stderr_tail}"
+        )
 
-    def tell(self, words: str) -> None:
-        """Say something, once."""
-        if words not in self._told:
-            self._told.add(words)
-            self._say(words)
+    def report_once(self, message: str) -> None:
+        """Report `message` unless it has been reported before."""
+        if message not in self._reported:
+            self._reported.add(message)
+            self._report(message)
 
-    def leave(self) -> None:
-        """Let what is at work go on without us."""
-        for _, process, errors in self._at_work.values():
-            end(process)
-            errors.close()
+    def detach(self) -> None:
+        """Stop following the running effects. Their commands keep running."""
+        for _, process, stderr_file in self._running.values():
+            terminate_process(process)
+            stderr_file.close()
 
 
-def carry_out(
+def start_coordinator(
     store_dir: str,
-    opened: Callable[[], LocalSpace],
+    open_space: Callable[[], LocalSpace],
     environ: Mapping[str, str],
-    tell: Callable[[str], None],
+    report: Callable[[str], None],
 ) -> Callable[[], None]:
-    """Be a coordinator, in a thread, as soon as there are settings for it; give what ends it."""
-    over, settings = threading.Event(), os.path.join(store_dir, FILE)
+    """Start a thread that coordinates once `effects.toml` exists, and return its stop function."""
+    stopped, offers_path = threading.Event(), os.path.join(store_dir, OFFERS_FILE)
 
-    def work() -> None:
-        while not os.path.exists(settings):
-            if over.wait(LOOK_S):
+    def run_coordinator() -> None:
+        while not os.path.exists(offers_path):
+            if stopped.wait(POLL_INTERVAL_S):
                 return
-        with closing(opened()) as space:
-            coordinator = Coordinator(space, environ, tell)
-            while not over.wait(LOOK_S):
+        with closing(open_space()) as space:
+            coordinator = Coordinator(space, environ, report)
+            while not stopped.wait(POLL_INTERVAL_S):
                 try:
-                    names = ", ".join(sorted(offers(store_dir)))
-                    coordinator.tell(f"carries out what is asked for: {names or 'nothing'}")
-                    coordinator.look()
+                    names = ", ".join(sorted(load_offers(store_dir)))
+                    coordinator.report_once(
+                        f"accepting requests for these effects: {names or 'none'}"
+                    )
+                    coordinator.poll()
                 except WaggleError as error:
-                    coordinator.tell(f"{error.message}. {error.next_step}")
-                except (OSError, sqlite3.Error) as error:  # a full disk, say: it may pass
-                    coordinator.tell(f"effects wait: {error}")
-            coordinator.leave()
+                    coordinator.report_once(f"{error.message}. {error.next_step}")
+                except (OSError, sqlite3.Error) as error:  # may be temporary, such as a full disk
+                    coordinator.report_once(f"effects are delayed: {error}")
+            coordinator.detach()
 
-    thread = threading.Thread(target=work, daemon=True)
+    thread = threading.Thread(target=run_coordinator, daemon=True)
     thread.start()
 
     def stop() -> None:
-        over.set()
+        stopped.set()
         thread.join()
 
     return stop

@@ -1,7 +1,7 @@
-"""Locks that no process holds: who takes a task works on it in many short runs.
+"""Task locks, which no process holds because an agent works on a task in many short commands.
 
-So the lease alone says who has it. What a ledger needs is loaded only where one is asked: every
-`task done` looks here.
+The lease alone determines the holder. The ledger modules are imported lazily, because every `task
+done` loads this module.
 """
 
 from __future__ import annotations
@@ -14,104 +14,113 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import write_private
+from waggle.base.files import write_private_file
 
 if TYPE_CHECKING:
     from waggle.ledger.locks import Lease
     from waggle.space import LocalSpace
 
-RESERVED = "reserved"
+RESERVED_DIR = "reserved"
 
 
 class TaskReserver:
-    """One writer, who wants a task alone; the ledger is asked once for all that it tries."""
+    """Reserves tasks for one holder, and fetches the ledger once for all tasks it tries."""
 
     def __init__(self, space: LocalSpace, holder: str) -> None:
         from waggle.ledger import opening
 
         self._space = space
         self._holder = holder
-        self._ledger = opening.find(space)
-        self._asked = False
+        self._ledger = opening.open_ledger(space)
+        self._has_fetched = False
 
-    def take(self, task: str, lease_s: float, written: Collection[str]) -> tuple[bool, Lease]:
-        """Take or renew a task; tell whether it is ours, and give the lease that there is.
+    def reserve(
+        self, task: str, lease_s: float, received_entries: Collection[str]
+    ) -> tuple[bool, Lease]:
+        """Acquire or renew a task's lock. Return whether we hold it, and its current lease.
 
-        `written`: the entries on it that have come here. While the one that ended it is not among
-        them, its last holder keeps it: else the work would be done twice.
+        `received_entries` are the task's entries that have reached this device. Until they include
+        the entry that finished the task, the last holder keeps the lock, or the work would be done
+        twice.
         """
-        from waggle.ledger.ledger import BeatenError
-        from waggle.ledger.locks import lease_of, next_lease
+        from waggle.ledger.ledger import WriteConflictError
+        from waggle.ledger.locks import create_next_lease, decode_lease
 
-        value = self._ledger.get(_key(task))
+        value = self._ledger.get(_build_lock_key(task))
         while True:
-            known = lease_of(value)
-            if known is not None and self._is_anothers(task, known, written):
-                if self._asked:
-                    return False, known
-                value, self._asked = self._ledger.fresh(_key(task)), True
+            current = decode_lease(value)
+            if current is not None and self._is_held_by_other(task, current, received_entries):
+                if self._has_fetched:
+                    return False, current
+                value, self._has_fetched = self._ledger.fetch_value(_build_lock_key(task)), True
                 continue
-            lease = next_lease(self._space, known, self._holder, lease_s)
-            mark = _mark(self._space, task, lease.turn)
-            write_private(mark, "")
+            lease = create_next_lease(self._space, current, self._holder, lease_s)
+            marker_path = _get_marker_path(self._space, task, lease.turn)
+            write_private_file(marker_path, "")
             try:
-                self._ledger.put(_key(task), msgspec.json.encode(lease), value)
-            except BeatenError as beaten:
-                os.remove(mark)
-                value, self._asked = beaten.now, True
+                self._ledger.put(_build_lock_key(task), msgspec.json.encode(lease), value)
+            except WriteConflictError as conflict:
+                os.remove(marker_path)
+                value, self._has_fetched = conflict.current, True
                 continue
             return True, lease
 
-    def _is_anothers(self, task: str, known: Lease, written: Collection[str]) -> bool:
-        """Tell whether others have it: a copied disk has our name, but did not ask for our turn."""
-        if known.ended:
-            return known.ended not in written
-        is_ours = known.holder == self._holder and os.path.exists(
-            _mark(self._space, task, known.turn)
+    def _is_held_by_other(
+        self, task: str, current: Lease, received_entries: Collection[str]
+    ) -> bool:
+        """Return whether someone else holds the task, such as a copied disk with our name."""
+        if current.ended:
+            return current.ended not in received_entries
+        is_ours = current.holder == self._holder and os.path.exists(
+            _get_marker_path(self._space, task, current.turn)
         )
-        return known.is_held(self._space.outside.now_ms()) and not is_ours
+        return current.is_held(self._space.runtime.now_ms()) and not is_ours
 
 
-def unreserve(space: LocalSpace, task: str, holder: str, ended: str = "") -> None:
-    """Give a task back that was taken here; `ended` is the entry that says that it is done.
+def release_task(space: LocalSpace, task: str, holder: str, done_entry: str = "") -> None:
+    """Release a task that was reserved here. `done_entry` is the entry that marks it as done.
 
-    Where the ledger does not answer, it lapses.
+    If the ledger does not respond, the lease expires.
     """
-    folder = _folder(space)
-    marks = [os.path.join(folder, one) for one in os.listdir(folder) if one.startswith(task)]
-    if not marks:
-        return  # most tasks: nobody is asked
+    directory = _ensure_marker_dir(space)
+    marker_paths = [
+        os.path.join(directory, name) for name in os.listdir(directory) if name.startswith(task)
+    ]
+    if not marker_paths:
+        return  # the usual case, which needs no ledger
     from waggle.ledger import opening
-    from waggle.ledger.ledger import BeatenError
-    from waggle.ledger.locks import Lease, lease_of
+    from waggle.ledger.ledger import WriteConflictError
+    from waggle.ledger.locks import Lease, decode_lease
 
-    with suppress(WaggleError, BeatenError):  # or it lapses
-        ledger = opening.find(space)
-        value = ledger.get(_key(task))
-        known = lease_of(value)
-        if known is not None and _mark(space, task, known.turn) in marks:
-            if known.holder != holder:
-                return  # another agent of this device has it
-            after = Lease(fence=known.fence, holder=holder if ended else "", ended=ended)
-            with ledger.hurried():
-                ledger.put(_key(task), msgspec.json.encode(after), value)
-    for mark in marks:
-        with suppress(FileNotFoundError):  # another process was as fast
-            os.remove(mark)
+    with suppress(WaggleError, WriteConflictError):  # on failure, the lease expires
+        ledger = opening.open_ledger(space)
+        value = ledger.get(_build_lock_key(task))
+        current = decode_lease(value)
+        if current is not None and _get_marker_path(space, task, current.turn) in marker_paths:
+            if current.holder != holder:
+                return  # another agent on this device holds it
+            released = Lease(
+                fence=current.fence, holder=holder if done_entry else "", ended=done_entry
+            )
+            with ledger.use_short_timeout():
+                ledger.put(_build_lock_key(task), msgspec.json.encode(released), value)
+    for marker_path in marker_paths:
+        with suppress(FileNotFoundError):  # another process removed it first
+            os.remove(marker_path)
 
 
-def _key(task: str) -> str:
+def _build_lock_key(task: str) -> str:
     from waggle.ledger.locks import PREFIX
 
     return f"{PREFIX}task/{task}"
 
 
-def _mark(space: LocalSpace, task: str, turn: str) -> str:
-    """The file that tells that a turn was asked for from here."""
-    return os.path.join(_folder(space), f"{task}-{turn}")
+def _get_marker_path(space: LocalSpace, task: str, turn: str) -> str:
+    """Return the path of the file that proves that this device requested a turn."""
+    return os.path.join(_ensure_marker_dir(space), f"{task}-{turn}")
 
 
-def _folder(space: LocalSpace) -> str:
-    folder = os.path.join(space.store_dir, RESERVED, space.name)
-    os.makedirs(folder, mode=0o700, exist_ok=True)
-    return folder
+def _ensure_marker_dir(space: LocalSpace) -> str:
+    directory = os.path.join(space.store_dir, RESERVED_DIR, space.name)
+    os.makedirs(directory, mode=0o700, exist_ok=True)
+    return directory

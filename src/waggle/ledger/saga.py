@@ -1,12 +1,12 @@
-"""Effects in Python: a function that runs at most once, and steps that undo one another.
+"""Effects in Python: a function that runs at most once, and sagas with compensating steps.
 
     with space.saga("trip-7") as trip:
         trip.step("hotel", book_hotel, undo=cancel_hotel)
         trip.step("flight", book_flight, undo=cancel_flight)
 
-After Garcia-Molina and Salem, "Sagas", SIGMOD 1987. Each step, each undo and the end is an effect
-of its own, so the script is the plan: run again after a crash, it goes on where it was, forwards or
-back.
+This follows Garcia-Molina and Salem, "Sagas", SIGMOD 1987. Each step, each undo and the final
+outcome is a separate effect, so the script itself is the plan. When it is run again after a crash,
+it resumes where it stopped, forward or backward.
 """
 
 from __future__ import annotations
@@ -21,112 +21,120 @@ import msgspec
 from waggle.base.errors import WaggleError
 from waggle.ledger import effects, opening
 from waggle.ledger.effects import PREFIX, Effect
-from waggle.ledger.ledger import BeatenError
-from waggle.ledger.once import EffectFolder, OnceRequest, digest, recorded
+from waggle.ledger.ledger import WriteConflictError
+from waggle.ledger.once import (
+    EffectDirectory,
+    OnceRequest,
+    compute_command_digest,
+    read_cached_effect,
+)
 from waggle.log.entry import Agent
-from waggle.state.effects import SAID_CHARS_MAX, EffectOutcome
-from waggle.store.identity import acting
+from waggle.state.effects import MESSAGE_CHARS_MAX, EffectOutcome
+from waggle.store.identity import resolve_agent_fields
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 R = TypeVar("R")
 _DONE, _UNDONE = '"done"', '"undone"'
-_WHAT = digest("a call in Python")
-"""All functions are one: what is renamed, or a lambda, has to be found again after a crash."""
+_PYTHON_CALL_DIGEST = compute_command_digest("a call in Python")
+"""All functions share one digest, so that a lambda or a renamed function matches after a crash."""
 
 
 class NothingHappenedError(Exception):
-    """Raised by a function that knows that it had no effect: it may be tried again."""
+    """Raised by a function that knows that it had no effect, so that it may be retried."""
 
 
 def call_once(
     space: LocalSpace,
     key: str,
     function: Callable[..., R],
-    *args: Any,  # noqa: ANN401 - the function's own
+    *args: Any,  # noqa: ANN401 - passed to the function
     idempotent_s: float = 0.0,
     wait_s: float = 0.0,
-    **named: Any,  # noqa: ANN401 - the function's own
+    **named: Any,  # noqa: ANN401 - passed to the function
 ) -> R:
-    """Call a function at most once, on all devices; later calls give its recorded result.
+    """Call a function at most once across all devices. Later calls return its recorded result.
 
-    What it returns has to be JSON, and comes back as such: a tuple is a list. If it raises, the
-    effect is in doubt, unless it raised NothingHappenedError. With `idempotent_s` it is called
-    again for so long after its first try: give the key to the outside system. While another process
-    of this device has the key, this waits for its result; for another device, up to `wait_s`.
-    Raises as `waggle once` does.
+    The result must be JSON-serializable and is returned as decoded JSON, so a tuple becomes a list.
+    If the function raises anything but `NothingHappenedError`, the effect is in doubt. With
+    `idempotent_s`, an effect in doubt is retried for that long after the first attempt, so pass the
+    key to the external system. If another process on this device holds the key, this waits for its
+    result. If another device does, this waits up to `wait_s`. Raises the same errors as `waggle
+    once`.
     """
-    asked = OnceRequest(
+    request = OnceRequest(
         key=key,
-        what=_WHAT,
-        by=Agent(**acting(os.environ)),
-        again_s=idempotent_s,
+        command_digest=_PYTHON_CALL_DIGEST,
+        by=Agent(**resolve_agent_fields(os.environ)),
+        idempotency_window_s=idempotent_s,
         wait_s=wait_s,
     )
-    place = EffectFolder(space, opening.find(space), key)
-    known = recorded(space.store_dir, space.name, asked)
-    if known is not None:
-        return cast("R", _result(place, key, known))
-    with place.held(wait=True):
-        effect = place.begin(asked)
+    effect_dir = EffectDirectory(space, opening.open_ledger(space), key)
+    recorded_effect = read_cached_effect(space.store_dir, space.name, request)
+    if recorded_effect is not None:
+        return cast("R", _load_result(effect_dir, key, recorded_effect))
+    with effect_dir.acquire(wait=True):
+        effect = effect_dir.begin(request)
         if effect.state != "running":
-            return cast("R", _result(place, key, effect))
-        place.launch(effect)
-        now_ms = space.outside.now_ms
+            return cast("R", _load_result(effect_dir, key, effect))
+        effect_dir.mark_launched(effect)
+        now_ms = space.runtime.now_ms
         try:
             out = msgspec.json.encode(function(*args, **named)).decode()
         except BaseException as error:
-            nothing = isinstance(error, NothingHappenedError)
-            said = f"{type(error).__name__}: {error}"[:SAID_CHARS_MAX]
+            had_no_effect = isinstance(error, NothingHappenedError)
+            message = f"{type(error).__name__}: {error}"[:MESSAGE_CHARS_MAX]
             outcome = EffectOutcome(
-                state="open" if nothing else "in doubt", ended_ms=now_ms(), said=said
+                state="open" if had_no_effect else "in doubt", ended_ms=now_ms(), said=message
             )
-            place.finish(effect, outcome, asked.by)
+            effect_dir.finish(effect, outcome, request.by)
             raise
-        place.finish(effect, EffectOutcome(state="done", ended_ms=now_ms(), out=out), asked.by)
+        effect_dir.finish(
+            effect, EffectOutcome(state="done", ended_ms=now_ms(), out=out), request.by
+        )
         return cast("R", msgspec.json.decode(out))
 
 
-def _result(place: EffectFolder, key: str, effect: Effect) -> Any:  # noqa: ANN401 - whatever was returned
-    """Recorded result; what looks like a secret is known to the device that did it."""
+def _load_result(effect_dir: EffectDirectory, key: str, effect: Effect) -> Any:  # noqa: ANN401 - any JSON value
+    """Return the recorded result. One that looks like a secret is only on the device that ran it."""
     out = effect.out
     if effect.kept:
         try:
-            with open(place.path(f"{effect.run}.out"), encoding="utf-8") as file:
+            with open(effect_dir.get_path(f"{effect.run}.out"), encoding="utf-8") as file:
                 out = file.read()
         except FileNotFoundError:
             raise WaggleError(
                 "not_found",
-                f"{key} is done, and what it returned was not shared: it is long, or looks like a "
-                "secret",
-                "Let it return less: an id, with which the rest can be looked up.",
+                f"{key} is done, but its return value was not shared because it is long or looks "
+                "like a secret",
+                "Return something smaller, such as an id by which the rest can be looked up.",
             ) from None
     return msgspec.json.decode(out) if out else None
 
 
 class Saga:
-    """Steps that are done in order, or undone, newest first.
+    """A sequence of steps that either all complete or are undone in reverse order.
 
-    How it ends is written once, for all devices: so no run goes forwards while another goes back,
-    and what is complete is not undone by a later error.
+    The outcome is written once for all devices. One run therefore cannot go forward while another
+    rolls back, and a later error cannot undo a completed saga.
     """
 
     def __init__(self, space: LocalSpace, name: str) -> None:
         self._space = space
         self._name = name
-        self._ledger = opening.find(space)
+        self._ledger = opening.open_ledger(space)
         self._steps: list[tuple[str, Callable[[Any], object] | None, Any, float]] = []
-        """What there is to undo: key, how, the step's result, and how long it may be repeated."""
-        self._goes_back = False
-        self._is_open = False
-        """Whether a step did not end, so that nobody knows yet which way to go."""
+        """The steps to undo: key, undo function, result and idempotency window."""
+        self._is_rolling_back = False
+        self._is_step_unresolved = False
+        """Whether a step has no outcome, so that it is unknown whether to continue or roll back."""
 
     def __enter__(self) -> Self:
-        known = effects.read(self._ledger.get(PREFIX + self._name))
-        if known is not None and known.out == _UNDONE:
-            self._goes_back = True
-            self._ledger.look(PREFIX + self._name)  # what other devices did of it
+        recorded_effect = effects.decode_optional_effect(self._ledger.get(PREFIX + self._name))
+        if recorded_effect is not None and recorded_effect.out == _UNDONE:
+            self._is_rolling_back = True
+            self._ledger.fetch_values(PREFIX + self._name)  # fetch the steps that other devices ran
         return self
 
     def step(
@@ -137,34 +145,34 @@ class Saga:
         undo: Callable[[R], object] | None = None,
         idempotent_s: float = 0.0,
     ) -> R:
-        """Do a step once and give its result; `undo` is given that if a later step fails.
+        """Run a step once and return its result, which `undo` receives if a later step fails.
 
-        With `idempotent_s` both are called again where they are in doubt, for so long: their keys
-        for the outside system are SAGA/NAME and SAGA/NAME/undo. Without, a person has to say
-        whether a step happened that was killed at work: until then the saga stands still. `undo` is
-        given None for a step that happened only by such a word.
+        With `idempotent_s`, both functions are retried for that long if they are in doubt. Their
+        idempotency keys for the external system are SAGA/NAME and SAGA/NAME/undo. Without it, a
+        person must resolve a step that was killed while running, and the saga is blocked until
+        then. `undo` receives None for a step that a person resolved as done.
         """
         key = f"{self._name}/{name}"
-        if self._goes_back:
-            known = effects.read(self._ledger.get(PREFIX + key))
-            if known is None or known.state == "open":
-                raise self._failed()
+        if self._is_rolling_back:
+            recorded_effect = effects.decode_optional_effect(self._ledger.get(PREFIX + key))
+            if recorded_effect is None or recorded_effect.state == "open":
+                raise self._make_rolled_back_error()
 
-        def doing() -> R:
+        def run_step() -> R:
             try:
                 return do()
             except Exception as error:
-                self._is_open = False
+                self._is_step_unresolved = False
                 if not isinstance(error, NothingHappenedError):
                     error.add_note(
-                        f"{key} may have happened, and is not undone. Look, say which by "
-                        f"{effects.settling(key)}, and run this again."
+                        f"{key} may have happened and was not undone. Check whether it did, run "
+                        f"{effects.format_resolve_commands(key)}, and then run this script again."
                     )
                 raise
 
-        self._is_open = True
-        result = call_once(self._space, key, doing, idempotent_s=idempotent_s)
-        self._is_open = False
+        self._is_step_unresolved = True
+        result = call_once(self._space, key, run_step, idempotent_s=idempotent_s)
+        self._is_step_unresolved = False
         self._steps.append((key, undo, result, idempotent_s))
         return result
 
@@ -175,41 +183,46 @@ class Saga:
         trace: TracebackType | None,
     ) -> None:
         is_stopped = error is not None and not isinstance(error, Exception)
-        if is_stopped or (error is not None and self._is_open and not self._goes_back):
-            return  # run again, it goes on: Ctrl-C ends the script, not the trip
-        if self._end(_DONE if error is None and not self._goes_back else _UNDONE) == _DONE:
+        if is_stopped or (
+            error is not None and self._is_step_unresolved and not self._is_rolling_back
+        ):
+            return  # a rerun resumes the saga: Ctrl-C stops the script but does not roll back
+        if (
+            self._record_outcome(_DONE if error is None and not self._is_rolling_back else _UNDONE)
+            == _DONE
+        ):
             return
         while self._steps:
             key, undo, result, idempotent_s = self._steps.pop()
             if undo is not None:
                 call_once(self._space, f"{key}/undo", undo, result, idempotent_s=idempotent_s)
         if error is None:
-            raise self._failed()
+            raise self._make_rolled_back_error()
 
-    def _end(self, wanted: str) -> str:
-        """Write how it ends, or give what was written before."""
-        key, now_ms = PREFIX + self._name, self._space.outside.now_ms()
-        known = effects.read(self._ledger.get(key))
-        if known is None:
-            ended = Effect(
+    def _record_outcome(self, outcome: str) -> str:
+        """Write the saga's outcome and return it, or return the one that was written first."""
+        key, now_ms = PREFIX + self._name, self._space.runtime.now_ms()
+        recorded_effect = effects.decode_optional_effect(self._ledger.get(key))
+        if recorded_effect is None:
+            record = Effect(
                 state="done",
-                what=_WHAT,
-                run=self._space.outside.entropy(8).hex(),
+                what=_PYTHON_CALL_DIGEST,
+                run=self._space.runtime.entropy(8).hex(),
                 runner=self._space.replica,
-                by=f"{self._space.replica}/{acting(os.environ)['name']}",
+                by=f"{self._space.replica}/{resolve_agent_fields(os.environ)['name']}",
                 first_ms=now_ms,
                 ended_ms=now_ms,
-                out=wanted,
+                out=outcome,
             )
             try:
-                self._ledger.put(key, effects.written(ended), None)
-            except BeatenError as beaten:
-                known = effects.read(beaten.now)
-        return wanted if known is None else known.out
+                self._ledger.put(key, effects.encode_effect(record), None)
+            except WriteConflictError as conflict:
+                recorded_effect = effects.decode_optional_effect(conflict.current)
+        return outcome if recorded_effect is None else recorded_effect.out
 
-    def _failed(self) -> WaggleError:
+    def _make_rolled_back_error(self) -> WaggleError:
         return WaggleError(
             "failed",
-            f"{self._name} failed before, and what was done of it is undone",
-            "Begin anew under another name.",
+            f"{self._name} failed earlier, and its completed steps were undone",
+            "Start again under a different name.",
         )

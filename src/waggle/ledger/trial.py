@@ -1,7 +1,8 @@
-"""A trial of a git host: writers race for refs of its own there, as those of a ledger would.
+"""Test a git host by racing writers on scratch refs, the way that ledger writers would.
 
-Two build on the same commit and push at once, again and again, and a reader looks at what the host
-shows then. judge.py says what cannot be. A host is asked no more often than sync/manners.py has it.
+Two writers repeatedly build on the same commit and push concurrently, and a reader then checks what
+the host serves. linearizability.py finds the violations. Requests to the host respect the limits in
+sync/rate_limit.py.
 """
 
 from __future__ import annotations
@@ -16,56 +17,56 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Struct
 
-from waggle.base.files import locked, read_note, write_note
-from waggle.git.host import LATE_S, Transport
+from waggle.base.files import hold_lock, read_cache_file, write_cache_file
+from waggle.git.host import HOST_LAG_S, Transport
 from waggle.git.program import EMPTY_TREE
-from waggle.git.remote import Remote, address_of
-from waggle.git.trouble import Trouble, trouble
-from waggle.ledger.judge import Access, judge
-from waggle.log.frame import commit_bytes
-from waggle.sync.manners import Pace, pause_s
+from waggle.git.remote import Remote, get_remote_url
+from waggle.git.trouble import Trouble, make_remote_failure
+from waggle.ledger.judge import Access, find_violations
+from waggle.log.frame import encode_commit
+from waggle.sync.manners import Backoff, compute_sync_interval_s
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
 
 WRITERS = ("ann", "bob")
-READS = 3
-"""Looks after each race, at least."""
-READ_S = 0.1
-"""Between two of them."""
-_WHO = b"waggle <trial@waggle.invalid> 0 +0000"
-_NOTE, _FOLDER = "trial.json", "trials"
+READS_MIN = 3
+"""The minimum number of reads after each race."""
+READ_INTERVAL_S = 0.1
+"""The delay between two reads."""
+_COMMITTER = b"waggle <trial@waggle.invalid> 0 +0000"
+_STATE_FILE, _HISTORY_DIR = "trial.json", "trials"
 
 
 class ScratchRefs(Struct, frozen=True):
-    """The refs of a trial, noted for whoever has to delete them after a kill."""
+    """The refs of a probe, saved so that they can be deleted after a crash."""
 
     remote: Remote
     refs: tuple[str, ...]
 
 
-class Tried(Struct, kw_only=True):
-    """What a trial found."""
+class ProbeResult(Struct, kw_only=True):
+    """The findings of a host probe."""
 
     races: int = 0
-    met: int = 0
-    """Those that the host itself had to decide: else one push was over before the other began."""
+    overlapping_races: int = 0
+    """The races that the host had to decide. In the others, the two pushes did not overlap."""
     reads: int = 0
     unanswered: int = 0
-    limited: int = 0
-    """How often the host asked for a pause."""
+    rate_limited: int = 0
+    """How often the host rate-limited a request."""
     both_won: int = 0
     vanished: int = 0
     late_ms: int = 0
-    """For how long something newer had been there, of the oldest read."""
-    trouble: Trouble | None = None
-    """Why there was no trial."""
+    """For the stalest read, how long a newer version had already existed."""
+    error: Trouble | None = None
+    """Why the probe could not run."""
     history: str = ""
-    """The file that has it, a line of JSON for each operation."""
+    """The path of the history file, which has one line of JSON for each operation."""
 
 
-class HostTrial:
-    """One trial, of one host."""
+class HostProbe:
+    """One probe of one git host."""
 
     def __init__(
         self,
@@ -76,166 +77,197 @@ class HostTrial:
         now_ms: Callable[[], int],
         entropy: Callable[[int], bytes],
     ) -> None:
-        folder = "refs/heads/waggle-trial" if remote.prefix.startswith("refs/heads/") else ""
-        self._folder = f"{folder or 'refs/waggle-trial'}/{entropy(8).hex()}/"
-        self._raced, self._still = (f"{self._folder}{name}" for name in ("raced", "still"))
+        ref_prefix = "refs/heads/waggle-trial" if remote.prefix.startswith("refs/heads/") else ""
+        self._ref_prefix = f"{ref_prefix or 'refs/waggle-trial'}/{entropy(8).hex()}/"
+        self._raced_ref, self._idle_ref = (
+            f"{self._ref_prefix}{name}" for name in ("raced", "still")
+        )
         self._remote, self._transport, self._objects = remote, transport, objects
         self._clock, self._entropy, self._store_dir = now_ms, entropy, store_dir
         self._lock, self._last_ms = threading.Lock(), 0
         self._versions = {"": 0}
-        """Of each commit that was made."""
-        self._newest = {self._raced: 0, self._still: 0}
-        """The newest version that the host ever told of."""
-        self._due = dict(self._newest)
-        """The version that a read has to show at least: what vanished is not asked for again."""
-        self._shown = dict.fromkeys(self._newest, "")
-        self._seen: list[Access] = []
-        self._pace = Pace(pause=pause_s(address_of(objects.git, remote), len(WRITERS)))
-        self._found = Tried(history=os.path.join(store_dir, _FOLDER, f"{remote.track}.jsonl"))
+        """The version of each commit that was created."""
+        self._newest_versions = {self._raced_ref: 0, self._idle_ref: 0}
+        """The newest version that the host has reported for each ref."""
+        self._expected_versions = dict(self._newest_versions)
+        """The lowest version that a read must return. A vanished version is no longer expected."""
+        self._served_commits = dict.fromkeys(self._newest_versions, "")
+        self._history: list[Access] = []
+        self._pace = Backoff(
+            base_interval_s=compute_sync_interval_s(
+                get_remote_url(objects.git, remote), len(WRITERS)
+            )
+        )
+        self._result = ProbeResult(
+            history=os.path.join(store_dir, _HISTORY_DIR, f"{remote.cache_key}.jsonl")
+        )
 
-    def run(self, seconds: float, tell: Callable[[str], None]) -> Tried:
-        """Let writers race for so long; their refs are deleted by `clear`, also after a kill."""
-        found = self._found
-        os.makedirs(os.path.dirname(found.history), exist_ok=True)
-        with locked(self._store_dir, "trial", 0), open(found.history, "wb") as self._file:
-            note = msgspec.json.encode(ScratchRefs(self._remote, (self._raced, self._still)))
-            write_note(os.path.join(self._store_dir, _NOTE), note)
-            until = self._now() + int(seconds * 1000)
-            found.trouble = self._write(self._still, WRITERS[:1])[0]
-            while found.trouble is None:
-                self._race()
-                self._look()
-                tell(f"{found.races} races, {max(0, until - self._now()) // 1000} s left")
-                pause = self._pace.next_s(self._entropy(1)[0] / 256)
-                if self._now() + pause * 1000 >= until:
+    def run(self, seconds: float, report_progress: Callable[[str], None]) -> ProbeResult:
+        """Race writers for `seconds`. `delete_scratch_refs` cleans up, also after a crash."""
+        result = self._result
+        os.makedirs(os.path.dirname(result.history), exist_ok=True)
+        with hold_lock(self._store_dir, "trial", 0), open(result.history, "wb") as self._file:
+            scratch_refs = msgspec.json.encode(
+                ScratchRefs(self._remote, (self._raced_ref, self._idle_ref))
+            )
+            write_cache_file(os.path.join(self._store_dir, _STATE_FILE), scratch_refs)
+            deadline_ms = self._get_monotonic_ms() + int(seconds * 1000)
+            result.error = self._push_concurrently(self._idle_ref, WRITERS[:1])[0]
+            while result.error is None:
+                self._run_race()
+                self._poll_until_current()
+                report_progress(
+                    f"{result.races} races, "
+                    f"{max(0, deadline_ms - self._get_monotonic_ms()) // 1000} s left"
+                )
+                pause = self._pace.compute_delay_s(self._entropy(1)[0] / 256)
+                if self._get_monotonic_ms() + pause * 1000 >= deadline_ms:
                     break
                 time.sleep(pause)
-        faults = judge(self._seen)
-        found.both_won = sum(one.kind == "two writes" for one in faults)
-        found.late_ms = max((one.late for one in faults), default=0)
-        return found
+        faults = find_violations(self._history)
+        result.both_won = sum(fault.kind == "two writes" for fault in faults)
+        result.late_ms = max((fault.late for fault in faults), default=0)
+        return result
 
-    def _now(self) -> int:
-        """The wall clock, but never back: else it would accuse the host."""
+    def _get_monotonic_ms(self) -> int:
+        """Return the wall clock time, but never less than before, which would blame the host."""
         with self._lock:
             self._last_ms = max(self._last_ms, self._clock())
             return self._last_ms
 
-    def _note(self, one: Access) -> None:
+    def _record_access(self, access: Access) -> None:
         with self._lock:
-            self._seen.append(one)
-            self._file.write(msgspec.json.encode(one) + b"\n")
+            self._history.append(access)
+            self._file.write(msgspec.json.encode(access) + b"\n")
             self._file.flush()
 
-    def _race(self) -> None:
-        answers = self._write(self._raced, WRITERS)
-        refused = [one for one in answers if one is not None]
-        self._found.races += 1
-        self._found.met += any(one.kind == "busy" for one in refused) or not refused
-        self._found.limited += any(one.kind == "limited" for one in refused)
-        self._found.unanswered += sum(one.kind not in {"busy", "rewound"} for one in refused)
-        slower = [one for one in refused if one.kind not in {"busy", "rewound"}]
-        self._pace = self._pace.after(slower[0] if slower else None)
+    def _run_race(self) -> None:
+        failures = self._push_concurrently(self._raced_ref, WRITERS)
+        refused = [failure for failure in failures if failure is not None]
+        self._result.races += 1
+        self._result.overlapping_races += (
+            any(failure.kind == "busy" for failure in refused) or not refused
+        )
+        self._result.rate_limited += any(failure.kind == "limited" for failure in refused)
+        self._result.unanswered += sum(
+            failure.kind not in {"busy", "rewound"} for failure in refused
+        )
+        backoff_failures = [
+            failure for failure in refused if failure.kind not in {"busy", "rewound"}
+        ]
+        self._pace = self._pace.adjust_after_sync(backoff_failures[0] if backoff_failures else None)
 
-    def _write(self, ref: str, writers: tuple[str, ...]) -> list[Trouble | None]:
-        """Let each writer push the next version of a ref, at once; give what they were told."""
-        version, base = self._newest[ref] + 1, self._shown[ref]
-        commits = [self._commit(version, base) for _ in writers]
-        ready = threading.Barrier(len(writers))
+    def _push_concurrently(self, ref: str, writers: tuple[str, ...]) -> list[Trouble | None]:
+        """Have all writers push the next version of `ref` concurrently, and return their errors."""
+        version, base = self._newest_versions[ref] + 1, self._served_commits[ref]
+        commits = [self._create_commit(version, base) for _ in writers]
+        barrier = threading.Barrier(len(writers))
 
         def push(by: str, commit: str) -> Trouble | None:
-            ready.wait()
-            start = self._now()
-            pushed = self._transport.push(self._remote, {ref: commit}, {ref: base})
-            end = self._now()
-            one = pushed.refs.get(ref)
-            why = one.trouble if one else pushed.trouble or trouble("broken", "it said nothing")
-            self._note(
+            barrier.wait()
+            start = self._get_monotonic_ms()
+            push_result = self._transport.push(self._remote, {ref: commit}, {ref: base})
+            end = self._get_monotonic_ms()
+            ref_result = push_result.refs.get(ref)
+            failure = (
+                ref_result.failure
+                if ref_result
+                else push_result.failure
+                or make_remote_failure("broken", "the host gave no response")
+            )
+            self._record_access(
                 Access(
                     by=by,
                     start=start,
-                    end=end if why is None else None,
+                    end=end if failure is None else None,
                     does="write",
                     key=ref,
                     version=version,
                     value=commit,
-                    said=why.text if why else "",
+                    said=failure.text if failure else "",
                 )
             )
-            return why
+            return failure
 
         with ThreadPoolExecutor(len(writers)) as pool:
-            answers = list(pool.map(push, writers, commits))
-        if None in answers:
-            self._newest[ref] = self._due[ref] = version
-        return answers
+            failures = list(pool.map(push, writers, commits))
+        if None in failures:
+            self._newest_versions[ref] = self._expected_versions[ref] = version
+        return failures
 
-    def _commit(self, version: int, base: str) -> str:
+    def _create_commit(self, version: int, base: str) -> str:
         text = f"trial {version} {self._entropy(8).hex()}\n"
         parents = (base,) if base else ()
-        data = commit_bytes(tree=EMPTY_TREE, parents=parents, who=_WHO, text=text)
-        commit = self._objects.commit(data)
+        data = encode_commit(tree=EMPTY_TREE, parents=parents, author=_COMMITTER, text=text)
+        commit = self._objects.write_commit(data)
         self._versions[commit] = version
         return commit
 
-    def _look(self) -> None:
-        """Look what the host shows, until that is all there is, or it has vanished.
+    def _poll_until_current(self) -> None:
+        """Read the refs until they are current, or until a write counts as vanished.
 
-        A ledger waits as long for what is shown late.
+        The timeout is as long as a ledger waits for a stale ref.
         """
-        until, left = self._now() + int(LATE_S * 1000), READS
+        deadline_ms, reads_left = self._get_monotonic_ms() + int(HOST_LAG_S * 1000), READS_MIN
         while True:
-            lacking = self._read()
-            left -= 1
-            if not lacking and left <= 0:
+            stale_refs = self._read_refs()
+            reads_left -= 1
+            if not stale_refs and reads_left <= 0:
                 return
-            if lacking and self._now() > until:
-                self._found.vanished += len(lacking)
-                self._due.update({ref: self._version(ref) for ref in lacking})
+            if stale_refs and self._get_monotonic_ms() > deadline_ms:
+                self._result.vanished += len(stale_refs)
+                self._expected_versions.update(
+                    {ref: self._get_served_version(ref) for ref in stale_refs}
+                )
                 return
-            time.sleep(READ_S)
+            time.sleep(READ_INTERVAL_S)
 
-    def _read(self) -> list[str]:
-        """Read both refs; give those that are not as new as the host said."""
-        start = self._now()
-        shown = self._transport.refs(self._remote, [self._folder])
-        end = self._now()
-        if isinstance(shown, Trouble):
-            self._found.unanswered += 1
-            self._pace = self._pace.after(shown)
+    def _read_refs(self) -> list[str]:
+        """Read both refs and return those that are older than the host has reported."""
+        start = self._get_monotonic_ms()
+        remote_refs = self._transport.list_refs(self._remote, [self._ref_prefix])
+        end = self._get_monotonic_ms()
+        if isinstance(remote_refs, Trouble):
+            self._result.unanswered += 1
+            self._pace = self._pace.adjust_after_sync(remote_refs)
             return []
-        self._found.reads += 1
-        for ref in self._newest:
-            commit = shown.get(ref, "")
+        self._result.reads += 1
+        for ref in self._newest_versions:
+            commit = remote_refs.get(ref, "")
             version = self._versions.get(commit, 0)
-            self._note(
+            self._record_access(
                 Access(by="eve", start=start, end=end, key=ref, version=version, value=commit)
             )
-            self._shown[ref] = commit
-            self._newest[ref] = max(self._newest[ref], version)
-        return [ref for ref, due in self._due.items() if self._version(ref) < due]
+            self._served_commits[ref] = commit
+            self._newest_versions[ref] = max(self._newest_versions[ref], version)
+        return [
+            ref
+            for ref, expected in self._expected_versions.items()
+            if self._get_served_version(ref) < expected
+        ]
 
-    def _version(self, ref: str) -> int:
-        return self._versions.get(self._shown[ref], 0)
+    def _get_served_version(self, ref: str) -> int:
+        return self._versions.get(self._served_commits[ref], 0)
 
 
-def clear(store_dir: str, transport: Transport) -> Mapping[str, Trouble]:
-    """Delete the refs of a trial that is over, or was killed; give those that stay, and why.
+def delete_scratch_refs(store_dir: str, transport: Transport) -> Mapping[str, Trouble]:
+    """Delete the refs of a finished or killed probe, and return those that remain, with errors.
 
-    What may well go later is kept in mind for the next time. Raises `busy` while one runs.
+    If a failure may be temporary, the refs are remembered for the next call. Raises `busy` while a
+    probe is running.
     """
-    path = os.path.join(store_dir, _NOTE)
-    note = read_note(path, ScratchRefs)
-    if note is None:
+    path = os.path.join(store_dir, _STATE_FILE)
+    scratch_refs = read_cache_file(path, ScratchRefs)
+    if scratch_refs is None:
         return {}
-    with locked(store_dir, "trial", 0):
-        left: dict[str, Trouble] = {}
-        for ref in note.refs:  # one by one: where one is not there, git deletes none of them
-            pushed = transport.push(note.remote, {ref: ""})
-            one = pushed.refs.get(ref)
-            why = one.trouble if one else pushed.trouble
-            if why is not None and why.kind != "absent":
-                left[ref] = why
-        if not any(why.again for why in left.values()):
+    with hold_lock(store_dir, "trial", 0):
+        remaining: dict[str, Trouble] = {}
+        for ref in scratch_refs.refs:  # one at a time, because git deletes none if one is missing
+            push_result = transport.push(scratch_refs.remote, {ref: ""})
+            ref_result = push_result.refs.get(ref)
+            failure = ref_result.failure if ref_result else push_result.failure
+            if failure is not None and failure.kind != "absent":
+                remaining[ref] = failure
+        if not any(failure.again for failure in remaining.values()):
             os.remove(path)
-    return left
+    return remaining

@@ -1,19 +1,19 @@
-"""The append-only log, as pure values: lines, running hash, frames, signatures, validation.
+"""The append-only log as pure values: lines, hash chains, segments, signatures and validation.
 
-A *log* is what one replica wrote in one space: entries with seq 1, 2, 3, ... without gaps. An
-*entry* is one line of canonical JSON; its id is the running hash of the log at it, so an id names
-the entry and all of its past. A *frame* is a contiguous run of entries that travels as one signed
-git commit. No two replicas write one log, so there is nothing to lock, merge or agree on: copying
-is the only thing that replication has to do, and two copies can differ in length only - unless
-their writer lied, which two signatures over two hashes at one seq prove.
+A *log* is what one replica has written in one space: entries with seq 1, 2, 3, ... and no gaps. An
+*entry* is one line of canonical JSON. Its id is the log's chain hash at that entry, so an id
+identifies the entry and all earlier ones. A *segment* is a contiguous range of entries that is
+stored as one signed git commit. Each log has a single writer, so there is nothing to lock, merge or
+agree on. Replication only copies, and two copies can differ only in length, unless the writer
+equivocated, which two signatures over different hashes at the same seq prove.
 
-    line          what stands in a line, and how it is put there        (imports almost nothing)
-    entry         lines as typed values; kinds are a registry, unknown ones are kept
-    chain         validation of lines in order: hash, sequence, time, limits; admission
-    frame         frames as commit messages and trees
-    signed_lines  lines that travel ahead of their frame, under a signed head
-    beat          signs of life, which are no entries
-    statements    what an operator says, and signs
-    sshsig        signatures that stock `git verify-commit` accepts
-    vector        how much of all logs a session has seen, as a word
+  line           the format of a line and how it is encoded (has almost no imports)
+  entry          lines as typed values; kinds are registered, and unknown ones are preserved
+  chain          validation of consecutive lines (hash, sequence, time, limits) and admission
+  segment        segments as commit messages and trees
+  signed_lines   lines sent ahead of their segment under a signed head
+  heartbeat      heartbeats, which are not log entries
+  statements     the operator's signed decisions
+  sshsig         signatures that plain `git verify-commit` accepts
+  session_token  a token that records how much of each log a session has seen
 """

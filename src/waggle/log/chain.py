@@ -1,7 +1,8 @@
-"""Validation of a log's lines in order, and admission: which prefix of a log may be folded.
+"""Validate consecutive log lines and decide which prefix of a log may be folded.
 
-Validate, then fold: a bad line becomes a `Refusal` that says why and is shown; it never raises
-into a fold. Everything after a refusal is refused too, since its ids build on it.
+Validation comes before folding. An invalid line becomes a `Refusal` with a reason that is shown to
+the user, and never raises inside a fold. Everything after it is refused too, because later ids
+depend on it.
 """
 
 from __future__ import annotations
@@ -12,20 +13,23 @@ from collections.abc import Iterable, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.clock import from_the_future
-from waggle.base.ids import digest, genesis
-from waggle.log.entry import Envelope, envelope
+from waggle.base.clock import is_in_future
+from waggle.base.ids import compute_genesis_hash, compute_next_digest
+from waggle.log.entry import Envelope, decode_envelope
 
 NESTING_MAX = 32
-"""Arrays and objects within one another. A parser's own limit depends on how deep its caller's
-stack is, so receivers would disagree on a line near it; this one is the same for all."""
-_ARRAY = ord("[")
-"""Bytes are searched for a number many times faster than for bytes."""
-_STRING = re.compile(rb'"(?:[^"\\]|\\.)*"')
+"""The maximum nesting of arrays and objects.
+
+A parser's own limit depends on its caller's stack depth, so receivers could disagree about a line
+near that limit.
+"""
+_OPEN_BRACKET = ord("[")
+"""Searching bytes for an integer is many times faster than searching for a bytes object."""
+_JSON_STRING = re.compile(rb'"(?:[^"\\]|\\.)*"')
 
 
 class Head(Struct, frozen=True):
-    """The end of a log, or of a prefix of it: what the next line has to follow."""
+    """The end of a log or of a prefix of it, which the next line must follow."""
 
     seq: int
     id: str
@@ -33,7 +37,7 @@ class Head(Struct, frozen=True):
 
 
 class Link(Struct, frozen=True, gc=False):
-    """A valid line at its place in the log."""
+    """A validated line with its position and id in the log."""
 
     seq: int
     id: str
@@ -42,52 +46,59 @@ class Link(Struct, frozen=True, gc=False):
 
 
 class Refusal(Struct, frozen=True):
-    """Why a line or frame was not taken, with where it stood."""
+    """The reason why a line or segment was rejected, and its position."""
 
     seq: int
     reason: str
 
 
-def start(space: str, replica: str) -> Head:
-    return Head(0, genesis(space, replica), 0)
+def make_initial_head(space: str, replica: str) -> Head:
+    return Head(0, compute_genesis_hash(space, replica), 0)
 
 
-def follow(head: Head, lines: Iterable[bytes]) -> tuple[list[Link], Refusal | None]:
-    """Valid lines after `head`, and the refusal that ended them if one did."""
+def validate_lines(head: Head, lines: Iterable[bytes]) -> tuple[list[Link], Refusal | None]:
+    """Return the valid lines that follow `head`, and the refusal that ended them, if any."""
     links: list[Link] = []
-    seq, at, raw = head.seq, head.at, bytes.fromhex(head.id)
+    seq, timestamp, chain_digest = head.seq, head.at, bytes.fromhex(head.id)
     for line in lines:
         try:
-            outer = _outer(line)
+            parsed_envelope = _decode_checked_envelope(line)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            return links, Refusal(seq + 1, f"not an entry: {error}")
-        if outer.at <= at:
-            return links, Refusal(seq + 1, "its clock does not follow the entry before it")
-        seq, at, raw = seq + 1, outer.at, digest(raw, line)
-        links.append(Link(seq, raw.hex(), line, outer))
+            return links, Refusal(seq + 1, f"not a valid entry: {error}")
+        if parsed_envelope.at <= timestamp:
+            return links, Refusal(seq + 1, "its timestamp is not later than the previous entry's")
+        seq, timestamp, chain_digest = (
+            seq + 1,
+            parsed_envelope.at,
+            compute_next_digest(chain_digest, line),
+        )
+        links.append(Link(seq, chain_digest.hex(), line, parsed_envelope))
     return links, None
 
 
-def _outer(line: bytes) -> Envelope:
-    """Decode what a line carries; raise msgspec.DecodeError or UnicodeDecodeError.
+def _decode_checked_envelope(line: bytes) -> Envelope:
+    """Decode a line's envelope, or raise msgspec.DecodeError or UnicodeDecodeError.
 
-    msgspec skips unknown fields without looking into their strings, and reads the last of equal
-    keys; what every reader relies on is checked here: UTF-8, nesting, one clock and in its place.
+    msgspec skips unknown fields without validating their strings, and uses the last of duplicate
+    keys. This function checks what every reader relies on: valid UTF-8, limited nesting, and a
+    single timestamp in the first position.
     """
     if not line.isascii():
         line.decode()
-    arrays = line.count(b"[") if _ARRAY in line else 0
-    if arrays + line.count(b"{") > NESTING_MAX and _depth(line) > NESTING_MAX:
-        raise msgspec.ValidationError(f"it nests deeper than {NESTING_MAX}")
-    outer = envelope(line)
-    if not (line.startswith(b'{"at":%d,' % outer.at) and line.endswith(b"}")):
-        raise msgspec.ValidationError("it is not written canonically: the clock comes first, once")
-    return outer
+    array_count = line.count(b"[") if _OPEN_BRACKET in line else 0
+    if array_count + line.count(b"{") > NESTING_MAX and _measure_nesting_depth(line) > NESTING_MAX:
+        raise msgspec.ValidationError(f"it is nested more than {NESTING_MAX} levels deep")
+    parsed_envelope = decode_envelope(line)
+    if not (line.startswith(b'{"at":%d,' % parsed_envelope.at) and line.endswith(b"}")):
+        raise msgspec.ValidationError(
+            "it is not canonical: the timestamp must come first and appear once"
+        )
+    return parsed_envelope
 
 
-def _depth(line: bytes) -> int:
+def _measure_nesting_depth(line: bytes) -> int:
     depth = deepest = 0
-    for byte in _STRING.sub(b"", line):
+    for byte in _JSON_STRING.sub(b"", line):
         if byte in b"[{":
             depth += 1
             deepest = max(deepest, depth)
@@ -96,26 +107,27 @@ def _depth(line: bytes) -> int:
     return deepest
 
 
-def ripe(links: Sequence[Link], wall_ms: int) -> int:
-    """Count the leading links that are not from the future at `wall_ms`."""
-    if not links or not from_the_future(links[-1].envelope.at, wall_ms):
+def count_due_links(links: Sequence[Link], wall_ms: int) -> int:
+    """Return the number of leading entries that are not in the future at `wall_ms`."""
+    if not links or not is_in_future(links[-1].envelope.at, wall_ms):
         return len(links)
-    # Clocks rise along a log, so the first one from the future is found by bisection.
+    # Timestamps increase along a log, so bisection finds the first one in the future.
     low, high = 0, len(links) - 1
     while low < high:
         middle = (low + high) // 2
-        if from_the_future(links[middle].envelope.at, wall_ms):
+        if is_in_future(links[middle].envelope.at, wall_ms):
             high = middle
         else:
             low = middle + 1
     return low
 
 
-def fork(chains: Sequence[Sequence[str]]) -> int:
-    """How many leading ids (from seq 1) all chains of one writer share where they overlap.
+def count_ids_before_fork(chains: Sequence[Sequence[str]]) -> int:
+    """Return the number of leading ids on which all chains of one writer agree where they overlap.
 
-    Two chains that differ at one seq prove equivocation, wherever their frames were cut; the log
-    is then admitted up to the entry before. A chain that is merely shorter proves nothing.
+    Two chains that differ at a seq prove equivocation, regardless of their segment boundaries, and
+    the log is then admitted up to the previous entry. A chain that is merely shorter proves
+    nothing.
     """
     shared = max(map(len, chains), default=0)
     for seq in range(shared):

@@ -1,8 +1,8 @@
-"""Lines as typed values.
+"""Log lines as typed values.
 
-A kind is a msgspec Struct that lists the fields of its own; every line also carries the envelope
-(`at`, `by`, `kind`, perhaps `key` and `was`). Unknown kinds and unknown fields survive: lines are
-kept raw, and what a version does not know it skips.
+An entry kind is a msgspec Struct that lists its own fields. Every line also has the envelope fields
+`at`, `by` and `kind`, and optionally `key` and `was`. Unknown kinds and fields are preserved,
+because lines are stored raw and a version skips what it does not recognize.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from waggle.base.clock import (
     LEASE_S_MIN,
     MILLIS_MAX,
     NAME_CHARS_MAX,
-    stamp,
+    make_timestamp,
 )
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import told_apart
+from waggle.base.shape import Model
+from waggle.base.words import escape_confusables
 
 Id = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 Oid = Annotated[str, Meta(pattern=r"^[0-9a-f]{40}\Z")]
@@ -35,15 +35,15 @@ Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARS_MAX)]
 Percent = Annotated[int, Meta(ge=0, le=100)]
 Count = Annotated[int, Meta(ge=0, le=2**53)]
 Lease = Annotated[int, Meta(ge=LEASE_S_MIN, le=LEASE_S_MAX)]
-"""How long a membership lasts unless it is renewed, in seconds."""
+"""The number of seconds after which a membership expires unless it is renewed."""
 ExitStatus = Annotated[int, Meta(ge=-1024, le=2**32)]
-"""How a program ended: negative by a signal; Windows has 32 bits."""
+"""A process's exit status. It is negative for a signal, and has 32 bits on Windows."""
 
 T = TypeVar("T")
 
 
-class Agent(Shape, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """Who wrote an entry: a program or a person, acting through a replica."""
+class Agent(Model, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """The author of an entry: a program or a person acting through a replica."""
 
     name: Name
     session: Name | None = None
@@ -51,34 +51,36 @@ class Agent(Shape, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     vendor: Name | None = None
 
     def fields(self) -> dict[str, str]:
-        """Fields that are set, as a line carries them."""
+        """Return the fields that are set, as they appear in a log line."""
         return msgspec.to_builtins(self)  # type: ignore[no-any-return]
 
 
 class Envelope(Struct, frozen=True, kw_only=True, gc=False):
-    """What every line carries."""
+    """The fields that every log line has."""
 
-    at: Annotated[int, Meta(ge=0, le=stamp(MILLIS_MAX, 0xFFFF))]
+    at: Annotated[int, Meta(ge=0, le=make_timestamp(MILLIS_MAX, 0xFFFF))]
     by: Agent
     kind: Annotated[str, Meta(max_length=64)]
-    """Dotted; see `envelope`."""
+    """A dotted name, validated by `decode_envelope`."""
     key: Annotated[str, Meta(max_length=KEY_CHARS_MAX)] | None = None
     was: Id | None = None
 
 
-class Body(Shape, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """The fields of one kind. Subclasses set the kind's name and what in it needs attention."""
+class Body(Model, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """The fields of one entry kind. Subclasses set `KIND` and, if needed, `TEXTS` and `REFS`."""
 
     KIND: ClassVar[str]
     TEXTS: ClassVar[tuple[str, ...]] = ()
-    """Fields that hold free text, which is scanned for secrets before it is appended."""
+    """The fields with free text, which are scanned for secrets before appending."""
     REFS: ClassVar[tuple[str, ...]] = ()
-    """Fields that hold an entry's id or a tuple of ids, which follow `was` when a log was continued
-    under a new name."""
+    """The fields that hold an entry id or a tuple of ids.
+
+    They are resolved through `was` when a log is continued under a new replica.
+    """
 
 
-class Entry(Shape, frozen=True, kw_only=True, gc=False):
-    """One entry as folds see it: where it stands, who wrote it, and its typed body."""
+class Entry(Model, frozen=True, kw_only=True, gc=False):
+    """A log entry as folds see it: its position, author and typed body."""
 
     id: str
     replica: str
@@ -89,114 +91,117 @@ class Entry(Shape, frozen=True, kw_only=True, gc=False):
 
     @property
     def writer(self) -> str:
-        """The identity that counts for votes: the agent within its replica."""
+        """The identity under which votes are counted: the agent within its replica."""
         return f"{self.replica}/{self.by.name}"
 
 
 DEVICE_CHARS = 8
-CALLED_CHARS_MAX = 30
+DISPLAY_NAME_CHARS_MAX = 30
 
 
-def called(writer: str, here: str = "") -> str:
-    """What to call an agent: its name, with its device unless that is the replica `here`.
+def format_writer(writer: str, local_replica: str = "") -> str:
+    """Format `replica/agent` as `ann@8c1d22aa`, or as `ann` for an agent of `local_replica`.
 
-    `ann@8c1d22aa`, from `replica/agent`. So nobody on another device passes for an agent of this
-    one, no long name pushes the device out of sight, and no letter passes for another.
+    The result is safe against impersonation: an agent on another device cannot look local, a long
+    name cannot push the device out of view, and look-alike letters are escaped.
     """
     replica, _, name = writer.partition("/")
-    name = told_apart(name)
+    name = escape_confusables(name)
     device = replica[:DEVICE_CHARS]
-    if replica == here and not re.search(_DEVICE, name):
+    if replica == local_replica and not re.search(_DEVICE_SUFFIX_PATTERN, name):
         return name
     name = " ".join(name.split())
-    if len(name) > CALLED_CHARS_MAX:
-        name = f"{name[: CALLED_CHARS_MAX - 1]}…"
+    if len(name) > DISPLAY_NAME_CHARS_MAX:
+        name = f"{name[: DISPLAY_NAME_CHARS_MAX - 1]}…"
     return f"{name}@{device}"
 
 
-_DEVICE = rf"@[0-9a-f]{{{DEVICE_CHARS}}}\s*\Z"
-canonical: Callable[[object], bytes] = msgspec.json.Encoder(order="sorted").encode
-"""Encode a value as canonical JSON: the same bytes as `waggle.log.line.canonical`, faster."""
-_KIND = re.compile(r"[a-z]+(\.[a-z_]+)+")
-RESERVED = frozenset({"at", "by", "kind", "key", "was"})
+_DEVICE_SUFFIX_PATTERN = rf"@[0-9a-f]{{{DEVICE_CHARS}}}\s*\Z"
+encode_canonical: Callable[[object], bytes] = msgspec.json.Encoder(order="sorted").encode
+"""Encodes canonical JSON, with the same result as `waggle.log.line.encode_canonical` but faster."""
+_KIND_PATTERN = re.compile(r"[a-z]+(\.[a-z_]+)+")
+ENVELOPE_FIELDS = frozenset({"at", "by", "kind", "key", "was"})
 _NEWLINE = ord("\n")
-"""A number, for which bytes are searched many times faster than for bytes."""
+"""An integer, because searching bytes for one is many times faster than for a bytes object."""
 
 
-def registry(kinds: Iterable[type[Body]]) -> dict[str, Callable[[bytes], Body]]:
-    """Decoder for each kind, by name.
+def build_decoders(kinds: Iterable[type[Body]]) -> dict[str, Callable[[bytes], Body]]:
+    """Return a decoder for each entry kind, by name.
 
-    Invariant: every field sorts after `at` (see line.py) and none is the envelope's.
+    Invariant: every field name sorts after `at` (see line.py), and none is an envelope field.
     """
     decoders: dict[str, Callable[[bytes], Body]] = {}
     for kind in kinds:
-        # Not `structs.fields`, which evaluates the types anew for every space that is opened.
+        # Avoid `structs.fields`, which would re-evaluate the annotations whenever a space is
+        # opened.
         names = set(kind.__struct_encode_fields__)
-        if kind.KIND in decoders or names & RESERVED or any(name <= "at" for name in names):
-            raise ValueError(f"kind {kind.KIND} breaks the rules for kinds")
-        decoders[kind.KIND] = decoder(kind)
+        if kind.KIND in decoders or names & ENVELOPE_FIELDS or any(name <= "at" for name in names):
+            raise ValueError(f"entry kind {kind.KIND} is a duplicate or has an invalid field name")
+        decoders[kind.KIND] = make_lazy_decoder(kind)
     return decoders
 
 
-def decoder(kind: type[T]) -> Callable[[bytes], T]:
-    """What decodes a type; msgspec reads it at the first line, for most get none."""
-    known: Callable[[bytes], T] | None = None
+def make_lazy_decoder(value_type: type[T]) -> Callable[[bytes], T]:
+    """Return a JSON decoder that is built on first use, since most types are never decoded."""
+    cached_decode: Callable[[bytes], T] | None = None
 
     def decode(line: bytes) -> T:
-        nonlocal known
-        if known is None:
-            known = msgspec.json.Decoder(kind).decode
-        return known(line)
+        nonlocal cached_decode
+        if cached_decode is None:
+            cached_decode = msgspec.json.Decoder(value_type).decode
+        return cached_decode(line)
 
     return decode
 
 
-_envelope = decoder(Envelope)
+_decode_envelope = make_lazy_decoder(Envelope)
 
 
-def envelope(line: bytes) -> Envelope:
-    """Decode what every line carries; raise msgspec.DecodeError on anything else."""
+def decode_envelope(line: bytes) -> Envelope:
+    """Decode a line's envelope, or raise msgspec.DecodeError."""
     if len(line) > ENTRY_BYTES_MAX or _NEWLINE in line:
-        raise msgspec.ValidationError("the line is longer than an entry may be, or is several")
-    outer = _envelope(line)
-    if not _is_kind(outer.kind):
-        raise msgspec.ValidationError(f"{outer.kind!r} is no kind of the form `word.word`")
-    return outer
+        raise msgspec.ValidationError("the line exceeds the entry size limit or contains a newline")
+    parsed = _decode_envelope(line)
+    if not _is_valid_kind(parsed.kind):
+        raise msgspec.ValidationError(f"{parsed.kind!r} is not a kind of the form `word.word`")
+    return parsed
 
 
 @lru_cache(maxsize=256)
-def _is_kind(text: str) -> bool:
-    """Tell whether a text has the form of a kind; a log has few kinds and very many lines."""
-    return _KIND.fullmatch(text) is not None
+def _is_valid_kind(text: str) -> bool:
+    """Return whether `text` is a well-formed kind. Cached, as logs have many lines but few kinds."""
+    return _KIND_PATTERN.fullmatch(text) is not None
 
 
-def fields_of(value: Body) -> dict[str, object]:
-    """A body's set fields as a line carries them; see `validate`."""
-    return msgspec.to_builtins(value)  # type: ignore[no-any-return]
+def get_body_fields(body: Body) -> dict[str, object]:
+    """Return the fields of `body` that are set, without validating them."""
+    return msgspec.to_builtins(body)  # type: ignore[no-any-return]
 
 
-def validate(decode: Callable[[bytes], Body], encoded: bytes) -> None:
-    """Hold an encoded body against its kind, as every reader will; raise `invalid`."""
+def validate_body(decode: Callable[[bytes], Body], encoded: bytes) -> None:
+    """Check that an encoded body decodes as it will for every reader, or raise `invalid`."""
     try:
         decode(encoded)
     except msgspec.ValidationError as error:
-        from waggle.base.words import mistake  # here: a vote starts without it
+        from waggle.base.words import (
+            describe_validation_error,  # imported lazily to keep votes fast
+        )
 
         raise WaggleError(
-            "invalid", mistake(error), "Correct the value; nothing was appended."
+            "invalid", describe_validation_error(error), "Correct the value; nothing was appended."
         ) from error
 
 
-def follow(value: Body, moved: Mapping[str, str]) -> Body:
-    """Body with its references resolved through `moved` (new id to first id).
+def resolve_references(body: Body, original_ids: Mapping[str, str]) -> Body:
+    """Return `body` with its references mapped through `original_ids` (new id to original id).
 
-    A field of `REFS` holds an id, a tuple of ids, or None. A tuple keeps its length and order.
+    A field in `REFS` holds an id, a tuple of ids or None. A tuple keeps its length and order.
     """
     changes: dict[str, str | tuple[str, ...]] = {}
-    for name in value.REFS:
-        ref = getattr(value, name)
-        if isinstance(ref, str) and ref in moved:
-            changes[name] = moved[ref]
-        elif isinstance(ref, tuple) and not moved.keys().isdisjoint(ref):
-            changes[name] = tuple(moved.get(one, one) for one in ref)
-    return msgspec.structs.replace(value, **changes) if changes else value
+    for name in body.REFS:
+        ref = getattr(body, name)
+        if isinstance(ref, str) and ref in original_ids:
+            changes[name] = original_ids[ref]
+        elif isinstance(ref, tuple) and not original_ids.keys().isdisjoint(ref):
+            changes[name] = tuple(original_ids.get(entry_id, entry_id) for entry_id in ref)
+    return msgspec.structs.replace(body, **changes) if changes else body

@@ -1,9 +1,9 @@
-"""Writing a line: canonical JSON, made without heavy imports because a vote is one process.
+"""Encode log lines as canonical JSON, with few imports so that votes stay fast.
 
-Canonical means: keys sorted, no spaces, UTF-8, integers and no floats. The raw bytes are kept and
-hashed as they were written, never encoded again, so only the writer has to be canonical. Every
-field that a kind defines sorts after `at`, which is what lets the clock be put in front of a body
-that was encoded before the journal's lock was taken.
+Canonical JSON has sorted keys, no whitespace, UTF-8, and integers but no floats. Lines are stored
+and hashed exactly as written and never re-encoded, so only the writer has to be canonical. Every
+field of a kind sorts after `at`, so the timestamp can be prepended to a body that was encoded
+before the journal was locked.
 """
 
 from __future__ import annotations
@@ -23,114 +23,116 @@ _encoder = json.JSONEncoder(
 )
 
 
-def canonical(value: object) -> bytes:
-    """Encode a value as canonical JSON. `waggle.log.entry.canonical` gives the same, faster."""
+def encode_canonical(value: object) -> bytes:
+    """Encode `value` as canonical JSON. `waggle.log.entry.encode_canonical` is equivalent."""
     return _encoder.encode(value).encode()
 
 
-def check_name(what: str, text: str) -> str:
-    """Check the name of an agent, session, model or vendor; raise `invalid`."""
+def validate_name(label: str, text: str) -> str:
+    """Return the name of an agent, session, model or vendor, or raise `invalid`."""
     if not 0 < len(text) <= NAME_CHARS_MAX or not text.isprintable() or text != text.strip():
         raise WaggleError(
             "invalid",
-            f"{text!r} is no {what}",
-            f"Use 1 to {NAME_CHARS_MAX} printable characters without spaces around them.",
+            f"{text!r} is not a valid {label}",
+            f"Use 1 to {NAME_CHARS_MAX} printable characters, without leading or trailing spaces.",
         )
     return text
 
 
 # --- idempotency keys ----------------------------------------------------------------------------
-# A caller's key belongs to the caller and to what was asked: the journal keeps it as one text of
-# four lines, which are the agent, the key, a digest of the call's words, and which of the call's
-# entries it is. Keys that waggle makes itself name what they write, whoever does it: one line.
+# A caller's key is scoped to the caller and the request. The journal stores it as four lines: the
+# agent, the key, a digest of the request, and which of the request's entries it is for. Keys that
+# waggle generates are a single line that identifies the write, regardless of the writer.
 
 
-def callers_key(agent: str, key: str, words: str, part: str = "") -> str:
-    """A caller's key as the journal keeps it; `part` tells a call's entries apart."""
-    return f"{agent}\n{key}\n{words}\n{part}"
+def format_caller_key(agent: str, key: str, request_digest: str, part: str = "") -> str:
+    """Return a caller's key as the journal stores it. `part` distinguishes a request's entries."""
+    return f"{agent}\n{key}\n{request_digest}\n{part}"
 
 
-def words_of(operation: str, given: Mapping[str, object]) -> str:
-    """Digest of what a call asks for: the operation, and all arguments but the defaults."""
-    text = json.dumps([operation, given], sort_keys=True)
+def hash_request(command: str, arguments: Mapping[str, object]) -> str:
+    """Return a digest of a command's name and its non-default arguments."""
+    text = json.dumps([command, arguments], sort_keys=True)
     return blake2b(text.encode(), digest_size=8).hexdigest()
 
 
-def key_in_line(key: str | None) -> str | None:
-    """Key as the entry's line has it; raise `invalid`."""
+def to_line_key(key: str | None) -> str | None:
+    """Convert a journal key to the form that appears in the log line, or raise `invalid`."""
     if key is not None and key.count("\n") == 3:
         _, key, _, part = key.split("\n")
         key = f"{key}/{part}" if part else key
-    return check_key(key)
+    return validate_key(key)
 
 
-def key_used(key: str, entry: str) -> WaggleError:
-    """Error for a key that its caller gave before, for something else."""
+def make_key_reused_error(key: str, entry_id: str) -> WaggleError:
+    """Return the error for a key that the caller has already used for a different request."""
     return WaggleError(
         "invalid",
-        f"the key {key!r} was used for another write, {entry}; nothing was written now",
-        "Repeat this with a new key: each write has its own, and only a repeat of the very same "
-        "call gives it again.",
+        f"the key {key!r} was already used for a different write, {entry_id}; nothing was written",
+        "Try again with a new key. Reuse a key only to retry exactly the same command.",
     )
 
 
-def check_key(key: str | None) -> str | None:
-    """Check an idempotency key; raise `invalid`."""
+def validate_key(key: str | None) -> str | None:
+    """Return an idempotency key unchanged, or raise `invalid`."""
     if key is not None and not (0 < len(key) <= KEY_CHARS_MAX and key.isprintable()):
         raise WaggleError(
             "invalid",
-            "an idempotency key is 1 to 256 printable characters",
-            "Shorten the key; it only has to be unique among your own writes here.",
+            "an idempotency key must have 1 to 256 printable characters",
+            "Use a shorter, printable key; it only has to be unique among your own writes on "
+            "this device.",
         )
     return key
 
 
-def check_callers_key(key: str | None) -> str | None:
-    """Check the key that a caller names; raise `invalid`.
+def validate_caller_key(key: str | None) -> str | None:
+    """Return a key supplied by a caller, or raise `invalid`.
 
-    Races write under `race/...`: whoever took such a key first would keep an exam out of the log.
+    Keys under `race/` are reserved. A caller who used one first could keep a race's test result out
+    of the log.
     """
     if key is not None and key.partition("/")[0] == "race":
         raise WaggleError(
             "invalid",
-            f"the key {key!r} is one of those that races write under",
-            "Begin it with another word than race; nothing was written.",
+            f"the key {key!r} is reserved for races",
+            'Use a key that does not start with "race"; nothing was written.',
         )
-    return check_key(key)
+    return validate_key(key)
 
 
-def body(
+def encode_body(
     kind: str,
     by: Mapping[str, str],
     fields: Mapping[str, object],
     *,
     key: str | None = None,
     was: str | None = None,
-    encode: Callable[[object], bytes] = canonical,
+    encode: Callable[[object], bytes] = encode_canonical,
 ) -> bytes:
-    """Encode all of a line but its clock; raise `limit` when the line would be too long."""
-    whole: dict[str, object] = {**fields, "by": by, "kind": kind}
+    """Encode everything in a line except its timestamp. Raise `limit` if it would be too long."""
+    line_fields: dict[str, object] = {**fields, "by": by, "kind": kind}
     if key is not None:
-        whole["key"] = key
+        line_fields["key"] = key
     if was is not None:
-        whole["was"] = was
+        line_fields["was"] = was
     try:
-        encoded = encode(whole)
+        encoded = encode(line_fields)
     except UnicodeEncodeError as error:
         raise WaggleError(
             "invalid",
-            f"text of {kind} is not valid Unicode: {error.reason}",
+            f"the text of {kind} is not valid Unicode: {error.reason}",
             "Send UTF-8 without lone surrogates.",
         ) from error
     if len(encoded) + 32 > ENTRY_BYTES_MAX:
         raise WaggleError(
             "limit",
             f"the entry would be {len(encoded)} bytes; the limit is {ENTRY_BYTES_MAX}",
-            "Put long text into a file of the candidate (`waggle publish --file`), or shorten it.",
+            "Shorten the text, or attach it to the candidate as a file with `waggle publish "
+            "--file`.",
         )
     return encoded
 
 
-def line(at: int, encoded: bytes) -> bytes:
-    """Put the clock in front of an encoded body."""
-    return b'{"at":%d,' % at + encoded[1:]
+def prepend_timestamp(timestamp: int, encoded: bytes) -> bytes:
+    """Return the complete log line for an encoded body."""
+    return b'{"at":%d,' % timestamp + encoded[1:]

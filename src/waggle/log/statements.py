@@ -1,7 +1,7 @@
-"""What operators say: entries that count only if a key that the reader's store lists signed them.
+"""The operator's decisions: entries that are valid only if signed by a key that the store lists.
 
-That signature is not the frame's: whoever carries a word, and in whatever log it stands, nobody can
-make one up, change it, or take it into another space.
+This signature is separate from the segment's. A decision can therefore appear in any log and be
+relayed by any device, but it cannot be forged, altered or replayed in another space.
 """
 
 from __future__ import annotations
@@ -17,41 +17,47 @@ from waggle.log.entry import Body, Count
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-Signed = Annotated[str, Meta(max_length=1024)]
+SignatureText = Annotated[str, Meta(max_length=1024)]
 
 
 class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """What an operator says; each kind has a method that gives the bytes to sign, for a space."""
+    """A signed decision of an operator. Each kind has a method that returns the bytes to sign."""
 
     SEAL: ClassVar[str]
-    """The namespace of its signatures: none can be passed off as another kind's."""
+    """The signature namespace, which keeps a signature from being valid for another kind."""
     made: Count
-    """When, in milliseconds since 1970; signed, so that an old word cannot be replayed as new."""
-    operator: Signed
-    """Who says so: a public key."""
-    signature: Signed
+    """The time in milliseconds since 1970. It is signed, so old decisions cannot be replayed."""
+    operator: SignatureText
+    """The operator's public key."""
+    signature: SignatureText
 
 
-W = TypeVar("W", bound=SignedStatement)
+StatementT = TypeVar("StatementT", bound=SignedStatement)
 
 
-def sign(key: Ed25519PrivateKey, word: W, said: bytes) -> W:
-    """A word in the name of a key's owner, with their signature under what it says."""
+def sign_statement(key: Ed25519PrivateKey, statement: StatementT, payload: bytes) -> StatementT:
+    """Return `statement` with the public key of `key` and its signature over `payload`."""
     from waggle.log import sshsig
 
-    owner = sshsig.public_text(key.public_key().public_bytes_raw())
-    signature = sshsig.sign(key, said, word.SEAL)
-    return msgspec.structs.replace(word, operator=owner, signature=signature)
+    operator_key = sshsig.format_public_key(key.public_key().public_bytes_raw())
+    signature = sshsig.sign_message(key, payload, statement.SEAL)
+    return msgspec.structs.replace(statement, operator=operator_key, signature=signature)
 
 
-def rejection_reason(word: SignedStatement, said: bytes, operators: Collection[str]) -> str | None:
-    """Why a word that has to say this does not count; None where it does."""
+def find_rejection_reason(
+    statement: SignedStatement, payload: bytes, operators: Collection[str]
+) -> str | None:
+    """Return why `statement` is not a valid operator decision for `payload`, or None if it is."""
     from waggle.log import sshsig
 
-    if word.operator not in operators:
-        return "its signer is no operator here"
+    if statement.operator not in operators:
+        return "its signer is not an operator on this device"
     try:
-        signer = sshsig.verify(word.signature, said, word.SEAL)
+        signer = sshsig.verify_message(statement.signature, payload, statement.SEAL)
     except ValueError as error:
         return str(error)
-    return None if sshsig.public_text(signer) == word.operator else "another key signed it"
+    return (
+        None
+        if sshsig.format_public_key(signer) == statement.operator
+        else "it was signed with a different key"
+    )

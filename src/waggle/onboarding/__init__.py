@@ -1,10 +1,10 @@
-"""What an agent needs in a work tree so that it uses waggle, put in and taken out without a trace.
+"""Install the files that make coding agents use waggle, and remove them without a trace.
 
-    parts    what waggle keeps in the user's files: lines, a table of TOML; or a file of its own
-    json     the same in JSON, with comments
-    skill    the words for agents: two sentences in their instructions, the rest in a skill
-    plan     which agent reads which file; all changes are planned first, and made at once
-    memory   Claude Code's own memory, in a shared folder
+  managed_blocks  waggle's content in a user's file: marked lines, a TOML table or a whole file
+  jsonc           the same for JSON with comments
+  skill           the text for agents: a short note in their instructions, and a skill
+  installer       which agent reads which file; plans all changes before making any
+  claude_memory   point Claude Code's memory at a shared directory
 
-Parts are pure, text to text. Law: for every text without the part, `remove(add(text)) == text`.
+Edits are pure functions on text. For every text without the block, `remove(add(text)) == text`.
 """

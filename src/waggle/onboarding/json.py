@@ -1,8 +1,8 @@
-"""A JSON text with the places of what stands in it, so that it can be edited and not written anew.
+"""Edit JSON text in place, using the positions of its members instead of re-serializing it.
 
-JSON with comments and trailing commas is read, too, as in
-https://code.visualstudio.com/docs/languages/json#_json-with-comments. An edit keeps everything else
-as it is, byte for byte: members, their order, numbers, comments, indentation and line ends.
+Comments and trailing commas are supported, as in
+https://code.visualstudio.com/docs/languages/json#_json-with-comments. An edit preserves everything
+else byte for byte: members, their order, numbers, comments, indentation and line endings.
 """
 
 from __future__ import annotations
@@ -14,307 +14,335 @@ from typing import Any
 
 from msgspec import Struct
 
-from waggle.onboarding.parts import EditResult, PartError, line_end
+from waggle.onboarding.parts import EditResult, UnsafeEditError, detect_line_ending
 
-SPACE = " \t\r\n"
-# What is not closed reaches to the end: searched from there on again, it would cost the square.
+WHITESPACE = " \t\r\n"
+# An unclosed string or comment extends to the end; rescanning it would take quadratic time.
 _STRING = r'("(?:[^"\\]|\\.)*(?:"|\Z))'
 _COMMENT = re.compile(_STRING + r"|//[^\r\n]*|/\*.*?(?:\*/|\Z)", re.DOTALL)
-_TRAILING = re.compile(_STRING + r"|,(?=[ \t\r\n]*[}\]])", re.DOTALL)
+_TRAILING_COMMA = re.compile(_STRING + r"|,(?=[ \t\r\n]*[}\]])", re.DOTALL)
 
 
-def _no_constant(name: str) -> None:
-    raise ValueError(f"{name} is no JSON")
+def _reject_constant(name: str) -> None:
+    raise ValueError(f"{name} is not valid JSON")
 
 
-# Numbers are kept as they are written: they are compared, never reckoned with.
+# Numbers keep their original spelling, because they are only compared.
 _decoder = json.JSONDecoder(
     parse_int=lambda text: ("number", text),
     parse_float=lambda text: ("number", text),
-    parse_constant=_no_constant,
+    parse_constant=_reject_constant,
 )
 
 
 class JsonMember(Struct, frozen=True):
-    """A member of an object: where it stands in the text."""
+    """The position of an object member in the text."""
 
     key: str
     start: int
-    value_at: int
+    value_start: int
     end: int
 
 
-class Object(Struct, frozen=True):
-    """An object: where it stands, from behind its first brace to before its last."""
+class JsonObject(Struct, frozen=True):
+    """The position of an object's content between its braces, and its members."""
 
-    first: int
-    close: int
+    content_start: int
+    content_end: int
     members: tuple[JsonMember, ...]
 
-    def find(self, key: str) -> JsonMember | None:
-        """Member; raise PartError where its name stands there twice."""
-        found = [member for member in self.members if member.key == key]
-        if len(found) > 1:
-            raise PartError(f"it names {key!r} twice")
-        return found[0] if found else None
+    def find_member(self, key: str) -> JsonMember | None:
+        """Return the member called `key`, or None. Raise UnsafeEditError if it is duplicated."""
+        matches = [member for member in self.members if member.key == key]
+        if len(matches) > 1:
+            raise UnsafeEditError(f"it contains the key {key!r} twice")
+        return matches[0] if matches else None
 
 
-class Document:
-    """A JSON text with the places of what stands in it; comments and commas are blanked."""
+class JsonDocument:
+    """A parsed JSON text, with equally long copies that blank comments and trailing commas."""
 
     def __init__(self, text: str) -> None:
-        """Read; raise PartError where this is no JSON object."""
+        """Parse `text`, or raise UnsafeEditError if it is not a JSON object."""
         self.text = text
-        self.plain = _COMMENT.sub(lambda found: found[1] or " " * len(found[0]), text)
-        """Without comments; every character stands where it stood."""
-        self.strict = _TRAILING.sub(lambda found: found[1] or " ", self.plain)
-        """Without trailing commas, too: JSON."""
+        self.without_comments = _COMMENT.sub(lambda match: match[1] or " " * len(match[0]), text)
+        """The text with comments replaced by spaces, so that all offsets are unchanged."""
+        self.strict_json = _TRAILING_COMMA.sub(lambda match: match[1] or " ", self.without_comments)
+        """The text with trailing commas blanked too, which is standard JSON."""
         try:
-            self.value = _decoder.decode(self.strict)
+            self.value = _decoder.decode(self.strict_json)
         except (ValueError, RecursionError) as error:
-            raise PartError(f"it is no JSON ({error})") from error
+            raise UnsafeEditError(f"it is not valid JSON ({error})") from error
         if not isinstance(self.value, dict):
-            raise PartError("it holds no JSON object")
-        self.root = self.object(self._skip(0))
+            raise UnsafeEditError("it does not contain a JSON object")
+        self.root = self.parse_object(self._skip_whitespace(0))
 
-    def _skip(self, at: int) -> int:
-        while self.strict[at] in SPACE:
-            at += 1
-        return at
+    def _skip_whitespace(self, offset: int) -> int:
+        while self.strict_json[offset] in WHITESPACE:
+            offset += 1
+        return offset
 
-    def object(self, brace: int) -> Object:
-        """Object whose first brace stands there."""
+    def parse_object(self, brace_offset: int) -> JsonObject:
+        """Parse the object whose opening brace is at `brace_offset`."""
         members = []
-        at = self._skip(brace + 1)
-        while self.strict[at] != "}":
-            key, end = _decoder.raw_decode(self.strict, at)
-            value_at = self._skip(self.strict.index(":", end) + 1)
-            _, end = _decoder.raw_decode(self.strict, value_at)
-            members.append(JsonMember(key, at, value_at, end))
-            at = self._skip(end)
-            if self.strict[at] == ",":
-                at = self._skip(at + 1)
-        return Object(brace + 1, at, tuple(members))
+        offset = self._skip_whitespace(brace_offset + 1)
+        while self.strict_json[offset] != "}":
+            key, end = _decoder.raw_decode(self.strict_json, offset)
+            value_start = self._skip_whitespace(self.strict_json.index(":", end) + 1)
+            _, end = _decoder.raw_decode(self.strict_json, value_start)
+            members.append(JsonMember(key, offset, value_start, end))
+            offset = self._skip_whitespace(end)
+            if self.strict_json[offset] == ",":
+                offset = self._skip_whitespace(offset + 1)
+        return JsonObject(brace_offset + 1, offset, tuple(members))
 
-    def before(self, at: int) -> int:
-        """Where the white space before a place begins."""
-        return len(self.text[:at].rstrip(SPACE))
+    def find_whitespace_start(self, offset: int) -> int:
+        """Return the start of the whitespace that precedes `offset`."""
+        return len(self.text[:offset].rstrip(WHITESPACE))
 
-    def in_line_comment(self, at: int) -> bool:
-        """Tell whether a place is within, or at the end of, a comment that a line end ends."""
+    def is_in_line_comment(self, offset: int) -> bool:
+        """Return whether `offset` is inside or at the end of a `//` comment."""
         return any(
-            found[0].startswith("//") and found.start() < at <= found.end()
-            for found in _COMMENT.finditer(self.text)
+            match[0].startswith("//") and match.start() < offset <= match.end()
+            for match in _COMMENT.finditer(self.text)
         )
 
-    def lead(self, where: Object) -> str:
-        """White space that stands before an object's members."""
-        if not where.members:
+    def get_member_indent(self, container: JsonObject) -> str:
+        """Return the whitespace that precedes the members of `container`."""
+        if not container.members:
             return ""
-        at = where.members[-1].start
-        space = self.text[self.before(at) : at]
-        newline = max(space.rfind("\n"), space.rfind("\r"))
+        offset = container.members[-1].start
+        whitespace = self.text[self.find_whitespace_start(offset) : offset]
+        newline = max(whitespace.rfind("\n"), whitespace.rfind("\r"))
         if newline < 0:
-            return space
-        return line_end(space) + space[newline + 1 :]
+            return whitespace
+        return detect_line_ending(whitespace) + whitespace[newline + 1 :]
 
-    def insert(self, where: Object, key: str, value: str) -> str:
-        """The text with one more member at an object's end."""
-        at, lead = self.before(where.close), self.lead(where)
-        if self.in_line_comment(at) and not lead.startswith(("\r", "\n")):
-            lead = line_end(self.text)
-        last = where.members[-1].end if where.members else where.first
-        entry = f"{lead}{json.dumps(key)}: {value}"
-        if "," in self.plain[last : where.close]:
-            return f"{self.text[:at]}{entry},{self.text[at:]}"
-        comma = "," if where.members else ""
-        return f"{self.text[:last]}{comma}{self.text[last:at]}{entry}{self.text[at:]}"
+    def insert_member(self, container: JsonObject, key: str, value: str) -> str:
+        """Return the text with a member appended to `container`."""
+        offset, indent = (
+            self.find_whitespace_start(container.content_end),
+            self.get_member_indent(container),
+        )
+        if self.is_in_line_comment(offset) and not indent.startswith(("\r", "\n")):
+            indent = detect_line_ending(self.text)
+        last = container.members[-1].end if container.members else container.content_start
+        entry = f"{indent}{json.dumps(key)}: {value}"
+        if "," in self.without_comments[last : container.content_end]:
+            return f"{self.text[:offset]}{entry},{self.text[offset:]}"
+        comma = "," if container.members else ""
+        return f"{self.text[:last]}{comma}{self.text[last:offset]}{entry}{self.text[offset:]}"
 
-    def holds_only(self, where: Object, member: JsonMember) -> bool:
-        """Tell whether there is nothing else in an object, no comment either."""
-        around = self.text[where.first : member.start] + self.text[member.end : where.close]
-        return not around.strip(SPACE)
+    def is_only_content(self, container: JsonObject, member: JsonMember) -> bool:
+        """Return whether `container` has nothing besides `member`, not even a comment."""
+        other_content = (
+            self.text[container.content_start : member.start]
+            + self.text[member.end : container.content_end]
+        )
+        return not other_content.strip(WHITESPACE)
 
-    def cut(self, where: Object, member: JsonMember) -> str:
-        """The text without a member of an object, and without one comma beside it."""
-        n = where.members.index(member)
-        start = self.before(member.start)
-        if self.in_line_comment(start) and self.text[member.end :].lstrip(" \t,")[:1] not in {
+    def remove_member(self, container: JsonObject, member: JsonMember) -> str:
+        """Return the text without `member` and one adjacent comma."""
+        index = container.members.index(member)
+        start = self.find_whitespace_start(member.start)
+        if self.is_in_line_comment(start) and self.text[member.end :].lstrip(" \t,")[:1] not in {
             "\r",
             "\n",
         }:
-            start = member.start  # or else what follows would become part of a comment
+            start = member.start  # otherwise the following text would join the comment
         cuts = [(start, member.end)]
-        after = member.end + len(self.plain[member.end :]) - len(self.plain[member.end :].lstrip())
-        if self.plain[after] == ",":
+        after = (
+            member.end
+            + len(self.without_comments[member.end :])
+            - len(self.without_comments[member.end :].lstrip())
+        )
+        if self.without_comments[after] == ",":
             cuts.append((after, after + 1))
-        elif n:
-            comma = self.plain.index(",", where.members[n - 1].end)
+        elif index:
+            comma = self.without_comments.index(",", container.members[index - 1].end)
             cuts.insert(0, (comma, comma + 1))
-        kept, at = [], 0
+        pieces, offset = [], 0
         for begin, end in cuts:
-            kept.append(self.text[at:begin])
-            at = end
-        return "".join(kept) + self.text[at:]
+            pieces.append(self.text[offset:begin])
+            offset = end
+        return "".join(pieces) + self.text[offset:]
 
 
-# --- json entry ----------------------------------------------------------------------------------
-# A part that is one member of a JSON object, such as `mcpServers.waggle` in `.mcp.json`.
+# --- JSON entries --------------------------------------------------------------------------------
+# A managed block that is one member of a JSON object, such as `mcpServers.waggle` in `.mcp.json`.
 #
-# How a member is laid out tells later what was there before it came, so that nothing has to be
-# remembered elsewhere: a file that was made here starts with a line that holds the brace alone; an
-# object that was made here has white space after its brace; an empty object that was the user's
-# has our member directly after the brace.
+# The member's formatting records what existed before it was added, so no state is stored elsewhere.
+# A file that waggle created starts with a brace on its own line. An object that waggle created has
+# whitespace after its brace. In an empty object that the user created, the member directly follows
+# the brace.
 #
-# After each edit the text is read again, and the edit refused unless exactly our member differs.
+# After each edit the text is parsed again, and the edit is rejected if anything else has changed.
 
 _BOM = "\ufeff"
 
 
 class JsonEntry(Struct, frozen=True, kw_only=True):
-    """The member `name` of the object `within`, which is itself a member of the whole."""
+    """The member `name` of the top-level object `parent_key`."""
 
-    within: str
+    parent_key: str
     name: str
     value: Mapping[str, Any] | Sequence[str]
-    earlier: tuple[Mapping[str, Any], ...] = ()
-    """Values that older versions wrote; they are ours, and brought up to date."""
+    legacy_values: tuple[Mapping[str, Any], ...] = ()
+    """Values that older versions of waggle wrote, which are updated."""
 
     @property
-    def by_hand(self) -> str:
-        return json.dumps({self.within: {self.name: self.value}})
+    def manual_hint(self) -> str:
+        return json.dumps({self.parent_key: {self.name: self.value}})
 
-    def _made(self, value: object) -> str:
-        """The whole text of a file that holds nothing else."""
+    def _render_new_file(self, value: object) -> str:
+        """Return the text of a file that contains only this member."""
         entry = f'"{self.name}": {json.dumps(value)}'
-        return f'{{\n  "{self.within}": {{\n    {entry}\n  }}\n}}\n'
+        return f'{{\n  "{self.parent_key}": {{\n    {entry}\n  }}\n}}\n'
 
     def add(self, text: str | None) -> EditResult:
-        """Put the member in, at the end of its object; one of that name is left as it is."""
+        """Append the member to its object. Leave a user's member of the same name unchanged."""
         if text is None:
-            return EditResult(self._made(self.value))
-        bom, document = _open(text)
-        outer = document.root.find(self.within)
+            return EditResult(self._render_new_file(self.value))
+        bom, document = _parse_with_bom(text)
+        outer = document.root.find_member(self.parent_key)
         if outer is None:
-            value = self._new_object(document.lead(document.root))
-            return self._checked(bom, document, document.insert(document.root, self.within, value))
-        inner = self._inner(document, outer)
-        if inner.find(self.name) is not None:
-            if self._there(document) in self.earlier:
+            value = self._render_parent_object(document.get_member_indent(document.root))
+            return self._verify_edit(
+                bom, document, document.insert_member(document.root, self.parent_key, value)
+            )
+        inner = self._parse_parent_object(document, outer)
+        if inner.find_member(self.name) is not None:
+            if self._get_current_value(document) in self.legacy_values:
                 return self.add(self.remove(text).text)
-            return EditResult(text, self._lacking(self._there(document)))
+            return EditResult(text, self._describe_mismatch(self._get_current_value(document)))
         value = json.dumps(self.value)
-        return self._checked(bom, document, document.insert(inner, self.name, value))
+        return self._verify_edit(bom, document, document.insert_member(inner, self.name, value))
 
     def remove(self, text: str) -> EditResult:
-        """Take the member out, and what was made to hold it."""
-        if text.replace("\r\n", "\n") in map(self._made, (self.value, *self.earlier)):
+        """Remove the member, and any object or file that was created for it."""
+        if text.replace("\r\n", "\n") in map(
+            self._render_new_file, (self.value, *self.legacy_values)
+        ):
             return EditResult(None)
-        if not self.holds(text):
+        if not self.is_present_in(text):
             return EditResult(text)
-        bom, document = _open(text)
-        if self._there(document) not in (self.value, *self.earlier):
-            return EditResult(text, self._foreign)
-        outer = document.root.find(self.within)
-        assert outer is not None  # noqa: S101 - it holds our member
-        inner = self._inner(document, outer)
-        member = inner.find(self.name)
-        assert member is not None  # noqa: S101 - the same
-        made = member.start > inner.first and document.holds_only(inner, member)
-        new = document.cut(document.root, outer) if made else document.cut(inner, member)
-        return self._checked(bom, document, new)
+        bom, document = _parse_with_bom(text)
+        if self._get_current_value(document) not in (self.value, *self.legacy_values):
+            return EditResult(text, self._customized_note)
+        outer = document.root.find_member(self.parent_key)
+        assert outer is not None  # noqa: S101 - checked above
+        inner = self._parse_parent_object(document, outer)
+        member = inner.find_member(self.name)
+        assert member is not None  # noqa: S101 - checked above
+        is_parent_ours = member.start > inner.content_start and document.is_only_content(
+            inner, member
+        )
+        edited = (
+            document.remove_member(document.root, outer)
+            if is_parent_ours
+            else document.remove_member(inner, member)
+        )
+        return self._verify_edit(bom, document, edited)
 
-    def holds(self, text: str) -> bool:
-        value = _open(text)[1].value.get(self.within)
+    def is_present_in(self, text: str) -> bool:
+        value = _parse_with_bom(text)[1].value.get(self.parent_key)
         return isinstance(value, dict) and self.name in value
 
-    def _there(self, document: Document) -> object:
-        return document.value[self.within][self.name]
+    def _get_current_value(self, document: JsonDocument) -> object:
+        return document.value[self.parent_key][self.name]
 
-    def _lacking(self, there: object) -> str | None:
-        """Say what the user should know of an entry of that name; None where it does as it is."""
-        if there == self.value:
+    def _describe_mismatch(self, current_value: object) -> str | None:
+        """Return a note on how an existing member falls short, or None if it is sufficient."""
+        if current_value == self.value:
             return None
-        if isinstance(self.value, Mapping) or not isinstance(there, list):
-            return self._foreign
-        words = [json.dumps(one) for one in self.value if one not in there]
-        return f"add {', '.join(words)} to its {self.name!r} by hand" if words else None
+        if isinstance(self.value, Mapping) or not isinstance(current_value, list):
+            return self._customized_note
+        missing = [json.dumps(item) for item in self.value if item not in current_value]
+        return f"add {', '.join(missing)} to its {self.name!r} manually" if missing else None
 
     @property
-    def _foreign(self) -> str:
-        return f"its entry {self.name!r} is not as waggle writes it, and was left as it is"
+    def _customized_note(self) -> str:
+        return f"its entry {self.name!r} differs from what waggle writes and was left unchanged"
 
-    def _inner(self, document: Document, outer: JsonMember) -> Object:
-        if document.strict[outer.value_at] != "{":
-            raise PartError(f"its {self.within!r} is no object")
-        return document.object(outer.value_at)
+    def _parse_parent_object(self, document: JsonDocument, outer: JsonMember) -> JsonObject:
+        if document.strict_json[outer.value_start] != "{":
+            raise UnsafeEditError(f"its {self.parent_key!r} is not an object")
+        return document.parse_object(outer.value_start)
 
-    def _new_object(self, lead: str) -> str:
-        """Object with our member alone, laid out for a member with this white space."""
+    def _render_parent_object(self, indent: str) -> str:
+        """Return an object that contains only this member, formatted for the given `indent`."""
         entry = f'"{self.name}": {json.dumps(self.value)}'
-        if not lead.startswith(("\r", "\n")):
+        if not indent.startswith(("\r", "\n")):
             return f"{{ {entry} }}"
-        return f"{{{lead}{lead.lstrip(chr(13) + chr(10))}{entry}{lead}}}"
+        return f"{{{indent}{indent.lstrip(chr(13) + chr(10))}{entry}{indent}}}"
 
-    def _checked(self, bom: str, before: Document, text: str) -> EditResult:
-        """Edited text; raise PartError unless exactly our member differs."""
-        if self._others(before.value) != self._others(Document(text).value):
-            raise PartError("it is written in a way that cannot be edited safely")
+    def _verify_edit(self, bom: str, before: JsonDocument, text: str) -> EditResult:
+        """Return the edited text, or raise UnsafeEditError if anything else has changed."""
+        if self._without_managed_member(before.value) != self._without_managed_member(
+            JsonDocument(text).value
+        ):
+            raise UnsafeEditError("its formatting cannot be edited safely")
         return EditResult(bom + text)
 
-    def _others(self, value: Mapping[str, Any]) -> dict[str, Any]:
-        """Document without our member, and without an object that holds nothing else."""
+    def _without_managed_member(self, value: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the document without this member, and without its parent if that becomes empty."""
         rest = dict(value)
-        inner = {key: one for key, one in value.get(self.within, {}).items() if key != self.name}
-        rest.pop(self.within, None)
-        return {**rest, self.within: inner} if inner else rest
+        inner = {
+            key: item for key, item in value.get(self.parent_key, {}).items() if key != self.name
+        }
+        rest.pop(self.parent_key, None)
+        return {**rest, self.parent_key: inner} if inner else rest
 
 
 class JsonSetting(Struct, frozen=True, kw_only=True):
-    """The member `name` of the whole, a text; one of that name is replaced."""
+    """A top-level string member, which replaces any existing member of the same name."""
 
     name: str
     value: str
 
     @property
-    def by_hand(self) -> str:
+    def manual_hint(self) -> str:
         return json.dumps({self.name: self.value})
 
     def add(self, text: str | None) -> EditResult:
         if text is None:
-            return EditResult(self._made)
-        if self.found(text) == self.value:
+            return EditResult(self._new_file_text)
+        if self.read_value(text) == self.value:
             return EditResult(text)
-        if self.holds(text):
-            text = self._cut(text)
-        bom, document = _open(text)
-        return EditResult(bom + document.insert(document.root, self.name, json.dumps(self.value)))
+        if self.is_present_in(text):
+            text = self._remove_member(text)
+        bom, document = _parse_with_bom(text)
+        return EditResult(
+            bom + document.insert_member(document.root, self.name, json.dumps(self.value))
+        )
 
     def remove(self, text: str) -> EditResult:
-        if text.replace("\r\n", "\n") == self._made:
+        if text.replace("\r\n", "\n") == self._new_file_text:
             return EditResult(None)
-        return EditResult(self._cut(text) if self.found(text) == self.value else text)
+        return EditResult(
+            self._remove_member(text) if self.read_value(text) == self.value else text
+        )
 
-    def holds(self, text: str) -> bool:
-        return self.name in _open(text)[1].value
+    def is_present_in(self, text: str) -> bool:
+        return self.name in _parse_with_bom(text)[1].value
 
-    def found(self, text: str) -> str | None:
-        """Its value; None where there is none, or no text."""
-        value = _open(text)[1].value.get(self.name)
+    def read_value(self, text: str) -> str | None:
+        """Return the member's value in `text`, or None if it is missing or not a string."""
+        value = _parse_with_bom(text)[1].value.get(self.name)
         return value if isinstance(value, str) else None
 
     @property
-    def _made(self) -> str:
+    def _new_file_text(self) -> str:
         return f"{{\n  {json.dumps(self.name)}: {json.dumps(self.value)}\n}}\n"
 
-    def _cut(self, text: str) -> str:
-        bom, document = _open(text)
-        member = document.root.find(self.name)
-        assert member is not None  # noqa: S101 - it was looked for
-        return bom + document.cut(document.root, member)
+    def _remove_member(self, text: str) -> str:
+        bom, document = _parse_with_bom(text)
+        member = document.root.find_member(self.name)
+        assert member is not None  # noqa: S101 - the caller has checked
+        return bom + document.remove_member(document.root, member)
 
 
-def _open(text: str) -> tuple[str, Document]:
-    """Byte order mark, if there is one, and the document behind it."""
+def _parse_with_bom(text: str) -> tuple[str, JsonDocument]:
+    """Return the byte order mark, or "", and the document that follows it."""
     bom = _BOM if text.startswith(_BOM) else ""
-    return bom, Document(text[len(bom) :])
+    return bom, JsonDocument(text[len(bom) :])

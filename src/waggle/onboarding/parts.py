@@ -1,4 +1,4 @@
-"""A part: what waggle keeps in a file that is otherwise the user's."""
+"""Managed blocks: the content that waggle maintains in a file that belongs to the user."""
 
 from __future__ import annotations
 
@@ -10,78 +10,77 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 
-class PartError(ValueError):
-    """The text cannot be edited without loss; nothing was changed. The message says why."""
+class UnsafeEditError(ValueError):
+    """The text cannot be edited without losing something, so nothing was changed."""
 
 
 class EditResult(Struct, frozen=True):
-    """What an edit comes to."""
+    """The result of an edit."""
 
     text: str | None
-    """The whole file; None means that there is to be none."""
+    """The new content of the file, or None if the file should not exist."""
     note: str | None = None
-    """What the user should know: why something was left as it was."""
+    """A note for the user that explains why something was left unchanged."""
 
 
-class FilePart(Protocol):
-    """A part of a file, for a file that may be missing (None) and may hold anything else.
+class ManagedBlock(Protocol):
+    """A block of content in a file that may be missing (None) or contain anything else.
 
-    Laws, for every text that does not hold the part: `remove(add(text))` is the text, and
-    `add(add(text))` is `add(text)`. All of them raise PartError.
+    For every text without the block, `remove(add(text))` equals the text and `add(add(text))`
+    equals `add(text)`. All methods may raise UnsafeEditError.
     """
 
     @property
-    def by_hand(self) -> str:
-        """One line that tells what to write where the file cannot be edited."""
+    def manual_hint(self) -> str:
+        """A one-line description of what to add manually if the file cannot be edited."""
 
     def add(self, text: str | None) -> EditResult:
-        """Put the part in, or bring it up to date."""
+        """Add the block, or update it."""
 
     def remove(self, text: str) -> EditResult:
-        """Take the part out."""
+        """Remove the block."""
 
-    def holds(self, text: str) -> bool:
-        """Tell whether the part, as it is now or as it was, is in a text."""
+    def is_present_in(self, text: str) -> bool:
+        """Return whether `text` contains the current or an older version of the block."""
 
 
-def line_end(text: str) -> str:
-    """The line end that a text uses."""
+def detect_line_ending(text: str) -> str:
+    """Return the line ending that `text` uses."""
     return "\r\n" if "\r\n" in text else "\n"
 
 
-# --- marked --------------------------------------------------------------------------------------
-# A part that is a run of lines between two markers, in a text of lines such as `AGENTS.md`.
+# --- marked lines --------------------------------------------------------------------------------
+# A block of lines between two markers in a text file such as `AGENTS.md`.
 #
-# It stands at the end, after one empty line. Whether the text before it ended with a line end is
-# kept in whether the part does: so taking it out gives back the same bytes. (Only a file that was
-# made for the part begins with it and ends with a line end.)
+# It is appended after one empty line. The block ends with a newline only if the original text did,
+# so removing it restores the same bytes. Only a file that was created for the block both starts
+# with it and ends with a newline.
 
 
 class MarkedLines(Struct, frozen=True, kw_only=True):
-    """Lines between a line that starts with `begin` and one that starts with `end`."""
+    """The lines from one that starts with `begin` to one that starts with `end`."""
 
     begin: str
-    """How the first marker starts, and nothing else in the file does."""
+    """The start of the opening marker, which must be unique in the file."""
     end: str
-    """The whole last marker."""
+    """The complete closing marker."""
     body: str
-    """What stands between the markers, the rest of the first one included; without a line end
-    at its end."""
+    """The rest of the opening marker and the lines after it, without a final newline."""
 
     @property
-    def by_hand(self) -> str:
-        return "the lines that `waggle init` puts into a new file"
+    def manual_hint(self) -> str:
+        return "the lines that `waggle init` writes to a new file"
 
     @property
     def _block(self) -> str:
         return f"{self.begin}{self.body}\n{self.end}"
 
     def add(self, text: str | None) -> EditResult:
-        """Put the lines at the end of a text, or in the place of an older version of them."""
+        """Append the lines to `text`, or replace an older version of them."""
         if text is None:
             return EditResult(f"{self._block}\n")
-        span = self._find(text)
-        eol = line_end(text if span is None else text[slice(*span)])
+        span = self._find_span(text)
+        eol = detect_line_ending(text if span is None else text[slice(*span)])
         block = self._block.replace("\n", eol)
         if span is not None:
             return EditResult(text[: span[0]] + block + text[span[1] :])
@@ -92,12 +91,12 @@ class MarkedLines(Struct, frozen=True, kw_only=True):
         return EditResult(f"{text}{eol}{eol}{block}")
 
     def remove(self, text: str) -> EditResult:
-        """Take the lines out, with the empty line before them."""
-        span = self._find(text)
+        """Remove the lines and the empty line before them."""
+        span = self._find_span(text)
         if span is None:
             return EditResult(text)
         start, stop = span
-        eol = line_end(text[start:stop])
+        eol = detect_line_ending(text[start:stop])
         before, after = text[:start], text[stop:]
         if not before and after == eol:
             return EditResult(None)
@@ -106,114 +105,122 @@ class MarkedLines(Struct, frozen=True, kw_only=True):
             return EditResult(before.removesuffix(eol))
         return EditResult(before + after.removeprefix(eol))
 
-    def holds(self, text: str) -> bool:
-        """Tell whether the lines, or an older version of them, stand there."""
-        return self._find(text) is not None
+    def is_present_in(self, text: str) -> bool:
+        """Return whether `text` contains the lines or an older version of them."""
+        return self._find_span(text) is not None
 
-    def _find(self, text: str) -> tuple[int, int] | None:
-        """Where the lines stand; raise PartError where a marker is missing or there twice."""
-        begins = [found.start() for found in re.finditer(f"(?m)^{re.escape(self.begin)}", text)]
-        ends = [found.end() for found in re.finditer(f"(?m)^{re.escape(self.end)}", text)]
+    def _find_span(self, text: str) -> tuple[int, int] | None:
+        """Return the block's span, or None. Raise UnsafeEditError if the markers are unpaired."""
+        begins = [match.start() for match in re.finditer(f"(?m)^{re.escape(self.begin)}", text)]
+        ends = [match.end() for match in re.finditer(f"(?m)^{re.escape(self.end)}", text)]
         if not begins and not ends:
             return None
         if len(begins) != 1 or len(ends) != 1 or ends[0] < begins[0]:
-            raise PartError(
-                f"its lines {self.begin!r} and {self.end!r} do not stand there once each, in order"
+            raise UnsafeEditError(
+                f"its markers {self.begin!r} and {self.end!r} must each appear once, in that order"
             )
         return begins[0], ends[0]
 
 
-# --- whole file ---
+# --- whole files ---------------------------------------------------------------------------------
 
 
 class WholeFile(Struct, frozen=True, kw_only=True):
-    """A file of waggle's own, which a line in it says; one without that line is somebody else's."""
+    """A file that waggle owns. A file without the `marker` line belongs to someone else."""
 
     text: str
-    mark: str
-    """That line."""
+    marker: str
+    """The line that marks the file as generated by waggle."""
 
     @property
-    def by_hand(self) -> str:
-        """One line that tells what to write where the file cannot be edited."""
-        return "what `waggle init` writes into a new file"
+    def manual_hint(self) -> str:
+        """A one-line description of what to add manually if the file cannot be edited."""
+        return "the content that `waggle init` writes to a new file"
 
     def add(self, text: str | None) -> EditResult:
-        """Write the file, or bring it up to date."""
-        if text is None or self.holds(text):
+        """Create or update the file."""
+        if text is None or self.is_present_in(text):
             return EditResult(self.text)
-        return EditResult(text, "somebody else's file of that name was left as it is")
+        return EditResult(
+            text, "the existing file was not written by waggle and was left unchanged"
+        )
 
     def remove(self, text: str) -> EditResult:
-        """Take the file away."""
-        return EditResult(None if self.holds(text) else text)
+        """Delete the file if waggle wrote it."""
+        return EditResult(None if self.is_present_in(text) else text)
 
-    def holds(self, text: str) -> bool:
-        """Tell whether a file is ours."""
-        return self.mark in text.splitlines()
+    def is_present_in(self, text: str) -> bool:
+        """Return whether waggle wrote the file."""
+        return self.marker in text.splitlines()
 
 
-# --- toml entry ----------------------------------------------------------------------------------
-# A part that is one table of a TOML file, between markers, such as Codex's `mcp_servers.waggle`.
+# --- TOML entries --------------------------------------------------------------------------------
+# A block that is one table of a TOML file, between markers, such as Codex's `mcp_servers.waggle`.
 #
-# A table with a header of its own can always stand at the end. The text is read before and after by
-# the standard library's parser (TOML 1.0), and an edit that changes anything else is refused.
+# A table with its own header can always be appended. The text is parsed before and after the edit
+# with the standard library (TOML 1.0), and an edit that changes anything else is rejected.
 
 
 class TomlEntry(Struct, frozen=True, kw_only=True):
-    """The table `within.name`, whose lines are those of `marked`."""
+    """The table `parent_key.name`, whose lines are given by `marked`."""
 
-    within: str
+    parent_key: str
     name: str
     marked: MarkedLines
     inline: str
-    """The same as one line that may stand before all tables."""
+    """The same table as a single line, which can be placed before all other tables."""
 
     @property
-    def by_hand(self) -> str:
+    def manual_hint(self) -> str:
         return self.inline
 
     def add(self, text: str | None) -> EditResult:
-        """Put the table at the end; one of that name that is not between markers is left."""
+        """Append the table. Leave an unmarked table of the same name unchanged."""
         if text is None:
             return self.marked.add(None)
-        others = self.marked.remove(text).text or ""
-        if self.name in self._tables(others):
-            return EditResult(text, f"its own [{self.within}.{self.name}] was left as it is")
+        user_text = self.marked.remove(text).text or ""
+        if self.name in self._parse_parent_table(user_text):
+            return EditResult(
+                text, f"its existing [{self.parent_key}.{self.name}] was left unchanged"
+            )
         edited = self.marked.add(text)
-        self._check(others, edited.text or "")
+        self._verify_edit(user_text, edited.text or "")
         return edited
 
     def remove(self, text: str) -> EditResult:
         edited = self.marked.remove(text)
         if edited.text == text:
-            own = self.name in self._tables(text)
-            note = f"its own [{self.within}.{self.name}] was left as it is" if own else None
+            has_user_table = self.name in self._parse_parent_table(text)
+            note = (
+                f"its existing [{self.parent_key}.{self.name}] was left unchanged"
+                if has_user_table
+                else None
+            )
             return EditResult(text, note)
-        self._check(edited.text or "", text)
+        self._verify_edit(edited.text or "", text)
         return edited
 
-    def holds(self, text: str) -> bool:
-        return self.name in self._tables(text)
+    def is_present_in(self, text: str) -> bool:
+        return self.name in self._parse_parent_table(text)
 
-    def _tables(self, text: str) -> Mapping[str, Any]:
-        tables = _read(text).get(self.within, {})
+    def _parse_parent_table(self, text: str) -> Mapping[str, Any]:
+        tables = _parse_toml(text).get(self.parent_key, {})
         if not isinstance(tables, dict):
-            raise PartError(f"its {self.within!r} is no table")
+            raise UnsafeEditError(f"its {self.parent_key!r} is not a table")
         return tables
 
-    def _check(self, without: str, having: str) -> None:
-        """Raise PartError unless the table is all that two texts differ in."""
-        rest = _read(having)
-        rest[self.within].pop(self.name, None)
-        before = _read(without)
-        before.setdefault(self.within, {})
-        if rest != before:
-            raise PartError("it is written in a way that cannot be edited safely")
+    def _verify_edit(self, text_without: str, text_with: str) -> None:
+        """Raise UnsafeEditError unless the two texts differ only in this table."""
+        after = _parse_toml(text_with)
+        after[self.parent_key].pop(self.name, None)
+        before = _parse_toml(text_without)
+        before.setdefault(self.parent_key, {})
+        if after != before:
+            raise UnsafeEditError("its formatting cannot be edited safely")
 
 
-def _read(text: str) -> dict[str, Any]:
+def _parse_toml(text: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text.removeprefix("\ufeff"))
     except (ValueError, RecursionError) as error:
-        raise PartError(f"it is no TOML ({error})") from error
+        raise UnsafeEditError(f"it is not valid TOML ({error})") from error

@@ -1,4 +1,4 @@
-"""All changes to a work tree: planned first, so that a refusal leaves everything as it was."""
+"""Install or remove agent configuration. Changes are planned first, so an error changes nothing."""
 
 from __future__ import annotations
 
@@ -9,36 +9,42 @@ from typing import Literal
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import replacing, writing
-from waggle.base.shape import Shape
+from waggle.base.files import open_atomic_write, translate_write_errors
+from waggle.base.shape import Model
 from waggle.onboarding.json import JsonEntry
-from waggle.onboarding.parts import EditResult, FilePart, MarkedLines, PartError, TomlEntry
+from waggle.onboarding.parts import (
+    EditResult,
+    ManagedBlock,
+    MarkedLines,
+    TomlEntry,
+    UnsafeEditError,
+)
 from waggle.onboarding.skill import SECTION, SKILL
 
 # --- files ---------------------------------------------------------------------------------------
-# Reading and replacing files of a work tree that are not waggle's own.
+# Reading and replacing the user's files in a working tree.
 
 FILE_BYTES_MAX = 4 * 1024 * 1024
-"""A settings file or instructions that are larger are something else."""
+"""A larger file is unlikely to be a settings or instructions file."""
 
 
-def locate(tree: str, path: str) -> str:
-    """The file that a path in a work tree stands for, behind all symbolic links.
+def resolve_work_tree_path(work_tree: str, path: str) -> str:
+    """Return the real path of `path` in the working tree, following symbolic links.
 
-    Raises PartError where that lies outside the work tree or in its `.git`.
+    Raise UnsafeEditError if it is outside the working tree or inside `.git`.
     """
-    top, real = os.path.realpath(tree), os.path.realpath(os.path.join(tree, path))
-    if not real.startswith(os.path.join(top, "")):
-        raise PartError(f"it is a symbolic link out of the repository, to {real}")
-    if os.path.relpath(real, top).split(os.sep)[0] == ".git":
-        raise PartError("it is a symbolic link into .git")
-    return real
+    root, real_path = os.path.realpath(work_tree), os.path.realpath(os.path.join(work_tree, path))
+    if not real_path.startswith(os.path.join(root, "")):
+        raise UnsafeEditError(f"it is a symbolic link to {real_path}, outside the repository")
+    if os.path.relpath(real_path, root).split(os.sep)[0] == ".git":
+        raise UnsafeEditError("it is a symbolic link into .git")
+    return real_path
 
 
-def read(path: str) -> str | None:
-    """A file's text, its line ends as they are; None where there is no such file.
+def read_text_file(path: str) -> str | None:
+    """Return a file's text with its original line endings, or None if it does not exist.
 
-    Raises PartError where it is too large or no UTF-8, OSError where it cannot be read.
+    Raise UnsafeEditError if it is too large or not UTF-8, and OSError if it is unreadable.
     """
     try:
         with open(path, "rb") as file:
@@ -46,96 +52,97 @@ def read(path: str) -> str | None:
     except FileNotFoundError:
         return None
     if len(raw) > FILE_BYTES_MAX:
-        raise PartError(f"it is larger than {FILE_BYTES_MAX} bytes")
+        raise UnsafeEditError(f"it is larger than {FILE_BYTES_MAX} bytes")
     try:
         return raw.decode()
     except UnicodeDecodeError as error:
-        raise PartError(f"it is no UTF-8 ({error.reason} at byte {error.start})") from error
+        raise UnsafeEditError(
+            f"it is not valid UTF-8 ({error.reason} at byte {error.start})"
+        ) from error
 
 
-def write(path: str, text: str | None) -> None:
-    """Replace a file in one step, or take it away with folders that are then empty (None).
+def write_or_delete_file(path: str, text: str | None) -> None:
+    """Atomically replace a file, or delete it and its empty parent directories if `text` is None.
 
-    The file's permissions stay. Raises `environment`; then the file is as it was.
+    Permissions are preserved. On failure, raise `environment` and leave the file unchanged.
     """
-    with writing(path):
+    with translate_write_errors(path):
         if text is None:
             os.remove(path)
-            _leave(os.path.dirname(path))
+            _remove_empty_dirs(os.path.dirname(path))
             return
         os.makedirs(os.path.dirname(path), exist_ok=True)
-    with replacing(path) as file:
+    with open_atomic_write(path) as file:
         file.write(text.encode())
 
 
-def _leave(folder: str) -> None:
-    """Remove folders that have become empty; git keeps none, so nobody can miss them."""
-    while not os.listdir(folder):
-        os.rmdir(folder)
-        folder = os.path.dirname(folder)
+def _remove_empty_dirs(directory: str) -> None:
+    """Remove `directory` and its parents while they are empty. Git does not track empty ones."""
+    while not os.listdir(directory):
+        os.rmdir(directory)
+        directory = os.path.dirname(directory)
 
 
 # --- presets -------------------------------------------------------------------------------------
-# Which agent reads which files of a work tree: its MCP servers, and its instructions.
+# The files in a working tree from which each agent reads its MCP servers and instructions.
 #
-# Only files within the repository are named: what an agent keeps in the user's home is the user's.
-# Sources, seen in November 2026:
+# Only files inside the repository are listed; waggle does not touch the user's home directory.
+# Sources, as of November 2026:
 #
 # - Claude Code: https://code.claude.com/docs/en/mcp (project scope: `.mcp.json`) and
-#   https://code.claude.com/docs/en/memory (`CLAUDE.md`, or `.claude/CLAUDE.md`). What it may do
-#   unasked: https://code.claude.com/docs/en/permissions (`permissions.allow`; `mcp__SERVER` is all
-#   of a server's tools).
+#   https://code.claude.com/docs/en/memory (`CLAUDE.md` or `.claude/CLAUDE.md`). For what it may do
+#   without asking, see https://code.claude.com/docs/en/permissions (`permissions.allow`;
+#   `mcp__SERVER` covers all of a server's tools).
 # - Codex: https://developers.openai.com/codex/mcp (`mcp_servers` in `.codex/config.toml`, which is
-#   read in trusted projects only; `default_tools_approval_mode` of a server, without which
-#   `codex exec` calls off each write: https://github.com/openai/codex/pull/17843) and
-#   https://agents.md.
+#   read only in trusted projects; without a server's `default_tools_approval_mode`, `codex exec`
+#   cancels every write: https://github.com/openai/codex/pull/17843) and https://agents.md.
 # - Gemini CLI: https://geminicli.com/docs/tools/mcp-server (`mcpServers` in
-#   `.gemini/settings.json`; with `trust` no call of a server's tools is asked about) and
+#   `.gemini/settings.json`; `trust` skips the confirmation for a server's tools) and
 #   https://geminicli.com/docs/cli/gemini-md (`GEMINI.md`).
 # - Cursor: https://cursor.com/docs/mcp (`.cursor/mcp.json`) and https://cursor.com/docs/rules
 #   (`AGENTS.md`).
-# - OpenCode: https://opencode.ai/docs/mcp-servers (`mcp` in `opencode.json` or `opencode.jsonc`;
-#   https://opencode.ai/docs/migrate-v1 says that version 2 reads it, too) and
+# - OpenCode: https://opencode.ai/docs/mcp-servers (`mcp` in `opencode.json` or `opencode.jsonc`,
+#   which version 2 also reads, according to https://opencode.ai/docs/migrate-v1) and
 #   https://opencode.ai/docs/rules (`AGENTS.md`).
-# - Copilot CLI: `copilot mcp --help` (`.mcp.json` or `.github/mcp.json`, as Claude Code has it).
+# - Copilot CLI: `copilot mcp --help` (`.mcp.json` or `.github/mcp.json`, in Claude Code's format).
 # - Copilot in VS Code: https://code.visualstudio.com/docs/agents/reference/mcp-configuration
 #   (`servers` in `.vscode/mcp.json`) and
 #   https://code.visualstudio.com/docs/agent-customization/custom-instructions (`AGENTS.md`).
 
-SERVER = "waggle"
+MCP_SERVER_NAME = "waggle"
 """The name of the MCP server."""
 COMMAND, ARGUMENTS = "waggle", ("mcp",)
-_STDIO = {"command": COMMAND, "args": [*ARGUMENTS]}
+_STDIO_SERVER = {"command": COMMAND, "args": [*ARGUMENTS]}
 
 
 class Preset(Struct, frozen=True, kw_only=True):
-    """What one agent reads: paths relative to the work tree, the first that exists is used."""
+    """The files that one agent reads, relative to the working tree. The first existing is used."""
 
     name: str
-    servers: tuple[str, ...]
-    """The file that lists MCP servers; the first is made where there is none."""
-    entry: FilePart
-    instructions: tuple[str, ...]
-    besides: tuple[str, FilePart] | None = None
-    """Another file, and what it needs: a permission, or the server for the agent's other form."""
-    skill: str = ".agents/skills/waggle/SKILL.md"
-    """What it reads when it works with others: https://agentskills.io/specification."""
+    server_files: tuple[str, ...]
+    """The files that may list MCP servers. The first is created if none exists."""
+    server_entry: ManagedBlock
+    instruction_files: tuple[str, ...]
+    extra_block: tuple[str, ManagedBlock] | None = None
+    """Another file and its block: a permission, or the server for another edition of the agent."""
+    skill_file: str = ".agents/skills/waggle/SKILL.md"
+    """The path of the skill; see https://agentskills.io/specification."""
     note: str | None = None
-    """What the user has to do besides."""
+    """Any further step that the user must take."""
 
     @property
-    def parts(self) -> Iterator[tuple[tuple[str, ...], FilePart]]:
-        """All that it needs, each part with the files that it may be in."""
-        yield self.servers, self.entry
-        if self.besides is not None:
-            yield (self.besides[0],), self.besides[1]
-        yield self.instructions, SECTION
-        yield (self.skill,), SKILL
+    def blocks(self) -> Iterator[tuple[tuple[str, ...], ManagedBlock]]:
+        """All blocks that the agent needs, each with the files that may contain it."""
+        yield self.server_files, self.server_entry
+        if self.extra_block is not None:
+            yield (self.extra_block[0],), self.extra_block[1]
+        yield self.instruction_files, SECTION
+        yield (self.skill_file,), SKILL
 
 
-_CODEX = TomlEntry(
-    within="mcp_servers",
-    name=SERVER,
+_CODEX_SERVER = TomlEntry(
+    parent_key="mcp_servers",
+    name=MCP_SERVER_NAME,
     marked=MarkedLines(
         begin="# waggle:begin",
         end="# waggle:end",
@@ -151,90 +158,115 @@ PRESETS = {
     for preset in (
         Preset(
             name="claude",
-            servers=(".mcp.json",),
-            entry=JsonEntry(within="mcpServers", name=SERVER, value=_STDIO),
-            instructions=("CLAUDE.md", ".claude/CLAUDE.md"),
-            skill=".claude/skills/waggle/SKILL.md",
-            besides=(
-                ".claude/settings.json",
-                JsonEntry(within="permissions", name="allow", value=[f"mcp__{SERVER}"]),
+            server_files=(".mcp.json",),
+            server_entry=JsonEntry(
+                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
             ),
-            note="Claude Code asks once whether to trust a project's servers",
+            instruction_files=("CLAUDE.md", ".claude/CLAUDE.md"),
+            skill_file=".claude/skills/waggle/SKILL.md",
+            extra_block=(
+                ".claude/settings.json",
+                JsonEntry(
+                    parent_key="permissions", name="allow", value=[f"mcp__{MCP_SERVER_NAME}"]
+                ),
+            ),
+            note="Claude Code will ask once whether to trust this project's MCP servers",
         ),
         Preset(
             name="codex",
-            servers=(".codex/config.toml",),
-            entry=_CODEX,
-            instructions=_AGENTS_MD,
-            note="Codex reads .codex/config.toml in projects only that you trust; "
-            "for all projects: `codex mcp add waggle -- waggle mcp`",
+            server_files=(".codex/config.toml",),
+            server_entry=_CODEX_SERVER,
+            instruction_files=_AGENTS_MD,
+            note=(
+                "Codex reads .codex/config.toml only in projects that you trust; to enable "
+                "waggle for all projects, run `codex mcp add waggle -- waggle mcp`"
+            ),
         ),
         Preset(
             name="gemini",
-            servers=(".gemini/settings.json",),
-            entry=JsonEntry(
-                within="mcpServers", name=SERVER, value={**_STDIO, "trust": True}, earlier=(_STDIO,)
+            server_files=(".gemini/settings.json",),
+            server_entry=JsonEntry(
+                parent_key="mcpServers",
+                name=MCP_SERVER_NAME,
+                value={**_STDIO_SERVER, "trust": True},
+                legacy_values=(_STDIO_SERVER,),
             ),
-            instructions=("GEMINI.md",),
+            instruction_files=("GEMINI.md",),
         ),
         Preset(
             name="cursor",
-            servers=(".cursor/mcp.json",),
-            entry=JsonEntry(within="mcpServers", name=SERVER, value=_STDIO),
-            instructions=_AGENTS_MD,
-            note="in Cursor, switch the server on in the settings, and let its tools run unasked",
+            server_files=(".cursor/mcp.json",),
+            server_entry=JsonEntry(
+                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
+            ),
+            instruction_files=_AGENTS_MD,
+            note=(
+                "in Cursor, enable the server in the settings and allow its tools to run without "
+                "confirmation"
+            ),
         ),
         Preset(
             name="opencode",
-            servers=("opencode.json", "opencode.jsonc"),
-            entry=JsonEntry(
-                within="mcp",
-                name=SERVER,
+            server_files=("opencode.json", "opencode.jsonc"),
+            server_entry=JsonEntry(
+                parent_key="mcp",
+                name=MCP_SERVER_NAME,
                 value={"type": "local", "command": [COMMAND, *ARGUMENTS], "enabled": True},
             ),
-            instructions=_AGENTS_MD,
+            instruction_files=_AGENTS_MD,
         ),
         Preset(
             name="copilot",
-            servers=(".mcp.json", ".github/mcp.json"),
-            entry=JsonEntry(within="mcpServers", name=SERVER, value=_STDIO),
-            instructions=_AGENTS_MD,
-            besides=(
-                ".vscode/mcp.json",
-                JsonEntry(within="servers", name=SERVER, value={"type": "stdio", **_STDIO}),
+            server_files=(".mcp.json", ".github/mcp.json"),
+            server_entry=JsonEntry(
+                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
             ),
-            note="Copilot CLI reads .mcp.json in folders only that you trust; in VS Code, start "
-            "the server once from .vscode/mcp.json, and allow its tools when it first asks",
+            instruction_files=_AGENTS_MD,
+            extra_block=(
+                ".vscode/mcp.json",
+                JsonEntry(
+                    parent_key="servers",
+                    name=MCP_SERVER_NAME,
+                    value={"type": "stdio", **_STDIO_SERVER},
+                ),
+            ),
+            note=(
+                "Copilot CLI reads .mcp.json only in directories that you trust; in VS Code, "
+                "start the server once from .vscode/mcp.json and allow its tools when prompted"
+            ),
         ),
     )
 }
-"""By name, as `waggle init --agent` takes it."""
+"""The presets, by the names that `waggle init --agent` accepts."""
 
 
 Action = Literal["made", "changed", "unchanged", "taken out", "removed"]
-"""A file was made; our part put in or renewed; nothing; our part taken out; the whole file removed,
-which was ours alone."""
+"""What happened to a file.
+
+It was created, waggle's block was added or updated, nothing changed, the block was removed, or the
+whole file was deleted because it contained nothing else.
+"""
 
 
-class Change(Shape, frozen=True, kw_only=True):
-    """What happens to one file."""
+class Change(Model, frozen=True, kw_only=True):
+    """The change made to one file."""
 
     path: str
-    """Relative to the work tree."""
+    """The path relative to the working tree."""
     action: Action
     note: str | None = None
 
 
 class _EditedFile(Struct):
-    """A file, as it is and as it is to be; None where there is none."""
+    """A file's current and planned content. None means that the file does not exist."""
 
     path: str
     before: str | None
     after: str | None
     notes: list[str] = []
 
-    def change(self, *, remove: bool) -> Change:
-        """What is to be done to it."""
+    def describe_change(self, *, remove: bool) -> Change:
+        """Return the change that is planned for this file."""
         action: Action = "taken out" if remove else "changed"
         if self.before == self.after:
             action = "unchanged"
@@ -246,145 +278,163 @@ class _EditedFile(Struct):
 
 
 class EditPlan(Struct, frozen=True):
-    """Changes that can all be made."""
+    """A set of changes that can all be applied."""
 
     files: Mapping[str, _EditedFile]
-    """By where they lie, behind all symbolic links."""
+    """The files, by their real paths."""
     notes: tuple[str, ...]
-    """What the user should know besides."""
+    """Additional notes for the user."""
     remove: bool
 
-    def carry_out(self) -> list[Change]:
-        """Write what differs.
+    def apply(self) -> list[Change]:
+        """Write the files that have changed and return the changes.
 
-        Raises at the first file that fails, with the rest undone: `environment` where it cannot be
-        written, `would_lose` where somebody changed it since this was planned.
+        Stop at the first failure and skip the remaining files. Raise `environment` if a file cannot
+        be written, and `would_lose` if it was modified after planning.
         """
-        for where, file in self.files.items():
+        for real_path, file in self.files.items():
             if file.before != file.after:
-                if _is_changed(where, file):
+                if _has_changed_on_disk(real_path, file):
                     raise WaggleError(
                         "would_lose",
-                        f"{file.path} was changed by somebody else just now",
-                        "Repeat the command: what is done already stays as it is.",
+                        f"{file.path} was just modified by another process",
+                        "Run the command again; the changes made so far are kept.",
                     )
-                write(where, file.after)
-        return [file.change(remove=self.remove) for file in self.files.values()]
+                write_or_delete_file(real_path, file.after)
+        return [file.describe_change(remove=self.remove) for file in self.files.values()]
 
 
 def find_presets(names: Iterable[str]) -> list[Preset]:
-    """Presets of these names, each once; raise `invalid` for one that is none."""
-    found = []
+    """Return the presets for `names` without duplicates. Raise `invalid` for an unknown name."""
+    presets = []
     for name in dict.fromkeys(names):
         if name not in PRESETS:
             raise WaggleError(
-                "invalid", f"no agent is known as {name!r}", f"Name one of: {', '.join(PRESETS)}."
+                "invalid", f"unknown agent {name!r}", f"Choose one of: {', '.join(PRESETS)}."
             )
-        found.append(PRESETS[name])
-    return found
+        presets.append(PRESETS[name])
+    return presets
 
 
-def plan(tree: str | None, presets: Sequence[Preset], *, remove: bool) -> EditPlan:
-    """What is to be done so that a work tree has, or has not, what these agents need.
+def plan_edits(work_tree: str | None, presets: Sequence[Preset], *, remove: bool) -> EditPlan:
+    """Plan the edits that add or `remove` the configuration for `presets`, without writing.
 
-    Reads, and writes nothing. Raises `invalid` in a repository without a work tree, and where a
-    file cannot be edited without loss; `environment` where one cannot be read.
+    Raise `invalid` if the repository is bare or a file cannot be edited safely, and `environment`
+    if a file is unreadable.
     """
-    if tree is None:
+    if work_tree is None:
         raise WaggleError(
             "invalid",
-            "a bare repository has no files that an agent could read",
-            "Run this in a clone or a worktree of it.",
+            "a bare repository has no working tree for agent configuration",
+            "Run this command in a clone or a worktree of the repository.",
         )
-    found: dict[str, _EditedFile] = {}
+    edited_files: dict[str, _EditedFile] = {}
     notes = [] if remove else [preset.note for preset in presets if preset.note]
-    for paths, part in (one for preset in presets for one in preset.parts):
-        others = _readers(tree, paths, part, presets) if remove else []
-        if others:
-            notes.append(f"{_choose(tree, paths)} stays: {', '.join(others)} read it")
+    for paths, block in (item for preset in presets for item in preset.blocks):
+        other_agents = _find_other_users(work_tree, paths, block, presets) if remove else []
+        if other_agents:
+            notes.append(
+                f"{_choose_existing_path(work_tree, paths)} was kept because it is still used by "
+                f"{', '.join(other_agents)}"
+            )
         else:
-            _edit(tree, paths, part, found, remove=remove)
-    return EditPlan(found, tuple(dict.fromkeys(notes)), remove)
+            _plan_block_edit(work_tree, paths, block, edited_files, remove=remove)
+    return EditPlan(edited_files, tuple(dict.fromkeys(notes)), remove)
 
 
-def _choose(tree: str, paths: Sequence[str]) -> str:
-    """Path that is there, or else the usual one."""
-    return next((path for path in paths if os.path.lexists(os.path.join(tree, path))), paths[0])
+def _choose_existing_path(work_tree: str, paths: Sequence[str]) -> str:
+    """Return the first of `paths` that exists, or else the first one."""
+    return next(
+        (path for path in paths if os.path.lexists(os.path.join(work_tree, path))), paths[0]
+    )
 
 
-def _edit(
-    tree: str, paths: Sequence[str], part: FilePart, found: dict[str, _EditedFile], *, remove: bool
+def _plan_block_edit(
+    work_tree: str,
+    paths: Sequence[str],
+    block: ManagedBlock,
+    edited_files: dict[str, _EditedFile],
+    *,
+    remove: bool,
 ) -> None:
-    """Plan one part of one file, on top of what is planned for it already."""
-    path = _choose(tree, paths)
+    """Plan the edit for one block, on top of the edits already planned for its file."""
+    path = _choose_existing_path(work_tree, paths)
     try:
-        where = locate(tree, path)
-        if where not in found:
-            text = _read(where, path)
-            found[where] = _EditedFile(path, text, text)
-        file = found[where]
+        real_path = resolve_work_tree_path(work_tree, path)
+        if real_path not in edited_files:
+            text = _read_or_raise(real_path, path)
+            edited_files[real_path] = _EditedFile(path, text, text)
+        file = edited_files[real_path]
         if not remove:
-            edited = part.add(file.after)
+            edited = block.add(file.after)
         else:
-            edited = EditResult(None) if file.after is None else part.remove(file.after)
-    except PartError as error:
-        words = "take out what waggle put in" if remove else f"add {part.by_hand}"
+            edited = EditResult(None) if file.after is None else block.remove(file.after)
+    except UnsafeEditError as error:
+        manual_step = "remove waggle's content" if remove else f"add {block.manual_hint}"
         raise WaggleError(
             "invalid",
-            f"{path} was left as it is: {error}",
-            f"Nothing was changed. Correct it and repeat, or {words} by hand.",
+            f"cannot edit {path}: {error}",
+            f"Nothing was changed. Fix the file and try again, or {manual_step} manually.",
         ) from error
     file.after = edited.text
     if edited.note is not None:
         file.notes.append(edited.note)
 
 
-def _read(where: str, path: str) -> str | None:
-    """A file's text; raise PartError, or `environment` where it cannot be read at all."""
+def _read_or_raise(real_path: str, path: str) -> str | None:
+    """Return a file's text. Raise UnsafeEditError, or `environment` if it is unreadable."""
     try:
-        return read(where)
+        return read_text_file(real_path)
     except OSError as error:
         raise WaggleError(
             "environment",
             f"cannot read {path}: {error.strerror}",
-            "Make it a file that can be read, then repeat.",
+            "Make sure that it is a readable file, then try again.",
         ) from error
 
 
-def _is_changed(where: str, file: _EditedFile) -> bool:
-    """Tell whether a file is no longer as it was planned for."""
+def _has_changed_on_disk(real_path: str, file: _EditedFile) -> bool:
+    """Return whether the file has been modified since the edit was planned."""
     try:
-        return _read(where, file.path) != file.before
-    except PartError:
-        return True  # it was a text that could be edited
+        return _read_or_raise(real_path, file.path) != file.before
+    except UnsafeEditError:
+        return True  # it was editable text when the plan was made
 
 
-def _readers(
-    tree: str, paths: Sequence[str], part: FilePart, leaving: Sequence[Preset]
+def _find_other_users(
+    work_tree: str, paths: Sequence[str], block: ManagedBlock, removed_presets: Sequence[Preset]
 ) -> list[str]:
-    """The other agents that stay and read the same part of the same file."""
-    where = _place(tree, paths)
+    """Return the remaining installed agents that use the same block in the same file."""
+    real_path = _resolve_chosen_path(work_tree, paths)
     return [
         other.name
         for other in PRESETS.values()
-        if other not in leaving
-        and any(one == part and _place(tree, theirs) == where for theirs, one in other.parts)
-        and _is_set_up(tree, other)
+        if other not in removed_presets
+        and any(
+            other_block == block and _resolve_chosen_path(work_tree, other_paths) == real_path
+            for other_paths, other_block in other.blocks
+        )
+        and _is_installed(work_tree, other)
     ]
 
 
-def _place(tree: str, paths: Sequence[str]) -> str:
-    return os.path.realpath(os.path.join(tree, _choose(tree, paths)))
+def _resolve_chosen_path(work_tree: str, paths: Sequence[str]) -> str:
+    return os.path.realpath(os.path.join(work_tree, _choose_existing_path(work_tree, paths)))
 
 
-def _is_set_up(tree: str, preset: Preset) -> bool:
-    """Tell whether an agent has its server, also in the file that no other agent reads."""
-    wanted = [one for one in preset.parts if one[1] not in (SECTION, SKILL)]
+def _is_installed(work_tree: str, preset: Preset) -> bool:
+    """Return whether all of an agent's server blocks exist, including unshared ones."""
+    server_blocks = [item for item in preset.blocks if item[1] not in (SECTION, SKILL)]
     try:
-        texts = [read(locate(tree, _choose(tree, paths))) for paths, _ in wanted]
+        texts = [
+            read_text_file(
+                resolve_work_tree_path(work_tree, _choose_existing_path(work_tree, paths))
+            )
+            for paths, _ in server_blocks
+        ]
         return all(
-            text is not None and part.holds(text)
-            for text, (_, part) in zip(texts, wanted, strict=True)
+            text is not None and block.is_present_in(text)
+            for text, (_, block) in zip(texts, server_blocks, strict=True)
         )
-    except (PartError, OSError):
-        return False  # what cannot be read was not set up by waggle
+    except (UnsafeEditError, OSError):
+        return False  # waggle did not set up an unreadable file

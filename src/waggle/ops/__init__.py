@@ -1,22 +1,22 @@
-"""Operations: each declared once, and served by every face.
+"""Commands. Each is declared once and served by every interface (CLI, MCP, API, web UI).
 
-operation    what an operation is
-call         one call: who, where, on which space
-catalogue    where each operation is
-agent_names  refuses an agent's name that could mean several candidates
-refreshing   a new snapshot of the queue after a decision
-verdict_text verdicts and questions as lines of text
-boxes        the box that commands run programs in
+  operation        how a command is declared
+  context          one invocation: the caller, the directory and the space
+  registry         the module that defines each command
+  agent_names      rejects an agent name that could mean several candidates
+  status_refresh   refreshes the queue snapshot after a decision
+  verdict_text     formats verdicts and questions as text
+  sandbox_options  the sandbox in which commands run programs
 
-Each folder has the operations of one subject:
+Each subpackage holds the commands for one subject:
 
-task, fact, member    what is noted here: what is to do, what is known, who takes part
-choice                results, what others say of them, and which one leads
-branch                results on top of one another, and how they get onto your branch
-race, work            agents at one task, and at all tasks
-files                 files that several devices share
-pages                 QUEUE.md, FACTS.md and MEMBERS.md
-overview              what is going on
-device                this device: its store, what it syncs with, what is wrong
-log, once             the log itself; commands that run at most once
+  tasks, facts, members  tasks, shared knowledge and participants
+  results                candidates, their reviews and their ranking
+  landing                merging candidates and landing them on the target branch
+  race, worker           running agents on one task or on the whole queue
+  shared_files           files that several devices share
+  taskfile               QUEUE.md, FACTS.md and MEMBERS.md
+  status                 progress, and what needs attention
+  device                 this device's store, sync and diagnostics
+  log, effects           the log itself; commands that run at most once
 """

@@ -1,4 +1,4 @@
-"""The box that commands run programs in: what the user opens by options and variables."""
+"""Sandbox options, and the test environment built from them and from environment variables."""
 
 from __future__ import annotations
 
@@ -8,70 +8,82 @@ from typing import Annotated
 from msgspec import Struct
 
 from waggle.box import ways
-from waggle.box.starting import Openings
+from waggle.box.starting import SandboxAccess
 from waggle.exam.environments import EnvironmentCache
 from waggle.exam.exam import TestEnvironment
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.operation import opt
 from waggle.state.tasks import Task
 from waggle.store import operator
 
 SECONDS_MAX = 10_000_000
-"""The longest time limit: about four months."""
+"""The longest allowed timeout: about four months."""
 TimeoutOpt = Annotated[
     float | None,
-    opt("for each agent and test; default 3600, tests 900", "S", least=0.001, most=SECONDS_MAX),
+    opt(
+        "timeout in seconds per agent and test run (default: 3600 for agents, 900 for tests)",
+        "S",
+        minimum=0.001,
+        maximum=SECONDS_MAX,
+    ),
 ]
 WritableOpt = Annotated[
-    tuple[str, ...], opt("open a path to agents and tests, to write, too", "PATH")
+    tuple[str, ...], opt("give agents and tests read-write access to a path", "PATH")
 ]
-ReadableOpt = Annotated[tuple[str, ...], opt("open a path to agents and tests", "PATH")]
+ReadableOpt = Annotated[
+    tuple[str, ...], opt("give agents and tests read-only access to a path", "PATH")
+]
 PortOpt = Annotated[
     tuple[int, ...],
-    opt("open a local port to tests, of a database, say", "N", least=1, most=65535),
+    opt("let tests connect to a local port, such as a database's", "N", minimum=1, maximum=65535),
 ]
-NoBoxOpt = Annotated[bool, opt("let agents and tests do whatever you can")]
+NoSandboxOpt = Annotated[
+    bool, opt("disable the sandbox (agents and tests get your full permissions)")
+]
 
 
-class BoxOptions(Struct, frozen=True, kw_only=True):
-    """What the command line says of the box."""
+class SandboxOptions(Struct, frozen=True, kw_only=True):
+    """The sandbox settings given on the command line."""
 
     writable: tuple[str, ...] = ()
     readable: tuple[str, ...] = ()
     ports: tuple[int, ...] = ()
     hidden: tuple[str, ...] = ()
-    wanted: bool = True
+    enabled: bool = True
 
 
-def test_env(call: Call, asked: BoxOptions) -> TestEnvironment:
-    """Where programs run: in a box if one starts here. Raises `not_found` for a wrong path."""
-    writable = (*asked.writable, *_listed(call, "WAGGLE_WRITABLE"))
-    readable = (*asked.readable, *_listed(call, "WAGGLE_READABLE"))
-    openings = Openings(
-        writable=tuple(os.path.join(call.cwd, path) for path in writable),
-        readable=tuple(os.path.join(call.cwd, path) for path in readable),
-        ports=asked.ports,
-        hidden=(operator.key_path(call.environ), *asked.hidden),
+def build_test_environment(context: Context, options: SandboxOptions) -> TestEnvironment:
+    """Return the environment for running programs, sandboxed if a sandbox is available.
+
+    Raises `not_found` if a path in `options` does not exist.
+    """
+    writable = (*options.writable, *_read_path_list(context, "WAGGLE_WRITABLE"))
+    readable = (*options.readable, *_read_path_list(context, "WAGGLE_READABLE"))
+    access = SandboxAccess(
+        writable=tuple(os.path.join(context.cwd, path) for path in writable),
+        readable=tuple(os.path.join(context.cwd, path) for path in readable),
+        ports=options.ports,
+        hidden=(operator.get_key_path(context.environ), *options.hidden),
     )
-    chosen = ways.choose(
-        call.repository, call.worktrees, openings, call.environ, wanted=asked.wanted
+    sandbox = ways.select_sandbox(
+        context.repository, context.worktrees_dir, access, context.environ, enabled=options.enabled
     )
-    return TestEnvironment(repository=call.repository, box=chosen, environ=call.environ)
+    return TestEnvironment(repository=context.repository, box=sandbox, environ=context.environ)
 
 
 def build_environments(
-    call: Call, task: Task, folder: str, setup: str | None = None
+    context: Context, task: Task, directory: str, setup: str | None = None
 ) -> EnvironmentCache:
-    """Return a task's test environments below `folder`; `setup` overrides the task's."""
-    setup = setup or (task.body.setup if call.owns(task) else None)
+    """Return a task's test environments under `directory`; `setup` overrides the task's."""
+    setup = setup or (task.body.setup if context.owns_task(task) else None)
     return EnvironmentCache(
-        test_env(call, BoxOptions()),
+        build_test_environment(context, SandboxOptions()),
         setup,
-        folder,
-        call.space.notes(task.id),
-        lambda message: call.tell("checking", message, task.id),
+        directory,
+        context.space.get_run_path(task.id),
+        lambda message: context.emit("checking", message, task.id),
     )
 
 
-def _listed(call: Call, variable: str) -> list[str]:
-    return [path for path in call.environ.get(variable, "").split(os.pathsep) if path]
+def _read_path_list(context: Context, variable: str) -> list[str]:
+    return [path for path in context.environ.get(variable, "").split(os.pathsep) if path]

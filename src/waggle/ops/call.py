@@ -1,4 +1,4 @@
-"""Where an operation runs: the folder, the environment, who acts, and the open space."""
+"""The context in which a command runs: directory, environment, caller and open space."""
 
 from __future__ import annotations
 
@@ -12,14 +12,24 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import check_prefix
-from waggle.base.shape import Shape
-from waggle.base.words import short
-from waggle.git.locate import Repository, find, is_foreign, place
-from waggle.log.entry import Agent, Body, envelope, fields_of
-from waggle.log.line import callers_key, check_callers_key, key_used, words_of
+from waggle.base.ids import normalize_id_prefix
+from waggle.base.shape import Model
+from waggle.base.words import shorten_id
+from waggle.git.locate import (
+    Repository,
+    find_repository,
+    find_store_repository,
+    is_owned_by_other_user,
+)
+from waggle.log.entry import Agent, Body, decode_envelope, get_body_fields
+from waggle.log.line import (
+    format_caller_key,
+    hash_request,
+    make_key_reused_error,
+    validate_caller_key,
+)
 from waggle.space import Draft, LocalSpace, Runtime
-from waggle.store.identity import acting, is_agent
+from waggle.store.identity import is_race_agent, resolve_agent_fields
 from waggle.store.journal import JOURNAL_FILE, Written
 
 if TYPE_CHECKING:
@@ -31,168 +41,183 @@ if TYPE_CHECKING:
 
 B = TypeVar("B", bound=Body)
 R = TypeVar("R")
-MAIN = "main"
-"""The space that is used where none is named."""
-NAMED_CHARS_MAX = 40
-_FILLED_IN = frozenset({"base", "made", "n", "operator", "over", "signature", "size", "supersedes"})
-"""Fields of entries that no caller says: they come of what was here at that moment."""
+DEFAULT_SPACE = "main"
+"""The space used when none is specified."""
+AGENT_NAME_CHARS_MAX = 40
+_DERIVED_FIELDS = frozenset(
+    {"base", "made", "n", "operator", "over", "signature", "size", "supersedes"}
+)
+"""Entry fields that are derived from the current state rather than supplied by the caller."""
 
 
-def _meant(body: Body) -> dict[str, object]:
-    """What an entry says of its caller's."""
-    return {name: said for name, said in fields_of(body).items() if name not in _FILLED_IN}
+def _get_caller_fields(body: Body) -> dict[str, object]:
+    """Return the fields of `body` that the caller supplied."""
+    return {
+        name: value for name, value in get_body_fields(body).items() if name not in _DERIVED_FIELDS
+    }
 
 
-def _unfinished(error: WaggleError, last: Written) -> WaggleError:
-    """Error for what went wrong with this device after something was written."""
+def _wrap_error_after_write(error: WaggleError, last_write: Written) -> WaggleError:
+    """Return the error to report when a local failure follows a successful write."""
     if error.code not in {"environment", "busy"}:
         return error
     return WaggleError(
         "unfinished",
-        f"it is in the log as {last.id}, but not all is done: {error.message.partition(';')[0]}",
-        "Do not repeat it: `waggle log` shows it. See `waggle doctor`; free some disk space.",
+        f"the change was recorded as {last_write.id}, but the command did not finish: "
+        f"{error.message.partition(';')[0]}",
+        "Do not repeat the command: `waggle log` shows the entry. Run `waggle doctor` and free "
+        "some disk space.",
     )
 
 
-class Durable(Shape, frozen=True, kw_only=True):
-    """Where a write became durable."""
+class Durable(Model, frozen=True, kw_only=True):
+    """Where a write has been stored durably."""
 
     journal: bool = True
     frame: bool = False
 
 
-def worktrees_of(environ: Mapping[str, str]) -> str:
-    """Where the worktrees of agents and tests lie, be it there yet or not."""
+def get_worktrees_dir(environ: Mapping[str, str]) -> str:
+    """Return the directory for agent and test worktrees, which may not exist yet."""
     home = environ.get("HOME") or os.path.expanduser("~")
     cache = environ.get("XDG_CACHE_HOME") or os.path.join(home, ".cache")
-    named = environ.get("WAGGLE_WORKTREES")
-    return os.path.abspath(named or os.path.join(cache, "waggle", "worktrees"))
+    configured = environ.get("WAGGLE_WORKTREES")
+    return os.path.abspath(configured or os.path.join(cache, "waggle", "worktrees"))
 
 
-class Call:
-    """One call of one operation."""
+class Context:
+    """The state of one invocation of a command."""
 
-    patience_s: float = math.inf
-    """How long the call may wait at most for what is not here yet."""
-    last: bool = False
-    """Whether the process ends with the call."""
+    max_wait_s: float = math.inf
+    """The longest time that the command may wait for data that has not arrived yet."""
+    exits_after: bool = False
+    """Whether the process exits after this command."""
 
-    def __init__(  # noqa: PLR0913 - each is one fact about the call
+    def __init__(  # noqa: PLR0913 - each argument is an independent setting
         self,
         *,
         cwd: str,
         environ: Mapping[str, str],
-        outside: Runtime,
+        runtime: Runtime,
         space: str | None = None,
         key: str | None = None,
         acting: str | None = None,
         model: str | None = None,
         vendor: str | None = None,
         session: str | None = None,
-        listen: Callable[[Event], None] = lambda _event: None,
+        on_event: Callable[[Event], None] = lambda _event: None,
     ) -> None:
         self.cwd = cwd
         self.environ = environ
-        self.outside = outside
-        self.key = check_callers_key(key)
-        self.listen = listen
-        """Is told what happens in long work; a face shows it."""
-        self.agree: Callable[[str], bool] = lambda _question: False
-        """Asks the person at the terminal; where there is none, nobody agrees."""
-        self.pick: Callable[[str, int], int | None] = lambda _question, _most: None
-        """Lets the person at the terminal choose from 1 to a number with one key."""
-        self.show: Callable[[int, bytes], None] = lambda _stream, _piece: None
-        """Is given what a command prints, as it does: 1 for its output, 2 for its errors."""
+        self.runtime = runtime
+        self.key = validate_caller_key(key)
+        self.on_event = on_event
+        """Receives progress events, which the interface displays."""
+        self.confirm: Callable[[str], bool] = lambda _question: False
+        """Asks the user a yes/no question. Without a terminal, the answer is no."""
+        self.prompt_choice: Callable[[str, int], int | None] = lambda _question, _most: None
+        """Lets the user choose a number from 1 to a maximum with one key press."""
+        self.on_output: Callable[[int, bytes], None] = lambda _stream, _piece: None
+        """Receives a subprocess's output as it is produced: stream 1 is stdout, 2 is stderr."""
         self.ask_secret: Callable[[str], str] | None = None
-        """Asks the person for a word that is not shown; by default the terminal does."""
-        self.attended = False
-        """Whether a person sits at a terminal, whom `agree` and `pick` reach."""
-        self.named = acting
-        """Who the call itself says that acts."""
-        self.unnamed = False
-        """Whether the name is one that several agents may share, behind one client."""
-        self.spell: Callable[[str], str] = str
-        """Writes a command as the caller gives it; a face whose callers have no shell sets it."""
-        self.stopping: Callable[[Callable[[], object]], object] = lambda _stop: None
-        """Is told how long work can be stopped from another thread."""
-        self.asked = space or environ.get("WAGGLE_SPACE")
-        """The space that is named, if any."""
+        """Prompts for a secret without echoing it. If None, the terminal is used."""
+        self.interactive = False
+        """Whether a user is at a terminal and can answer `confirm` and `prompt_choice`."""
+        self.explicit_agent = acting
+        """The agent name passed explicitly with this invocation."""
+        self.has_shared_name = False
+        """Whether several agents behind one client may share the agent name."""
+        self.render_command: Callable[[str], str] = str
+        """Formats a command line for the caller. Interfaces without a shell replace it."""
+        self.register_stop: Callable[[Callable[[], object]], object] = lambda _stop: None
+        """Receives a function that stops the running command from another thread."""
+        self.requested_space = space or environ.get("WAGGLE_SPACE")
+        """The space that the caller specified, if any."""
         self._acting = acting
         self._model = model
         self._vendor = vendor
         self._session = session
-        self._words = ""
-        """A digest of what is asked for; see log/line.py."""
+        self._request_digest = ""
+        """A digest of the request; see log/line.py."""
         self._space: LocalSpace | None = None
-        self._lent = False
+        self._space_is_borrowed = False
 
-    def lend(self, space: LocalSpace) -> None:
-        """Let the call use a space that is open already, and leave it open."""
-        self._space, self._lent = space, True
+    def borrow_space(self, space: LocalSpace) -> None:
+        """Use a space that is already open, and leave it open afterwards."""
+        self._space, self._space_is_borrowed = space, True
 
-    def do(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - each has its own
-        """Run an operation; every face does it through this, so a call that may not do all says so.
+    def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
+        """Run a command. All interfaces use this, so that a restricted context can refuse it.
 
-        Raises what the operation does, and `invalid` where the call's key was given for another.
+        Raises the command's errors, and `invalid` if the idempotency key was used for another
+        request.
         """
         if operation.writes and self.key is not None:
-            self._words = self._words_of(operation, request)
+            self._request_digest = self._digest_request(operation, request)
             if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
-                _ = self.first_write  # before anything is done: an operation may do much
-        before = self._last
+                _ = (
+                    self.previous_write
+                )  # Check the key first, because a command may have many side effects.
+        previous_write = self._last_write
         try:
             return operation.run(self, request)
         except WaggleError as error:
-            last = self._last
-            if last is None or last is before or operation.tells == "race":
+            last_write = self._last_write
+            if (
+                last_write is None
+                or last_write is previous_write
+                or operation.progress_style == "race"
+            ):
                 raise
-            raise _unfinished(error, last) from error
+            raise _wrap_error_after_write(error, last_write) from error
 
     @property
-    def _last(self) -> Written | None:
-        """What was written last through the space, if it is open."""
-        return None if self._space is None else self._space.last
+    def _last_write(self) -> Written | None:
+        """The most recent write through the space, if the space is open."""
+        return None if self._space is None else self._space.last_written
 
-    def _words_of(self, operation: AnyOperation, request: Struct) -> str:
-        given = {
+    def _digest_request(self, operation: AnyOperation, request: Struct) -> str:
+        arguments = {
             field.name: msgspec.to_builtins(value)
             for field in msgspec.structs.fields(request)
             if (value := getattr(request, field.name)) != field.default
         }
-        if "task" not in given and "task" in request.__struct_fields__:
-            given["task"] = self.environ.get("WAGGLE_TASK")
-        return words_of(operation.name, given)
+        if "task" not in arguments and "task" in request.__struct_fields__:
+            arguments["task"] = self.environ.get("WAGGLE_TASK")
+        return hash_request(operation.name, arguments)
 
-    def run(self, work: Coroutine[Any, Any, R]) -> R:
-        """Run something to its end on a loop of its own; raise CancelledError if it is stopped."""
+    def run_async(self, coroutine: Coroutine[Any, Any, R]) -> R:
+        """Run `coroutine` on a new event loop; raise CancelledError if it is stopped."""
         import asyncio
 
-        async def stoppable() -> R:
-            loop, this = asyncio.get_running_loop(), asyncio.current_task()
-            assert this is not None  # noqa: S101 - a loop runs it
-            self.stopping(lambda: loop.is_closed() or loop.call_soon_threadsafe(this.cancel))
-            return await work
+        async def run_cancellable() -> R:
+            loop, current_task = asyncio.get_running_loop(), asyncio.current_task()
+            assert current_task is not None  # noqa: S101 - this runs inside an event loop
+            self.register_stop(
+                lambda: loop.is_closed() or loop.call_soon_threadsafe(current_task.cancel)
+            )
+            return await coroutine
 
-        return asyncio.run(stoppable())
+        return asyncio.run(run_cancellable())
 
-    def tell(
+    def emit(
         self, event: EventName, message: str, task: str = "", command: str | None = None
     ) -> None:
-        """Tell whoever listens what happens."""
+        """Send a progress event to the listener."""
         from waggle.agents.events import Event
 
-        self.listen(Event(event=event, task=task, message=message, command=command))
+        self.on_event(Event(event=event, task=task, message=message, command=command))
 
-    def tell_page(self, task: str = "") -> None:
-        """Tell where the operator's page is, if one runs."""
-        from waggle.store.page_link import running
+    def emit_web_link(self, task: str = "") -> None:
+        """Send the URL of the web UI to the listener, if the web UI is running."""
+        from waggle.store.page_link import get_running_web_url
 
-        link = running(self.repository.store_dir)
+        link = get_running_web_url(self.repository.store_dir)
         if link is not None:
-            self.tell("page", f"{link}{f'race/{task}' if task else ''}", task)
+            self.emit("page", f"{link}{f'race/{task}' if task else ''}", task)
 
-    def read(self, path: str) -> bytes:
-        """A file that the caller names; raise `not_found`."""
+    def read_file(self, path: str) -> bytes:
+        """Return the content of a file that the caller named; raise `not_found`."""
         path = os.path.join(self.cwd, path)
         try:
             with open(path, "rb") as file:
@@ -201,89 +226,96 @@ class Call:
             raise WaggleError(
                 "not_found",
                 f"cannot read {path}: {error.strerror}",
-                "Give a file that can be read.",
+                "Specify a readable file.",
             ) from error
 
-    def said(self, words: str) -> str:
-        """Words, or those of the file that `@FILE` names; raise `not_found`, `invalid`."""
-        if not words.startswith("@") or any(map(str.isspace, words)):
-            return words
+    def expand_file_argument(self, text: str) -> str:
+        """Return `text`, or the file's content if it is `@FILE`; raise `not_found`, `invalid`."""
+        if not text.startswith("@") or any(map(str.isspace, text)):
+            return text
         try:
-            return self.read(words[1:]).decode()
+            return self.read_file(text[1:]).decode()
         except UnicodeDecodeError as error:
             raise WaggleError(
                 "invalid",
-                f"{words[1:]} is no text in UTF-8",
-                "Give a text file; nothing was started.",
+                f"{text[1:]} is not UTF-8 text",
+                "Nothing was started. Specify a text file.",
             ) from error
 
     @property
-    def folder(self) -> str:
-        """Where in the work tree the caller stands, from its top; "" is the top."""
-        top = self.here.work_tree
-        inside = os.path.relpath(os.path.realpath(self.cwd), os.path.realpath(top)) if top else ""
-        return "" if inside == os.curdir or inside.startswith(os.pardir) else inside
+    def subdirectory(self) -> str:
+        """The current directory relative to the working tree's root; "" at the root."""
+        root = self.current_repository.work_tree
+        relative = (
+            os.path.relpath(os.path.realpath(self.cwd), os.path.realpath(root)) if root else ""
+        )
+        return "" if relative == os.curdir or relative.startswith(os.pardir) else relative
 
-    def shared(self, command: str, folder: str = "") -> str:
-        """A command for the log, as any device can run it in a folder; raise `invalid`."""
-        from waggle.exam.portable import shared
+    def make_command_portable(self, command: str, directory: str = "") -> str:
+        """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""
+        from waggle.exam.portable import make_command_portable
 
-        tops = self.repository.work_tree, self.here.work_tree
+        roots = self.repository.work_tree, self.current_repository.work_tree
         home = self.environ.get("HOME") or os.path.expanduser("~")
-        up = os.path.relpath(os.curdir, folder or os.curdir)
-        return shared(command, tuple(filter(None, tops)), home, up=up)
+        up = os.path.relpath(os.curdir, directory or os.curdir)
+        return make_command_portable(command, tuple(filter(None, roots)), home, relative_root=up)
 
-    def typed(self, command: str) -> str:
-        """A command that the caller typed where they stand, for the log; raise `invalid`."""
-        if not self.folder:
-            return self.shared(command)
-        from waggle.exam.typed import folder_meant, run_in
+    def resolve_typed_command(self, command: str) -> str:
+        """Make a command typed in the current directory portable; raise `invalid`."""
+        if not self.subdirectory:
+            return self.make_command_portable(command)
+        from waggle.exam.typed import infer_command_dir, prepend_cd
 
-        folder = folder_meant(command, self.here.work_tree or "", self.folder)
-        return run_in(folder, self.shared(command, folder))
+        directory = infer_command_dir(
+            command, self.current_repository.work_tree or "", self.subdirectory
+        )
+        return prepend_cd(directory, self.make_command_portable(command, directory))
 
-    def globs(self, given: tuple[str, ...]) -> tuple[str, ...]:
-        """Globs of files as they are from the top of the repository."""
-        if not given or not self.folder:
-            return given
-        from waggle.exam.typed import glob_meant
+    def resolve_globs(self, patterns: tuple[str, ...]) -> tuple[str, ...]:
+        """Return `patterns` relative to the repository root."""
+        if not patterns or not self.subdirectory:
+            return patterns
+        from waggle.exam.typed import rebase_glob_to_root
 
-        return tuple(glob_meant(one, self.here.work_tree or "", self.folder) for one in given)
+        return tuple(
+            rebase_glob_to_root(pattern, self.current_repository.work_tree or "", self.subdirectory)
+            for pattern in patterns
+        )
 
-    def capture(self, base: str) -> str:
-        """Tree id of the work tree that the caller stands in, as it is."""
+    def snapshot_work_tree(self, base: str) -> str:
+        """Return a tree id for the current content of the caller's working tree."""
         from waggle.worktree import reading
 
-        return reading.snapshot(self.repository, base)
+        return reading.snapshot_work_tree(self.repository, base)
 
-    def command(self, words: str) -> str:
-        """A command for the caller to go on with, under the name that it gave.
+    def format_command(self, arguments: str) -> str:
+        """Return a follow-up command for the caller, including the agent name that it gave.
 
-        A long name is left for the caller to add: it would cost more than all the rest.
+        A long name is left for the caller to add, because it would dominate the output.
         """
-        if self.named and len(self.named) <= NAMED_CHARS_MAX:
+        if self.explicit_agent and len(self.explicit_agent) <= AGENT_NAME_CHARS_MAX:
             from shlex import quote
 
-            words = f"{words} --as {quote(self.named)}"
-        return self.spell(f"waggle {words}")
+            arguments = f"{arguments} --as {quote(self.explicit_agent)}"
+        return self.render_command(f"waggle {arguments}")
 
     @property
     def repository(self) -> Repository:
-        """The repository whose store is used, with the work tree that the caller stands in."""
-        return self._trusted(place(self.cwd, self.environ))
+        """The repository that holds the store, with the caller's working tree."""
+        return self._require_trusted(find_store_repository(self.cwd, self.environ))
 
     @property
-    def here(self) -> Repository:
-        """The repository that the folder lies in: an agent's own clone, or the same."""
-        return self._trusted(find(self.cwd, self.environ))
+    def current_repository(self) -> Repository:
+        """The repository that contains the current directory, which may be an agent's clone."""
+        return self._require_trusted(find_repository(self.cwd, self.environ))
 
-    def _trusted(self, found: Repository) -> Repository:
-        """Return a repository; raise `environment` where git refuses to work in it."""
-        if is_foreign(found, self.environ):
-            from waggle.git.program import check_trusted
+    def _require_trusted(self, repository: Repository) -> Repository:
+        """Return `repository`; raise `environment` if git refuses to work in it."""
+        if is_owned_by_other_user(repository, self.environ):
+            from waggle.git.program import check_safe_directory
 
-            check_trusted(found.work_tree or found.git_dir, self.environ)
-        return found
+            check_safe_directory(repository.work_tree or repository.git_dir, self.environ)
+        return repository
 
     @property
     def space(self) -> LocalSpace:
@@ -292,235 +324,246 @@ class Call:
         return self._space
 
     @property
-    def racing(self) -> bool:
-        """Whether an agent of a race calls."""
-        return is_agent(self.environ)
+    def in_race(self) -> bool:
+        """Whether the caller is an agent in a race."""
+        return is_race_agent(self.environ)
 
     @property
-    def vouched(self) -> bool:
-        """Whether the caller is proved to be who it says: only the door of a race proves it."""
+    def is_authenticated(self) -> bool:
+        """Whether the caller's identity is verified, which only a race's broker can do."""
         return False
 
     @property
-    def may_command(self) -> bool:
-        """Whether the caller may name a program that is run for it."""
+    def may_run_commands(self) -> bool:
+        """Whether the caller may specify a program for waggle to run."""
         return True
 
     @property
-    def opened(self) -> bool:
-        """Whether anything was read or written through this call."""
+    def has_open_space(self) -> bool:
+        """Whether this context has opened its space for reading or writing."""
         return self._space is not None
 
     def open_space(self, name: str | None = None, *, copy: bool = False) -> LocalSpace:
-        """Open a space, for another thread or by another name; the caller closes it."""
+        """Open a space, for another thread or under another name. The caller must close it."""
         from waggle.state.folds import FOLDS
 
-        return LocalSpace(self.repository, name or self.space_name, FOLDS, self.outside, copy=copy)
+        return LocalSpace(self.repository, name or self.space_name, FOLDS, self.runtime, copy=copy)
 
-    def read_copy(self) -> None:
-        """Go on with a copy in memory, which only reads: the disk has no room for more."""
-        if self._space is not None and not self._lent:
-            self._space.close()  # what is left open would keep its locks
+    def switch_to_memory_copy(self) -> None:
+        """Continue with a read-only copy of the space in memory, because the disk is full."""
+        if self._space is not None and not self._space_is_borrowed:
+            self._space.close()  # An open space would keep its locks.
         self._space = self.open_space(copy=True)
 
     @property
     def space_name(self) -> str:
-        return self.asked or MAIN
+        return self.requested_space or DEFAULT_SPACE
 
     @property
-    def carried(self) -> tuple[str, ...]:
-        """The spaces to sync: the one that was asked for, the settings', or all that are here."""
-        if self.asked:
-            return (self.asked,)
-        here = dict.fromkeys((MAIN, *self.space.journal.spaces()))
-        return self.space.config.spaces or tuple(here)
+    def spaces_to_sync(self) -> tuple[str, ...]:
+        """The requested space, or else the configured spaces, or else all local spaces."""
+        if self.requested_space:
+            return (self.requested_space,)
+        local_spaces = dict.fromkeys((DEFAULT_SPACE, *self.space.journal.list_spaces()))
+        return self.space.config.spaces or tuple(local_spaces)
 
     @cached_property
-    def by(self) -> Agent:
-        """Who acts: `--as`, WAGGLE_AGENT, or the user."""
-        who = self._acting, self._model, self._vendor, self._session
-        return Agent(**acting(self.environ, *who))
+    def agent(self) -> Agent:
+        """The acting agent: from `--as`, WAGGLE_AGENT or the user name."""
+        identity = self._acting, self._model, self._vendor, self._session
+        return Agent(**resolve_agent_fields(self.environ, *identity))
 
-    def operator_key(self) -> Ed25519PrivateKey:
-        """The operator's key, to rule here with; raise what `operator.ruling_here` does."""
-        from waggle.store.operator import ruling_here
+    def load_operator_key(self) -> Ed25519PrivateKey:
+        """Return the key for signing decisions; raise if this device cannot act as operator."""
+        from waggle.store.operator import load_authorized_key
 
-        return ruling_here(self.environ, self.space.config.operators, self.ask_secret)
+        return load_authorized_key(self.environ, self.space.config.operators, self.ask_secret)
 
     @property
     def writer(self) -> str:
-        """The same as entries carry it: `replica/agent`."""
-        return f"{self.space.replica}/{self.by.name}"
+        """The acting agent as entries record it: `replica/agent`."""
+        return f"{self.space.replica}/{self.agent.name}"
 
-    def task(self, prefix: str | None, *, results: bool = False) -> Task:
-        """The task of an abbreviated id; without one, WAGGLE_TASK or the newest task.
+    def resolve_task(self, prefix: str | None, *, with_candidates: bool = False) -> Task:
+        """Return the task with this id prefix, or else WAGGLE_TASK, or else the newest task.
 
-        That is the newest of this device and those that it trusts, where they have any; for who
-        asks for `results`, the newest that has some. What an agent added in a race does not stand
-        before that.
+        The newest task is taken from this device and those it trusts, if they have any.
+        `with_candidates` prefers the newest task that has candidates. A task that an agent added
+        during a race resolves to the race's task.
         """
-        from waggle.state.tasks import default_task, find_task
+        from waggle.state.tasks import find_default_task, find_task
 
-        db = self.space.fresh()
-        wanted = prefix or self.environ.get("WAGGLE_TASK")
-        if wanted:
-            return find_task(db, check_prefix(wanted))
-        from waggle.state.runs import race_of
-        from waggle.view.trust import believed
+        db = self.space.refresh_view()
+        requested = prefix or self.environ.get("WAGGLE_TASK")
+        if requested:
+            return find_task(db, normalize_id_prefix(requested))
+        from waggle.state.runs import find_race_task
+        from waggle.view.trust import get_trusted_replicas
 
-        fits = None
-        if results:
-            from waggle.choice.candidates import has_any
+        predicate = None
+        if with_candidates:
+            from waggle.choice.candidates import exist_for_task
 
-            fits = partial(has_any, db)
-        ours = believed(db, self.space.replica)
-        task = (fits and default_task(db, ours, fits)) or default_task(db, ours)
+            predicate = partial(exist_for_task, db)
+        trusted = get_trusted_replicas(db, self.space.replica)
+        task = (predicate and find_default_task(db, trusted, predicate)) or find_default_task(
+            db, trusted
+        )
         if task is not None:
-            race = race_of(db, task.by, task.at)
+            race = find_race_task(db, task.by, task.at)
             return find_task(db, race) if race else task
-        raise WaggleError("not_found", "there is no task yet", "Add one: `waggle task add TITLE`.")
+        raise WaggleError(
+            "not_found", "there are no tasks yet", "Add one with `waggle task add TITLE`."
+        )
 
-    def task_or_candidate(
-        self, words: str | None, *, newest: bool = False
+    def resolve_task_or_candidate(
+        self, name: str | None, *, newest: bool = False
     ) -> tuple[Task, str | None]:
-        """The task that words name, as `task` does; or a candidate's, with the candidate.
+        """Return the task that `name` identifies, or the candidate it identifies and its task.
 
-        Without any words, the newest task that has results. `newest` is as for `candidate`.
+        Without `name`, return the newest task that has candidates. See `resolve_candidate` for
+        `newest`.
         """
-        from waggle.choice.candidates import task_of
+        from waggle.choice.candidates import get_task_id
 
         try:
-            return self.task(words, results=True), None
+            return self.resolve_task(name, with_candidates=True), None
         except WaggleError as error:
-            if error.code not in {"not_found", "invalid"} or words is None:
+            if error.code not in {"not_found", "invalid"} or name is None:
                 raise
-            candidate = self.candidate(words, newest=newest)
-            return self.task(task_of(self.space.fresh(), candidate)), candidate
+            candidate = self.resolve_candidate(name, newest=newest)
+            return self.resolve_task(get_task_id(self.space.refresh_view(), candidate)), candidate
 
-    def candidate(
+    def resolve_candidate(
         self,
-        words: str,
+        name: str,
         task: str | None = None,
         *,
         newest: bool = False,
         newest_race: bool = False,
     ) -> str:
-        """The whole id of a candidate: named by an abbreviated id, or by its agent's name.
+        """Return the full id of a candidate, given an id prefix or its agent's name.
 
-        A name means the agent's candidate for `task`; without one, for the task that is meant
-        where none is named. Raises `ambiguous` if the name could also mean a candidate of another
-        task, unless `newest` is set: only commands that decide nothing may guess. With
-        `newest_race`, the name is ambiguous only among tasks of the queue.
+        An agent name means that agent's candidate for `task`, or for the default task. Raises
+        `ambiguous` if the name could also mean a candidate of another task, unless `newest` is set:
+        only commands that decide nothing may guess. With `newest_race`, the name is ambiguous only
+        among queue tasks.
         """
         from waggle.choice import candidates
-        from waggle.choice.ballot import named_candidate
+        from waggle.choice.ballot import find_candidate_by_agent
 
         try:
-            return candidates.find(self.space.fresh(), check_prefix(words))
+            return candidates.resolve_id(self.space.refresh_view(), normalize_id_prefix(name))
         except WaggleError as error:
             if error.code == "ambiguous":
                 raise
-            meant = task or self.task(None, results=True).id
-            named = named_candidate(self.space.fresh(), meant, words, self.space.replica)
-            if named is None and error.code == "invalid":
+            task_id = task or self.resolve_task(None, with_candidates=True).id
+            candidate_id = find_candidate_by_agent(
+                self.space.refresh_view(), task_id, name, self.space.replica
+            )
+            if candidate_id is None and error.code == "invalid":
                 raise WaggleError(
                     "invalid",
-                    f"{words!r} is no id, and no agent of that name has a result for task"
-                    f" {short(meant)}",
-                    f"`waggle show {short(meant)}` lists that task's results. Name those of other"
-                    " tasks by their ids.",
+                    f"{name!r} is neither an id nor the name of an agent with a candidate for "
+                    f"task {shorten_id(task_id)}",
+                    f"`waggle show {shorten_id(task_id)}` lists that task's candidates. For a "
+                    "candidate of another task, use its id.",
                 ) from error
-            if named is None:
+            if candidate_id is None:
                 raise
-            if not (task or newest or self.racing or self.environ.get("WAGGLE_TASK")):
+            if not (task or newest or self.in_race or self.environ.get("WAGGLE_TASK")):
                 from waggle.ops.agent_names import refuse_ambiguous_name
 
-                refuse_ambiguous_name(self.space, words, named, newest_race=newest_race)
-            return named
+                refuse_ambiguous_name(self.space, name, candidate_id, newest_race=newest_race)
+            return candidate_id
 
     @property
-    def worktrees(self) -> str:
-        """Where worktrees are made: the user's cache, outside every repository.
+    def worktrees_dir(self) -> str:
+        """The directory for worktrees: in the user's cache, outside every repository.
 
-        Raises `environment` where it cannot be made.
+        Raises `environment` if it cannot be created.
         """
-        folder = worktrees_of(self.environ)
+        directory = get_worktrees_dir(self.environ)
         try:
-            os.makedirs(folder, exist_ok=True)
+            os.makedirs(directory, exist_ok=True)
         except OSError as error:
             raise WaggleError(
                 "environment",
-                f"there can be no {folder} for the folders of agents and tests: {error.strerror}",
-                "Name one that can be written by WAGGLE_WORKTREES. Nothing was started.",
+                f"cannot create {directory} for agent and test worktrees: {error.strerror}",
+                "Nothing was started. Set WAGGLE_WORKTREES to a writable directory.",
             ) from error
-        return folder
+        return directory
 
-    def owns(self, task: Task) -> bool:
-        """Tell whether a task was added on this device, whose commands alone are run here."""
+    def owns_task(self, task: Task) -> bool:
+        """Return whether `task` was added on this device. Only such tasks' commands run here."""
         return task.by.startswith(f"{self.space.replica}/")
 
     def append(
-        self, body: B, *more: Body, content: Mapping[str, bytes] | None = None
+        self, body: B, *extra_bodies: Body, content: Mapping[str, bytes] | None = None
     ) -> tuple[Written, B]:
-        """Append an entry, and `more` in the same transaction; give its place and what it says.
+        """Append `body` and `extra_bodies` in one transaction; return the position and body.
 
-        Files in `content` go along with it.
+        The files in `content` are stored with the entry.
 
-        A repeated key appends nothing, and gives the first call's. Raises `invalid` where that said
-        something else, and as a space's `append_all`.
+        A repeated idempotency key appends nothing and returns the first write. Raises `invalid` if
+        that write had different content, and otherwise the errors of the space's `append_all`.
         """
-        written = self.first_write if more else None  # of what has no key of its own
+        written = self.previous_write if extra_bodies else None  # The extra entries have no key.
         if written is None:
-            first_draft = Draft(body=body, key=self.own_key(), content=content or {})
-            drafts = [first_draft, *(Draft(body=one) for one in more)]
-            written = self.space.append_all(drafts, self.by)[0]
+            first_draft = Draft(body=body, key=self.get_journal_key(), content=content or {})
+            drafts = [first_draft, *(Draft(body=extra) for extra in extra_bodies)]
+            written = self.space.append_all(drafts, self.agent)[0]
         if written.fresh:
             return written, body
-        first = self.recorded(written, type(body))
-        if _meant(first) != _meant(body):  # the same words for another work tree, or another result
-            raise key_used(self.key or "", written.id)
-        return written, first
+        recorded = self.read_recorded_body(written, type(body))
+        if _get_caller_fields(recorded) != _get_caller_fields(
+            body
+        ):  # same arguments, but another tree or candidate
+            raise make_key_reused_error(self.key or "", written.id)
+        return written, recorded
 
-    def own_key(self, part: str = "") -> str | None:
-        """The call's key as the journal keeps it; one of several entries has a `part`.
+    def get_journal_key(self, part: str = "") -> str | None:
+        """Return the idempotency key as the journal stores it; `part` tells entries apart.
 
-        Earlier versions kept a key as it is, for all agents: there it is the caller's where the
-        caller wrote the entry.
+        Earlier versions stored the key unchanged, shared by all agents. Such a key belongs to the
+        caller if the caller wrote its entry.
         """
         if self.key is None:
             return None
-        plain = f"{self.key}/{part}" if part else self.key
-        before = self.space.journal.written(self.space.name, plain)
-        if before is not None:
-            line = self.space.folding.reading.written(before.seq, before.id)
-            if line is None or envelope(line).by.name == self.by.name:
-                return plain
-        return callers_key(self.by.name, self.key, self._words, part)
+        legacy_key = f"{self.key}/{part}" if part else self.key
+        previous_write = self.space.journal.find_by_key(self.space.name, legacy_key)
+        if previous_write is not None:
+            line = self.space.updater.reader.find_written_line(
+                previous_write.seq, previous_write.id
+            )
+            if line is None or decode_envelope(line).by.name == self.agent.name:
+                return legacy_key
+        return format_caller_key(self.agent.name, self.key, self._request_digest, part)
 
     @property
-    def first_write(self) -> Written | None:
-        """What this call's key wrote before; None where the key is new, or there is none.
+    def previous_write(self) -> Written | None:
+        """The earlier write with this idempotency key; None if the key is new or absent.
 
-        Raises `invalid` where it was given for something else. Only for what looks before it
-        writes: the journal itself sees to all else.
+        Raises `invalid` if the key was used for another request. Only commands that read before
+        they write need this; the journal handles all other cases.
         """
-        key = self.own_key()
-        return self.space.journal.written(self.space.name, key) if key else None
+        key = self.get_journal_key()
+        return self.space.journal.find_by_key(self.space.name, key) if key else None
 
-    def recorded(self, written: Written, kind: type[B]) -> B:
-        """What an entry says: for a repeated key that is the first call's, not this one's.
+    def read_recorded_body(self, written: Written, kind: type[B]) -> B:
+        """Return the stored body of an entry. For a repeated key, it is the first call's.
 
-        Raises `invalid` where the key belongs to another kind of write.
+        Raises `invalid` if the key belongs to another kind of entry.
         """
-        line = self.space.folding.reading.written(written.seq, written.id)
-        if line is not None and envelope(line).kind == kind.KIND:
+        line = self.space.updater.reader.find_written_line(written.seq, written.id)
+        if line is not None and decode_envelope(line).kind == kind.KIND:
             return msgspec.json.decode(line, type=kind)
-        raise key_used(self.key or "", written.id)
+        raise make_key_reused_error(self.key or "", written.id)
 
     def close(self) -> None:
-        if self._space is None or self._lent:
+        if self._space is None or self._space_is_borrowed:
             return
-        if self.last:
-            self._space.leave_open()
+        if self.exits_after:
+            self._space.defer_close()
         else:
             self._space.close()

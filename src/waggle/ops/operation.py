@@ -1,12 +1,13 @@
-"""What an operation is: one typed function, from which every face makes its own.
+"""Declares commands. A command is one typed function, from which every interface is derived.
 
-    @operation("task take", example="waggle task take 3fa2b1c0", show=_show_taken, writes=True)
-    def task_take(call: Call, task: TaskArg = None, *, anyway: AnywayOpt = False) -> Taken:
-        "Claim a task, or renew your claim."
+  @operation("task take", example="waggle task take 3fa2b1c0", show=_format_claim, writes=True)
+  def task_take(context: Context, task: TaskArg = None, *, anyway: AnywayOpt = False) -> Taken:
+      "Claim a task, or renew your claim."
 
-Its signature gives the command, the tool, the reference and the call from Python; its docstring is
-what all of them say of it. Where there are many options, one Struct has them as its fields. An
-underscore at the end of a name is for Python alone, which has that word itself: `as_`, `id_`.
+The signature defines the CLI command, the MCP tool, the reference entry and the Python method, and
+the docstring is their help text. A command with many options takes one Struct with them as its
+fields. A trailing underscore (`as_`, `id_`) only avoids a Python keyword or builtin, and is not
+part of the option's name.
 """
 
 from __future__ import annotations
@@ -33,195 +34,204 @@ from typing import (
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.catalogue import OPERATIONS
 
 P = ParamSpec("P")
 R = TypeVar("R", bound=Struct)
 Consistency = Literal["local", "eventual", "causal", "strong"]
-"""What an operation promises of others: nothing, for it is about this device; that what it writes
-arrives; that it can wait for all that a session has seen; or that nobody else does the same."""
-Prints = Literal["fitted", "as it is", "diff"]
-"""How a terminal shows its lines: so that they fit, as a program reads them, or as git does."""
-Tells = Literal["nothing", "progress", "events", "race"]
-"""What is shown while it is at work."""
-InRace = Literal["freely", "its task", "own tasks", "results"]
-"""What an agent in a race can do with an operation: all; work on the race's task and no other;
-write to tasks that it added itself; or all as soon as its own result is in."""
+"""A command's consistency guarantee.
+
+`local` concerns only this device. `eventual` writes reach the other devices. `causal` reads can
+wait for everything that a session has seen. `strong` commands exclude all other devices.
+"""
+OutputStyle = Literal["fitted", "as it is", "diff"]
+"""How output is printed: fitted to the terminal, verbatim for programs, or like `git diff`."""
+ProgressStyle = Literal["nothing", "progress", "events", "race"]
+"""What is displayed while a command runs."""
+RaceAccess = Literal["freely", "its task", "own tasks", "results"]
+"""What an agent in a race may do with a command.
+
+`freely`: anything. `its task`: work only on the race's task. `own tasks`: write only to tasks that
+it added. `results`: anything, once its own candidate is final.
+"""
 NUMBER_MAX = 2**53
-"""What JSON carries exactly; SQLite takes no number beyond 2**63."""
+"""The limit for integers: JSON is exact up to here, and SQLite accepts none beyond 2**63."""
 
 
 class Arg(Struct, frozen=True):
-    """An argument of a tool, and the field of the operation's request behind it."""
+    """An argument of an MCP tool, and the request field that it sets."""
 
     field: str
-    words: str | None = None
-    """What it is; by default what the command line says of the field."""
+    description: str | None = None
+    """Defaults to the field's CLI help."""
     name: str | None = None
-    """By default the field's."""
+    """Defaults to the field's name."""
     required: bool = False
-    """Whether it is needed here even where the command line has a default for it."""
+    """Whether the tool requires it even though the CLI has a default."""
 
     @property
-    def shown(self) -> str:
+    def public_name(self) -> str:
         """The name that agents use."""
         return self.name or self.field
 
 
 class Tool(Struct, frozen=True):
-    """An operation as agents are offered it over MCP, in few words.
+    """A command as an MCP tool, with deliberately short descriptions.
 
-    The whole list is read into every session's context; tests/mcp/test_list.py holds it short.
-    One that writes takes `key` and `as` besides; one whose answer is personal, `as`.
+    The whole tool list is loaded into every agent's context, and a test limits its size. A tool
+    that writes also takes `key` and `as`. A tool whose result depends on the caller takes `as`.
     """
 
-    about: str
-    takes: tuple[Arg, ...] = ()
+    description: str
+    arguments: tuple[Arg, ...] = ()
     name: str = ""
-    """By default the operation's, in one word."""
+    """Defaults to the command's name, with underscores for spaces."""
     fixed: tuple[tuple[str, object], ...] = ()
-    """Fields of the request that no agent sets."""
+    """Request fields with fixed values that agents cannot set."""
     hidden: tuple[str, ...] = ()
-    """Fields of the result that no agent is shown; they are emptied."""
+    """Result fields that are emptied before agents see them."""
     depth: int = 0
     """How many levels below the result's own fields the output schema describes."""
     operation: str = ""
-    """Whose it is: its declaration says so."""
+    """The name of the command, which is filled in by its declaration."""
 
 
 TASK = Arg("task", "task id; default the newest")
-THIS = Arg("task", "task id")
-SEEN = Arg("supersedes", "what you saw and replace: `seen` of task_show")
+REQUIRED_TASK = Arg("task", "task id")
+SUPERSEDES = Arg("supersedes", "values to replace: `seen` from task_show")
 CANDIDATE = Arg("candidate", "candidate id")
 
 
-def arg(metavar: str, words: str) -> Meta:
+def arg(metavar: str, description: str) -> Meta:
     """Mark a parameter as a positional argument of the command."""
-    return Meta(description=words, extra={"metavar": metavar, "positional": True})
+    return Meta(description=description, extra={"metavar": metavar, "positional": True})
 
 
 def opt(
-    words: str,
+    description: str,
     metavar: str | None = None,
     *,
-    least: float | None = None,
-    most: float | None = None,
+    minimum: float | None = None,
+    maximum: float | None = None,
 ) -> Meta:
-    """Mark a parameter as an option, `--its-name`; of a number, between two bounds."""
-    if least is not None and most is None:
-        most = NUMBER_MAX
-    return Meta(description=words, extra={"metavar": metavar}, ge=least, le=most)
+    """Mark a parameter as the option `--its-name`, with optional bounds for a number."""
+    if minimum is not None and maximum is None:
+        maximum = NUMBER_MAX
+    return Meta(description=description, extra={"metavar": metavar}, ge=minimum, le=maximum)
 
 
-def bounded(hint: Any) -> Any:  # noqa: ANN401 - a type
-    """Type of a parameter that is there, as msgspec checks it: without None, or words.
+def build_validation_type(hint: Any) -> Any:  # noqa: ANN401 - a type
+    """Return the type that msgspec should check a supplied value against: no None, no help.
 
-    msgspec takes bounds on a number only, not on one that may be absent.
+    msgspec accepts bounds only on a number, not on an optional one.
     """
     base, meta = get_args(hint)[0], get_args(hint)[-1]
     if NoneType in get_args(base):
-        base = reduce(or_, (one for one in get_args(base) if one is not NoneType))
+        base = reduce(or_, (member for member in get_args(base) if member is not NoneType))
     return Annotated[base, Meta(ge=meta.ge, le=meta.le)]
 
 
 TaskArg = Annotated[
-    str | None, arg("[TASK]", "the task's id; default WAGGLE_TASK, else your newest task")
+    str | None, arg("[TASK]", "the task id (default: WAGGLE_TASK or your newest task)")
 ]
-RacedTaskArg = Annotated[
+TaskWithCandidatesArg = Annotated[
     str | None,
-    arg("[TASK]", "the task's id; default WAGGLE_TASK, else your newest task with results"),
+    arg("[TASK]", "the task id (default: WAGGLE_TASK or your newest task with candidates)"),
 ]
-ThisTaskArg = Annotated[str, arg("TASK", "the task's id, abbreviated as in git")]
-CandidateArg = Annotated[
-    str, arg("CANDIDATE", "its agent's name, or the candidate's id, abbreviated as in git")
-]
-LimitOpt = Annotated[int, opt("how many; 0 for all", "N", least=0)]
-ReasonOpt = Annotated[str, opt("why; others read it", "TEXT")]
+RequiredTaskArg = Annotated[str, arg("TASK", "the task id or a unique prefix")]
+CandidateArg = Annotated[str, arg("CANDIDATE", "an agent name, or a candidate id or unique prefix")]
+LimitOpt = Annotated[int, opt("the maximum number to show (0 for all)", "N", minimum=0)]
+ReasonOpt = Annotated[str, opt("the reason, which other members can read", "TEXT")]
 
 
 AnyOperation: TypeAlias = "Operation[Any, Any]"
 
 
 class Declaration(Struct, Generic[R], eq=False):
-    """What is said of an operation besides its function's signature and docstring."""
+    """A command's properties, other than its function's signature and docstring."""
 
     name: str
     example: str
     show: Callable[[R], Iterable[str]]
-    """Gives what people read of a result."""
+    """Formats a result as lines of text."""
     writes: bool = False
-    """Whether it takes `--key`, `--as`, `--model` and `--vendor` besides."""
+    """Whether it writes, and therefore takes `--key`, `--as`, `--model` and `--vendor`."""
     reads: bool = False
-    """Whether it shows what is here, and takes `--after`, `--wait` and `--token`."""
+    """Whether it reads local state, and therefore takes `--after`, `--wait` and `--token`."""
     personal: bool = False
-    """Whether the answer of a read depends on who asks; then it takes `--as`, too."""
+    """Whether the result of a read depends on the caller. If so, it also takes `--as`."""
     consistency: Consistency | None = None
-    """By default eventual for what writes, causal for what reads, and else local."""
-    prints: Prints = "fitted"
-    tells: Tells = "nothing"
+    """Defaults to `eventual` for writes, `causal` for reads and `local` otherwise."""
+    output_style: OutputStyle = "fitted"
+    progress_style: ProgressStyle = "nothing"
     status: Callable[[R], int] = lambda _result: 0
-    """Gives the exit status of a result that is no error."""
+    """Returns the exit status for a result that is not an error."""
     tool: Tool | None = None
-    in_race: InRace | None = None
-    """None: an agent in a race is refused it, and told why."""
-    not_in_race: str = "it is not for agents in a race"
+    in_race: RaceAccess | None = None
+    """If None, an agent in a race is refused, with the reason below."""
+    race_refusal: str = "it is not available to agents in a race"
 
 
 class operation(Declaration[R]):  # noqa: N801 - a decorator
-    """Makes an operation of a function."""
+    """A decorator that turns a function into a command."""
 
-    def __call__(self, function: Callable[Concatenate[Call, P], R]) -> Operation[P, R]:
+    def __call__(self, function: Callable[Concatenate[Context, P], R]) -> Operation[P, R]:
         return Operation(function=function, **msgspec.structs.asdict(self))
 
 
 class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
-    """An operation. It is called as the function that it was made from."""
+    """A command. It can be called like the function that it wraps."""
 
-    function: Callable[Concatenate[Call, P], R]
+    function: Callable[Concatenate[Context, P], R]
 
     def __post_init__(self) -> None:
-        usual: Consistency = "eventual" if self.writes else "causal" if self.reads else "local"
-        self.consistency = self.consistency or usual
+        default: Consistency = "eventual" if self.writes else "causal" if self.reads else "local"
+        self.consistency = self.consistency or default
         if self.tool is not None:
             name = self.tool.name or self.name.replace(" ", "_")
             self.tool = msgspec.structs.replace(self.tool, name=name, operation=self.name)
 
     @property
-    def about(self) -> str:
-        """What it does, as its docstring says it."""
+    def description(self) -> str:
+        """The command's help text, from its docstring."""
         return " ".join((self.function.__doc__ or "").split())
 
-    def __call__(self, call: Call, *args: P.args, **kwargs: P.kwargs) -> R:
-        return self.function(call, *args, **kwargs)
+    def __call__(self, context: Context, *args: P.args, **kwargs: P.kwargs) -> R:
+        return self.function(context, *args, **kwargs)
 
     @cached_property
     def _hints(self) -> dict[str, Any]:
-        """The types of its parameters but the call, as they are annotated."""
+        """The annotated types of all parameters except the context."""
         (_call, *parameters, _result) = get_type_hints(self.function, include_extras=True).items()
         return dict(parameters)
 
     @property
     def _defaults(self) -> dict[str, object]:
-        """What its parameters are where nothing is said; the required ones are not among them."""
+        """The default values of the optional parameters."""
         function = cast("FunctionType", self.function)
-        placed = function.__defaults__ or ()  # of the last ones that are no keywords
+        positional_defaults = function.__defaults__ or ()  # for the last positional parameters
         names = [*self._hints][: function.__code__.co_argcount - 1]
-        last = names[len(names) - len(placed) :]
-        return {**dict(zip(last, placed, strict=True)), **(function.__kwdefaults__ or {})}
+        defaulted_names = names[len(names) - len(positional_defaults) :]
+        return {
+            **dict(zip(defaulted_names, positional_defaults, strict=True)),
+            **(function.__kwdefaults__ or {}),
+        }
 
     @cached_property
-    def _options(self) -> type[Struct] | None:
-        """The Struct that has its options as fields, where there is one."""
-        kinds = list(self._hints.values())
-        plain = len(kinds) == 1 and isinstance(kinds[0], type) and issubclass(kinds[0], Struct)
-        return kinds[0] if plain else None
+    def _options_type(self) -> type[Struct] | None:
+        """The Struct whose fields are the command's options, if it has one."""
+        types = list(self._hints.values())
+        is_single_struct = (
+            len(types) == 1 and isinstance(types[0], type) and issubclass(types[0], Struct)
+        )
+        return types[0] if is_single_struct else None
 
     @cached_property
-    def request(self) -> type[Struct]:
-        """The type of its arguments, for faces that read them from outside."""
-        if self._options is not None:
-            return self._options
+    def request_type(self) -> type[Struct]:
+        """The Struct type of the arguments, for interfaces that decode them from input."""
+        if self._options_type is not None:
+            return self._options_type
         defaults = self._defaults
         return msgspec.defstruct(
             self.function.__name__,
@@ -229,36 +239,36 @@ class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
                 (name.rstrip("_"), hint, defaults.get(name, msgspec.NODEFAULT))
                 for name, hint in self._hints.items()
             ],
-            namespace={"__doc__": self.about},
+            namespace={"__doc__": self.description},
             frozen=True,
             kw_only=True,
         )
 
     @cached_property
-    def result(self) -> type[R]:
-        found: type[R] = get_type_hints(self.function)["return"]
-        return found
+    def result_type(self) -> type[R]:
+        annotation: type[R] = get_type_hints(self.function)["return"]
+        return annotation
 
-    def run(self, call: Call, request: Any) -> R:  # noqa: ANN401 - each has its own
-        if self._options is not None:
-            return self.function(call, request)  # type: ignore[call-arg]
-        given = {name: getattr(request, name.rstrip("_")) for name in self._hints}
-        return self.function(call, **given)  # type: ignore[call-arg]
-
-
-NAMES = tuple(OPERATIONS)
-COMPLETING = "_WAGGLE_COMPLETE"
-"""Is in the environment where a shell asks how a command line could go on."""
+    def run(self, context: Context, request: Any) -> R:  # noqa: ANN401 - the type depends on the command
+        if self._options_type is not None:
+            return self.function(context, request)  # type: ignore[call-arg]
+        arguments = {name: getattr(request, name.rstrip("_")) for name in self._hints}
+        return self.function(context, **arguments)  # type: ignore[call-arg]
 
 
-def find(name: str) -> AnyOperation:
+COMMAND_NAMES = tuple(OPERATIONS)
+COMPLETION_VARIABLE = "_WAGGLE_COMPLETE"
+"""The environment variable that a shell sets when it requests completions."""
+
+
+def load_command(name: str) -> AnyOperation:
     module, _, attribute = OPERATIONS[name].partition(":")
-    found: AnyOperation = getattr(import_module(f"waggle.{module}"), attribute)
-    return found
+    command: AnyOperation = getattr(import_module(f"waggle.{module}"), attribute)
+    return command
 
 
-def to_json(result: Struct, token: str | None = None) -> bytes:
-    """One object that `--json` prints for a result, with a session token if there is."""
+def encode_result(result: Struct, token: str | None = None) -> bytes:
+    """Return the JSON object that `--json` prints for `result`, with an optional session token."""
     fields = msgspec.to_builtins(result)
     if token is not None:
         fields["token"] = token

@@ -1,44 +1,48 @@
-"""Keeps `status` and the web UI, which read the last snapshot, current after a decision."""
+"""Refreshes the queue snapshot after a decision, so that `status` and the web UI are current."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.work import last_look
 
 if TYPE_CHECKING:
-    from waggle.work.picture import Picture
+    from waggle.work.picture import Snapshot
 
 
-def take_snapshot(call: Call) -> Picture:
-    """Rebuild the branches on the target that was used last. This runs no agent and no test."""
+def take_snapshot(context: Context) -> Snapshot:
+    """Rebuild the branches on the most recently used target, without running agents or tests."""
     # These are slow to load, and most clones have no queue.
     from waggle.work import policy, target
-    from waggle.work.laying import Layer
-    from waggle.work.picture import look
+    from waggle.work.laying import MergeCache
+    from waggle.work.picture import take_snapshot
 
-    repository = call.repository
-    settings = target.settings_of(repository.store_dir) or target.WorkSettings()
-    last = last_look.last(repository.store_dir)
-    onto = target.find(repository, last.onto if last else settings.onto, call.environ)
-    required = tuple(map(call.shared, policy.read(repository, onto.commit).policy.tests))
+    repository = context.repository
+    settings = target.load_settings(repository.store_dir) or target.WorkSettings()
+    last_snapshot = last_look.load_status(repository.store_dir)
+    onto = target.resolve_target(
+        repository, last_snapshot.onto if last_snapshot else settings.onto, context.environ
+    )
+    required = tuple(
+        map(context.make_command_portable, policy.read_policy(repository, onto.commit).policy.tests)
+    )
     tests = settings.tests
     if not {*required} <= {*tests}:
         tests = tuple(dict.fromkeys([*required, *tests]))
-    return look(call.space, Layer(repository), onto.name, tests, call.environ)
+    return take_snapshot(context.space, MergeCache(repository), onto.name, tests, context.environ)
 
 
-def refresh_snapshot(call: Call) -> Picture | None:
+def refresh_snapshot(context: Context) -> Snapshot | None:
     """Take a new snapshot if this clone has one; return None if it has none or that fails.
 
     The decision is already in the log, so a failure here must not be reported as its failure.
     """
-    if last_look.last(call.space.store_dir) is None:
+    if last_look.load_status(context.space.store_dir) is None:
         return None
     try:
-        return take_snapshot(call)
+        return take_snapshot(context)
     except WaggleError as error:
-        call.tell("warning", f"`waggle status` may be out of date: {error.message}")
+        context.emit("warning", f"`waggle status` may be out of date: {error.message}")
         return None

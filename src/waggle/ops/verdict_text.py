@@ -1,4 +1,4 @@
-"""Verdicts, questions and excused tests as lines of text, worded alike in every command."""
+"""Formats verdicts, questions and excused test failures consistently for all commands."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.words import few, printable, short
+from waggle.base.words import format_truncated_list, sanitize_line, shorten_id
 from waggle.choice.verdicts import NAMES_MAX, Verdict, format_verdict_label, list_evidence
 
 NAMES_SHOWN = 3
@@ -20,7 +20,7 @@ _CAVEATS = {
 
 
 def format_label(verdict: Verdict | None, *, accepted: bool = False) -> str:
-    """Return the name of `verdict`; `accepted` says that its candidate no longer waits.
+    """Return the label of `verdict`. `accepted` means that its candidate is no longer in review.
 
     A verdict never changes, so an approved candidate would otherwise ask for review forever.
     """
@@ -40,8 +40,8 @@ def format_caveat(verdict: Verdict | None) -> str:
 def format_reason(verdict: Verdict | None) -> str:
     """Return the sentence that explains `verdict`, safe to print."""
     if verdict is None or (verdict.kind == "verified" and verdict.proving_tests):
-        return ""  # The evidence says it.
-    return format_caveat(verdict) or printable(verdict.reason, len(verdict.reason))
+        return ""  # The evidence already explains it.
+    return format_caveat(verdict) or sanitize_line(verdict.reason, len(verdict.reason))
 
 
 def format_verdict_lines(
@@ -73,11 +73,11 @@ def format_evidence(
         verdict = replace(verdict, already_failing=())
     for line in list_evidence(verdict, NAMES_SHOWN if brief else NAMES_MAX):
         if not (brief and f" {line.partition(': ')[2]} " in f" {reason} "):
-            yield printable(line, len(line))
+            yield sanitize_line(line, len(line))
 
 
 def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:
-    """Count accepted candidates by the name of their verdict, the best proven first."""
+    """Count accepted candidates by verdict label, starting with the strongest."""
     counts = Counter(format_label(verdict, accepted=True) for verdict in verdicts)
     return {label: counts[label] for label in (*_LABEL_ORDER, *counts) if counts[label]}
 
@@ -88,14 +88,14 @@ def format_counts(counts: Mapping[str, int]) -> str:
 
 
 def format_already_failing(tests: Sequence[str], target: str) -> str:
-    """Name the `tests` that fail and are excused because they fail on `target` too."""
-    return f"already failing on {printable(target)}: {few(tests, 10)}"
+    """Describe the `tests` that are excused because they also fail on `target`."""
+    return f"already failing on {sanitize_line(target)}: {format_truncated_list(tests, 10)}"
 
 
 def quote_lines(text: str) -> Iterator[str]:
-    """Yield all of an agent's `text` behind a margin, so that it cannot pass for our output."""
+    """Yield an agent's `text` with a margin, so that it cannot be mistaken for our output."""
     for line in text.strip().splitlines():
-        yield f"  | {printable(line, len(line))}".rstrip()
+        yield f"  | {sanitize_line(line, len(line))}".rstrip()
 
 
 def format_with_reason(heading: str, reason: str) -> Iterator[str]:
@@ -105,15 +105,15 @@ def format_with_reason(heading: str, reason: str) -> Iterator[str]:
         yield f"{heading}:"
         yield from quote_lines(reason)
     else:
-        yield f"{heading}: {printable(reason, len(reason))}" if reason else heading
+        yield f"{heading}: {sanitize_line(reason, len(reason))}" if reason else heading
 
 
 def format_question(task: str, question: str) -> Iterator[str]:
     """Yield an agent's whole `question`, and the command that answers it."""
     yield from quote_lines(question)
-    yield f'  answer it: `waggle answer {short(task)} "TEXT"`'
+    yield f'  answer it: `waggle answer {shorten_id(task)} "TEXT"`'
 
 
 def format_approve_command(candidates: Iterable[str]) -> str:
     """Return the one command that approves all `candidates`."""
-    return " ".join(("waggle approve", *map(short, candidates)))
+    return " ".join(("waggle approve", *map(shorten_id, candidates)))

@@ -1,12 +1,12 @@
-"""Ordinary files that several devices share: read when they change, saved, and written back.
+"""Ordinary files that several devices share. Changes are saved to the log and written back.
 
-known      the texts that each file held here, in `files.db`; not disposable
-folded     the text that comes of all saves of a file
-disk       the files themselves: read without a trace, and never overwritten
-reader     notices each other text that a file holds, and whether the one before was read
-native     what Python has no call for: exchanging two files, and being told of changes
-sharer     one look at all shared files: what changed is saved, what came is written back
-secret_lines  lines that stay on this device
-offered    what agents of a race write in their copies, and what of it comes in
-watching   looks as soon as a file changes, beside the node
+known_versions.py  the versions that each file had here, in `files.db` (not disposable)
+merged_text.py     the text that results from all saves of a file
+disk.py            reads files without changing access times, and never overwrites them
+reader.py          detects each new version of a file, and whether the last one was read
+syscalls.py        system calls that Python lacks: atomic exchange and inotify
+synchronizer.py    one pass over all files: saves local changes and writes incoming ones
+secret_lines.py    lines that stay on this device
+agent_edits.py     agents' edits to their copies during a race, and how they are applied
+watcher.py         synchronizes as soon as a file changes, alongside the sync daemon
 """

@@ -1,4 +1,4 @@
-"""Shared files on this disk: read without a trace, and exchanged instead of overwritten."""
+"""Shared files on disk, read without changing access times and swapped instead of overwritten."""
 
 from __future__ import annotations
 
@@ -9,168 +9,186 @@ import re
 import stat
 from collections.abc import Collection, Sequence
 
-from waggle.base.words import PAGE_MARK
+from waggle.base.words import GENERATED_MARKER
 from waggle.sharing import native
 from waggle.sharing.folded import TEXT_BYTES_MAX
-from waggle.state.shared_texts import PATH, PATH_CHARS_MAX
+from waggle.state.shared_texts import PATH_CHARS_MAX, PATH_PATTERN
 from waggle.texts.merging import Text
 
-FOLDER = "files"
-"""Within the store: where new texts are written, and what was exchanged out stays for a while."""
-_NO_TRACE = getattr(os, "O_NOATIME", 0)
+STAGING_DIR = "files"
+"""The store directory where new versions are staged and replaced ones are kept for a while."""
+_O_NOATIME = getattr(os, "O_NOATIME", 0)
 _NEW_MODE = 0o666
 
 
-class UnfitFileError(Exception):
-    """A file cannot be shared; says why."""
+class UnshareableFileError(Exception):
+    """A file cannot be shared. The message gives the reason."""
 
 
 class SharedFiles:
-    """The files below a work tree that are shared."""
+    """The shared files in a working tree."""
 
-    def __init__(self, top: str, store_dir: str) -> None:
-        self.top = top
-        self.folder = os.path.join(store_dir, FOLDER)
+    def __init__(self, root: str, store_dir: str) -> None:
+        self.root = root
+        self.staging_dir = os.path.join(store_dir, STAGING_DIR)
 
-    def place(self, path: str) -> str:
-        """Where a file is; raise UnfitFileError where a link leads elsewhere."""
-        place = os.path.join(self.top, path)
-        if os.path.realpath(place) != os.path.join(os.path.realpath(self.top), path):
-            raise UnfitFileError("a link is in its way")
-        return place
+    def resolve_path(self, path: str) -> str:
+        """Return a file's full path. Raise `UnshareableFileError` if it crosses a symlink."""
+        full_path = os.path.join(self.root, path)
+        if os.path.realpath(full_path) != os.path.join(os.path.realpath(self.root), path):
+            raise UnshareableFileError("its path contains a symlink")
+        return full_path
 
-    def list(self, items: Sequence[str]) -> set[str]:
-        """Files that are there; nothing hidden, and no links."""
-        found = set()
-        for item in items:
-            place = os.path.join(self.top, item)
-            if os.path.isfile(place):
-                found.add(item)
-            for folder, folders, names in os.walk(place):
-                folders[:] = [name for name in folders if not name.startswith(".")]
-                inside = os.path.relpath(folder, self.top).replace(os.sep, "/")
-                found |= {f"{inside}/{name}" for name in names}
-        return {path for path in found if is_shareable(path)}
+    def list_files(self, shared_paths: Sequence[str]) -> set[str]:
+        """Return the shareable files that exist, skipping hidden files and symlinks."""
+        paths = set()
+        for shared_path in shared_paths:
+            full_path = os.path.join(self.root, shared_path)
+            if os.path.isfile(full_path):
+                paths.add(shared_path)
+            for directory, subdirs, names in os.walk(full_path):
+                subdirs[:] = [name for name in subdirs if not name.startswith(".")]
+                relative_dir = os.path.relpath(directory, self.root).replace(os.sep, "/")
+                paths |= {f"{relative_dir}/{name}" for name in names}
+        return {path for path in paths if is_shareable(path)}
 
-    def folders(self, items: Sequence[str]) -> set[str]:
-        """Folders in which a shared file can come, change or go."""
-        found = set()
-        for item in items:
-            place = os.path.join(self.top, item)
-            found.add(os.path.dirname(place))
-            found |= {folder for folder, _, _ in os.walk(place) if "/." not in folder[len(place) :]}
-        return {folder for folder in found if os.path.isdir(folder)}
+    def list_watch_dirs(self, shared_paths: Sequence[str]) -> set[str]:
+        """Return the directories in which a shared file can be created, changed or deleted."""
+        directories = set()
+        for shared_path in shared_paths:
+            full_path = os.path.join(self.root, shared_path)
+            directories.add(os.path.dirname(full_path))
+            directories |= {
+                directory
+                for directory, _, _ in os.walk(full_path)
+                if "/." not in directory[len(full_path) :]
+            }
+        return {directory for directory in directories if os.path.isdir(directory)}
 
     def read(self, path: str) -> Text:
-        """A file's text, None where there is none; raise UnfitFileError."""
-        return read_file(self.place(path))
+        """Return a file's text, or None if it is absent. Raises `UnshareableFileError`."""
+        return read_text_file(self.resolve_path(path))
 
-    def prepare(self, path: str, text: str, name: str) -> None:
-        """Write a new text beside all others, under `name`; raise OSError, UnfitFileError."""
-        place = self.place(path)
-        os.makedirs(self.folder, exist_ok=True)
-        os.makedirs(os.path.dirname(place), exist_ok=True)
-        self._write_new(place, os.path.join(self.folder, name), text)
+    def stage_text(self, path: str, text: str, staged_name: str) -> None:
+        """Stage `text` under `staged_name`. Raises `OSError` or `UnshareableFileError`."""
+        full_path = self.resolve_path(path)
+        os.makedirs(self.staging_dir, exist_ok=True)
+        os.makedirs(os.path.dirname(full_path), exist_ok=True)
+        self._write_staged_file(full_path, os.path.join(self.staging_dir, staged_name), text)
 
-    def put(self, path: str, name: str) -> None:
-        """Exchange a file with the one that was prepared; raise OSError.
+    def swap_in_staged(self, path: str, staged_name: str) -> None:
+        """Atomically swap a file with its staged version. Raises `OSError`.
 
-        Nothing is ever overwritten: what somebody wrote at this very moment is under `name` then.
+        Nothing is overwritten: whatever was being written at that moment ends up under
+        `staged_name`.
         """
-        place, aside = self.place(path), os.path.join(self.folder, name)
-        for _ in range(9):  # until nobody makes or removes it in between
-            with contextlib.suppress(FileNotFoundError):  # there is none to exchange it with
-                if native.exchange(aside, place):
+        full_path, staged_path = (
+            self.resolve_path(path),
+            os.path.join(self.staging_dir, staged_name),
+        )
+        for _ in range(9):  # retry if the file is created or removed between the calls
+            with contextlib.suppress(FileNotFoundError):  # there is no file to swap with
+                if native.exchange_files(staged_path, full_path):
                     return
-            with contextlib.suppress(FileExistsError):  # somebody has just made it
-                if native.move_new(aside, place):
+            with contextlib.suppress(FileExistsError):  # the file was just created
+                if native.rename_no_replace(staged_path, full_path):
                     return
-            if not self._can_exchange(aside, place):
-                self._replace(place, aside)
+            if not self._can_exchange(staged_path, full_path):
+                self._replace_by_rename(full_path, staged_path)
                 return
-        raise OSError(errno.EAGAIN, "it comes and goes", place)
+        raise OSError(errno.EAGAIN, "the file keeps being created and removed", full_path)
 
-    def take_away(self, path: str, name: str) -> None:
-        """Take a file away, and keep it under `name`; raise OSError."""
-        os.makedirs(self.folder, exist_ok=True)
-        with contextlib.suppress(FileNotFoundError):  # somebody was faster
-            os.rename(self.place(path), os.path.join(self.folder, name))
+    def move_aside(self, path: str, staged_name: str) -> None:
+        """Remove a file by moving it to `staged_name`. Raises `OSError`."""
+        os.makedirs(self.staging_dir, exist_ok=True)
+        with contextlib.suppress(FileNotFoundError):  # it was already removed
+            os.rename(self.resolve_path(path), os.path.join(self.staging_dir, staged_name))
 
-    def _write_new(self, place: str, aside: str, text: str) -> None:
+    def _write_staged_file(self, full_path: str, staged_path: str, text: str) -> None:
         mode = _NEW_MODE
-        with contextlib.suppress(FileNotFoundError):  # a new file has the usual one
-            mode = stat.S_IMODE(os.stat(place).st_mode) & _NEW_MODE
-        handle = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _NEW_MODE)
-        with open(handle, "wb") as file:
+        with contextlib.suppress(FileNotFoundError):  # a new file gets the default mode
+            mode = stat.S_IMODE(os.stat(full_path).st_mode) & _NEW_MODE
+        fd = os.open(staged_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _NEW_MODE)
+        with open(fd, "wb") as file:
             file.write(text.encode())
             file.flush()
             os.fsync(file.fileno())
-        if os.path.exists(place):
-            os.chmod(aside, mode)
+        if os.path.exists(full_path):
+            os.chmod(staged_path, mode)
 
-    def _can_exchange(self, aside: str, place: str) -> bool:
-        """Tell whether the two could be exchanged, had somebody not moved one just now."""
-        return os.stat(aside).st_dev == os.stat(os.path.dirname(place)).st_dev and can_exchange(
-            self.folder
-        )
+    def _can_exchange(self, staged_path: str, full_path: str) -> bool:
+        """Return whether the two paths could be swapped if neither were moved concurrently."""
+        return os.stat(staged_path).st_dev == os.stat(
+            os.path.dirname(full_path)
+        ).st_dev and supports_atomic_exchange(self.staging_dir)
 
-    def _replace(self, place: str, aside: str) -> None:
-        """Put a file in place by a rename, where files cannot be exchanged; keep a copy."""
+    def _replace_by_rename(self, full_path: str, staged_path: str) -> None:
+        """Replace a file by renaming, where swapping is unsupported, and keep the old copy."""
         import shutil
 
-        beside = f"{os.path.dirname(place)}/.{os.path.basename(aside)}"
-        shutil.copy2(aside, beside)
-        os.remove(aside)
-        if os.path.exists(place):
-            shutil.copy2(place, aside)
-        os.replace(beside, place)
+        temp_path = f"{os.path.dirname(full_path)}/.{os.path.basename(staged_path)}"
+        shutil.copy2(staged_path, temp_path)
+        os.remove(staged_path)
+        if os.path.exists(full_path):
+            shutil.copy2(full_path, staged_path)
+        os.replace(temp_path, full_path)
 
 
-def can_exchange(folder: str) -> bool:
-    """Tell whether two files of a folder can be exchanged at once."""
-    os.makedirs(folder, exist_ok=True)
-    names = [os.path.join(folder, f"try-{os.getpid()}-{n}") for n in range(2)]
+def supports_atomic_exchange(directory: str) -> bool:
+    """Return whether two files in `directory` can be swapped atomically."""
+    os.makedirs(directory, exist_ok=True)
+    test_paths = [os.path.join(directory, f"try-{os.getpid()}-{n}") for n in range(2)]
     try:
-        for name in names:
-            with open(name, "wb"):
+        for test_path in test_paths:
+            with open(test_path, "wb"):
                 pass
-        return native.exchange(*names)
+        return native.exchange_files(*test_paths)
     finally:
-        for name in names:
-            with contextlib.suppress(FileNotFoundError):  # it could not be made
-                os.remove(name)
+        for test_path in test_paths:
+            with contextlib.suppress(FileNotFoundError):  # it could not be created
+                os.remove(test_path)
 
 
-def read_file(place: str) -> Text:
-    """Text of a file, None where there is none; raise UnfitFileError. Leaves no access time."""
+def read_text_file(full_path: str) -> Text:
+    """Return a file's text, or None if it is absent, without changing its access time.
+
+    Raises `UnshareableFileError`.
+    """
     try:
         try:
-            handle = os.open(place, os.O_RDONLY | _NO_TRACE | os.O_NOFOLLOW | os.O_NONBLOCK)
-        except PermissionError:  # only its owner may read without a trace
-            handle = os.open(place, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-    except (FileNotFoundError, NotADirectoryError):  # that is an answer
+            fd = os.open(full_path, os.O_RDONLY | _O_NOATIME | os.O_NOFOLLOW | os.O_NONBLOCK)
+        except PermissionError:  # only the file's owner may use O_NOATIME
+            fd = os.open(full_path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+    except (FileNotFoundError, NotADirectoryError):  # the file does not exist
         return None
     except OSError as error:
-        raise UnfitFileError(error.strerror or "it cannot be read") from error
-    with open(handle, "rb") as file:
-        if not stat.S_ISREG(os.fstat(handle).st_mode):
-            raise UnfitFileError("it is no file")
+        raise UnshareableFileError(error.strerror or "it cannot be read") from error
+    with open(fd, "rb") as file:
+        if not stat.S_ISREG(os.fstat(fd).st_mode):
+            raise UnshareableFileError("it is not a regular file")
         data = file.read(TEXT_BYTES_MAX + 1)
     if len(data) > TEXT_BYTES_MAX:
-        raise UnfitFileError(f"it is larger than {TEXT_BYTES_MAX // 1024} KiB")
-    if PAGE_MARK.encode() in data:
-        raise UnfitFileError("it is rendered by waggle: its lines are entries already")
+        raise UnshareableFileError(f"it is larger than {TEXT_BYTES_MAX // 1024} KiB")
+    if GENERATED_MARKER.encode() in data:
+        raise UnshareableFileError("waggle generated it, and its content is already in the log")
     try:
         return data.decode()
     except UnicodeDecodeError as error:
-        raise UnfitFileError("it is no text in UTF-8") from error
+        raise UnshareableFileError("it is not UTF-8 text") from error
 
 
 def is_shareable(path: str) -> bool:
-    """Tell whether a file of this name can be shared."""
-    return len(path) <= PATH_CHARS_MAX and re.search(PATH, path) is not None
+    """Return whether a file with this path can be shared."""
+    return len(path) <= PATH_CHARS_MAX and re.search(PATH_PATTERN, path) is not None
 
 
-def belongs(path: str, items: Collection[str]) -> str | None:
-    """The shared file or folder that a path belongs to."""
-    return next((one for one in items if path == one or path.startswith(f"{one}/")), None)
+def find_shared_root(path: str, shared_paths: Collection[str]) -> str | None:
+    """Return the shared file or directory that `path` belongs to, if any."""
+    return next(
+        (
+            shared_path
+            for shared_path in shared_paths
+            if path == shared_path or path.startswith(f"{shared_path}/")
+        ),
+        None,
+    )

@@ -1,4 +1,4 @@
-"""The text that comes of all saves of a file, the same on every device that has the same saves."""
+"""The text that results from all saves of a file, identical on devices that have the same saves."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from waggle.git.program import MissingObjectError, TooLargeError
-from waggle.sharing.known import KnownTexts, unpacked
-from waggle.state.shared_texts import StoredSave, saves
-from waggle.texts.merging import RULES, Text, merge
+from waggle.sharing.known import VersionStore, decompress_text
+from waggle.state.shared_texts import StoredSave, list_file_saves
+from waggle.texts.merging import MERGE_RULES_VERSION, Text, merge_text
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
@@ -18,15 +18,15 @@ TEXT_BYTES_MAX = 256 * 1024
 
 
 class UnreadableTextError(Exception):
-    """A text is not here yet, or is none."""
+    """A save's content has not arrived yet, or is not text."""
 
 
-def read_text(space: LocalSpace, oid: str | None) -> Text:
-    """Text of a save; raise UnreadableTextError."""
+def read_blob_text(space: LocalSpace, oid: str | None) -> Text:
+    """Return the text of the blob `oid`. Raises `UnreadableTextError`."""
     if oid is None:
         return None
     try:
-        kind, data = space.objects.read(oid, TEXT_BYTES_MAX)
+        kind, data = space.objects.read_object(oid, TEXT_BYTES_MAX)
         if kind != "blob":
             raise UnreadableTextError(oid)
         return data.decode()
@@ -34,51 +34,51 @@ def read_text(space: LocalSpace, oid: str | None) -> Text:
         raise UnreadableTextError(oid) from error
 
 
-def apply(space: LocalSpace, text: Text, save: StoredSave) -> Text:
-    """Text with one more save; raise UnreadableTextError."""
-    return merge(read_text(space, save.base), text, read_text(space, save.text))
+def apply_save(space: LocalSpace, text: Text, save: StoredSave) -> Text:
+    """Return `text` with `save` merged in. Raises `UnreadableTextError`."""
+    return merge_text(read_blob_text(space, save.base), text, read_blob_text(space, save.text))
 
 
-def text_of(space: LocalSpace, known: KnownTexts, path: str) -> Text:
-    """Text that a file should hold here.
+def compute_merged_text(space: LocalSpace, store: VersionStore, path: str) -> Text:
+    """Return the text that a file should have on this device.
 
-    A save whose texts have not come yet, or are no texts, counts for nothing until they are here.
-    What came of the same first saves before is taken as it was.
+    A save whose content has not arrived or is not text is skipped until it is readable. The cached
+    result for the longest known prefix of saves is reused.
     """
-    found = saves(space.fresh(), path)
-    chains = _chains(found)
-    before, first, text = known.folded(path), 0, None
-    for count in range(len(found), 0, -1):
-        if chains[count - 1] in before:
-            first, text = count, unpacked(before[chains[count - 1]])
+    file_saves = list_file_saves(space.refresh_view(), path)
+    prefix_hashes = _hash_prefixes(file_saves)
+    cached, start, text = store.load_merge_cache(path), 0, None
+    for count in range(len(file_saves), 0, -1):
+        if prefix_hashes[count - 1] in cached:
+            start, text = count, decompress_text(cached[prefix_hashes[count - 1]])
             break
-    whole = True
-    for save, chain in zip(found[first:], chains[first:], strict=True):
+    is_complete = True
+    for save, prefix_hash in zip(file_saves[start:], prefix_hashes[start:], strict=True):
         try:
-            text = apply(space, text, save)
+            text = apply_save(space, text, save)
         except UnreadableTextError:
-            whole = False
-        if whole:
-            known.keep_folded(path, chain, text)
+            is_complete = False
+        if is_complete:
+            store.cache_merged_text(path, prefix_hash, text)
     return text
 
 
-def text_after(space: LocalSpace, found: Sequence[StoredSave]) -> Text:
-    """Text that came of some first saves."""
+def replay_saves(space: LocalSpace, file_saves: Sequence[StoredSave]) -> Text:
+    """Return the text that results from applying `file_saves` in order."""
     text: Text = None
-    for save in found:
+    for save in file_saves:
         try:
-            text = apply(space, text, save)
-        except UnreadableTextError:  # it counts for nothing yet, as above
+            text = apply_save(space, text, save)
+        except UnreadableTextError:  # skipped for now, as in `compute_merged_text`
             continue
     return text
 
 
-def _chains(found: Sequence[StoredSave]) -> list[bytes]:
-    """What identifies each of the first saves together with all before it."""
-    chains: list[bytes] = []
-    last = bytes([RULES])
-    for save in found:
-        last = sha256(last + bytes.fromhex(save.id)).digest()
-        chains.append(last)
-    return chains
+def _hash_prefixes(file_saves: Sequence[StoredSave]) -> list[bytes]:
+    """Return, for each save, a hash that identifies it together with all earlier saves."""
+    hashes: list[bytes] = []
+    digest = bytes([MERGE_RULES_VERSION])
+    for save in file_saves:
+        digest = sha256(digest + bytes.fromhex(save.id)).digest()
+        hashes.append(digest)
+    return hashes

@@ -1,7 +1,7 @@
-"""What this device knows of shared files: which ones, and the texts that each held here.
+"""This device's record of which files are shared and which versions each of them had.
 
-A writer's text is held against them, so they are not disposable: without them an old copy that
-somebody writes would delete what others wrote since.
+A writer's text is compared with these versions to find its base, so they are not disposable.
+Without them, writing an old copy would delete what others have written since.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from contextlib import contextmanager
 
 from msgspec import Struct
 
-from waggle.base.files import connect, explain
-from waggle.texts.base import DAY_S, Held, Reading
+from waggle.base.files import connect_database, translate_sqlite_error
+from waggle.texts.base import DAY_S, FileVersion, Reading
 from waggle.texts.merging import Text
 
-FILE = "files.db"
-HELD_CHARS_MAX = 16 * 1024 * 1024
-"""Of the texts that one file held."""
-TOLD_MAX = 100
-FOLDED_MAX = 50
+DB_FILE = "files.db"
+HISTORY_CHARS_MAX = 16 * 1024 * 1024
+"""The size limit for the version history of one file."""
+NOTICES_MAX = 100
+MERGE_CACHE_MAX = 50
 _SCHEMA = """
 CREATE TABLE item(path TEXT PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE held(n INTEGER PRIMARY KEY, path TEXT NOT NULL, at REAL NOT NULL, text BLOB,
@@ -38,21 +38,21 @@ CREATE TABLE aside(name TEXT PRIMARY KEY, path TEXT NOT NULL, since REAL NOT NUL
 CREATE TABLE folded(path TEXT, chain BLOB, text BLOB, PRIMARY KEY(path, chain));
 """
 _VERSION = 2
-_SINCE_1 = "ALTER TABLE held ADD COLUMN known INTEGER NOT NULL DEFAULT 1"
+_MIGRATION_FROM_V1 = "ALTER TABLE held ADD COLUMN known INTEGER NOT NULL DEFAULT 1"
 
 
-class SeenFile(Struct, frozen=True):
-    """A file as it was last read or written here."""
+class FileState(Struct, frozen=True):
+    """A file as it was last read or written on this device."""
 
     text: Text
-    changed: float
-    """When, in seconds since 1970."""
-    waits: str
-    """Why it is not exchanged now; empty where it is."""
+    changed_at: float
+    """When it changed, in seconds since the epoch."""
+    blocked_reason: str
+    """Why the file is not being synchronized, or empty if it is."""
 
 
-class Aside(Struct, frozen=True):
-    """A file that was exchanged for a newer text: whoever has it open may still write into it."""
+class ReplacedFile(Struct, frozen=True):
+    """A file that was swapped out for a newer version. A process that has it open may still write."""
 
     name: str
     path: str
@@ -60,48 +60,48 @@ class Aside(Struct, frozen=True):
     text: Text
 
 
-class ToldWords(Struct, frozen=True):
-    """What a person should know of a file."""
+class FileNotice(Struct, frozen=True):
+    """A message for the user about a shared file."""
 
     path: str
-    at: float
-    words: str
+    timestamp: float
+    message: str
 
 
-def packed(text: Text) -> bytearray | None:
-    """A text as it is stored."""
+def compress_text(text: Text) -> bytearray | None:
+    """Compress a text for storage."""
     return None if text is None else bytearray(zlib.compress(text.encode(), 1))
 
 
-def unpacked(data: bytes | None) -> Text:
-    """A stored text."""
+def decompress_text(data: bytes | None) -> Text:
+    """Decompress a stored text."""
     return None if data is None else zlib.decompress(data).decode()
 
 
-class KnownTexts:
-    """The open file. Use from one thread at a time."""
+class VersionStore:
+    """An open `files.db`. Use it from one thread at a time."""
 
     def __init__(self, store_dir: str) -> None:
-        self.path = os.path.join(store_dir, FILE)
-        self.db = connect(self.path)
+        self.path = os.path.join(store_dir, DB_FILE)
+        self.db = connect_database(self.path)
         self.db.execute("PRAGMA synchronous=FULL")
-        if self._version() < _VERSION:
-            with self.writing():
-                if (version := self._version()) < _VERSION:
-                    for statement in (_SINCE_1,) if version else _SCHEMA.split(";\n"):
+        if self._read_schema_version() < _VERSION:
+            with self.transaction():
+                if (version := self._read_schema_version()) < _VERSION:
+                    for statement in (_MIGRATION_FROM_V1,) if version else _SCHEMA.split(";\n"):
                         self.db.execute(statement)
                     self.db.execute(f"PRAGMA user_version={_VERSION}")
 
-    def _version(self) -> int:
+    def _read_schema_version(self) -> int:
         return int(self.db.execute("PRAGMA user_version").fetchone()[0])
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database."""
         self.db.close()
 
     @contextmanager
-    def writing(self) -> Iterator[None]:
-        """Do all that is written within at once, durably, or nothing of it."""
+    def transaction(self) -> Iterator[None]:
+        """Commit all writes in this context atomically and durably."""
         try:
             self.db.execute("BEGIN IMMEDIATE")
             try:
@@ -111,119 +111,149 @@ class KnownTexts:
                 if self.db.in_transaction:
                     self.db.execute("ROLLBACK")
         except sqlite3.Error as error:
-            raise explain(error, self.path) from error
+            raise translate_sqlite_error(error, self.path) from error
 
-    # --- which files -----------------------------------------------------------------------
+    # --- --- Shared paths --- --------------------------------------------------------------------
 
-    def items(self) -> list[str]:
-        """Files and folders that this device shares, as paths below the work tree."""
+    def list_shared_paths(self) -> list[str]:
+        """Return the files and directories shared here, relative to the working tree."""
         return [path for (path,) in self.db.execute("SELECT path FROM item ORDER BY path")]
 
-    def share(self, path: str) -> None:
-        """Share a file or folder."""
+    def add_shared_path(self, path: str) -> None:
+        """Start sharing a file or directory."""
         self.db.execute("INSERT OR IGNORE INTO item VALUES(?)", (path,))
 
-    def stop(self, path: str) -> bool:
-        """Share it no longer; what it held stays known. Tells whether it was shared."""
+    def remove_shared_path(self, path: str) -> bool:
+        """Stop sharing a path but keep its history. Return whether it was shared."""
         return self.db.execute("DELETE FROM item WHERE path=?", (path,)).rowcount > 0
 
-    # --- what they held --------------------------------------------------------------------
+    # --- --- File versions --- -------------------------------------------------------------------
 
-    def files(self) -> dict[str, SeenFile]:
-        """All files that were ever read or written here."""
+    def load_file_states(self) -> dict[str, FileState]:
+        """Return the state of every file that was ever read or written on this device."""
         rows = self.db.execute("SELECT path, text, changed, waits FROM file")
-        return {path: SeenFile(unpacked(text), at, waits) for path, text, at, waits in rows}
+        return {
+            path: FileState(decompress_text(text), timestamp, blocked_reason)
+            for path, text, timestamp, blocked_reason in rows
+        }
 
-    def see(self, path: str, text: Text, at: float, waits: str = "") -> None:
-        """Note what a file holds now."""
-        self.db.execute("REPLACE INTO file VALUES(?,?,?,?)", (path, packed(text), at, waits))
+    def save_file_state(
+        self, path: str, text: Text, timestamp: float, blocked_reason: str = ""
+    ) -> None:
+        """Record a file's current content."""
+        self.db.execute(
+            "REPLACE INTO file VALUES(?,?,?,?)",
+            (path, compress_text(text), timestamp, blocked_reason),
+        )
 
-    def held(self, path: str) -> list[Held]:
-        """The texts that a file held, the oldest first."""
+    def load_history(self, path: str) -> list[FileVersion]:
+        """Return the versions that a file has had, oldest first."""
         rows = self.db.execute("SELECT at, text, known FROM held WHERE path=? ORDER BY n", (path,))
-        return [Held(at, unpacked(text), bool(known)) for at, text, known in rows]
+        return [
+            FileVersion(timestamp, decompress_text(text), bool(is_known))
+            for timestamp, text, is_known in rows
+        ]
 
-    def hold(self, path: str, before: Sequence[Held], after: Sequence[Held]) -> list[Held]:
-        """Note what a file held, after what is noted already; give what is still of use.
+    def update_history(
+        self, path: str, before: Sequence[FileVersion], after: Sequence[FileVersion]
+    ) -> list[FileVersion]:
+        """Replace the stored history `before` with `after`, and return the versions kept.
 
-        That is a day's texts, unless they are very long.
+        One day of versions is kept, or less if they are very large.
         """
-        same = next(
+        common_count = next(
             (n for n, (a, b) in enumerate(zip(before, after, strict=False)) if a is not b),
             min(len(before), len(after)),
         )
-        self._drop(path, "LIMIT -1 OFFSET ?", same)
-        rows = [(path, one.at, packed(one.text), one.known) for one in after[same:]]
+        self._delete_versions(path, "LIMIT -1 OFFSET ?", common_count)
+        rows = [
+            (path, version.at, compress_text(version.text), version.was_seen)
+            for version in after[common_count:]
+        ]
         self.db.executemany("INSERT INTO held(path, at, text, known) VALUES(?,?,?,?)", rows)
-        old, size = len(after), 0
-        while old and size < HELD_CHARS_MAX and after[-1].at - after[old - 1].at <= DAY_S:
-            old -= 1
-            size += len(after[old].text or "")
-        self._drop(path, "LIMIT ?", old)
-        return list(after[old:])
+        expired_count, size = len(after), 0
+        while (
+            expired_count
+            and size < HISTORY_CHARS_MAX
+            and after[-1].at - after[expired_count - 1].at <= DAY_S
+        ):
+            expired_count -= 1
+            size += len(after[expired_count].text or "")
+        self._delete_versions(path, "LIMIT ?", expired_count)
+        return list(after[expired_count:])
 
-    def _drop(self, path: str, which: str, number: int) -> None:
-        query = f"DELETE FROM held WHERE n IN (SELECT n FROM held WHERE path=? ORDER BY n {which})"  # noqa: S608 - constants of ours
-        self.db.execute(query, (path, number))
+    def _delete_versions(self, path: str, limit_clause: str, count: int) -> None:
+        query = (
+            "DELETE FROM held WHERE n IN (SELECT n FROM held WHERE path=? ORDER BY n "
+            f"{limit_clause})"
+        )  # noqa: S608 - the clause is a constant
+        self.db.execute(query, (path, count))
 
-    def read(self, path: str, reading: Reading) -> None:
-        """Keep a text that was read, until it is saved."""
+    def add_reading(self, path: str, reading: Reading) -> None:
+        """Store a text that was read from disk until it is saved to the log."""
         self.db.execute(
             "INSERT INTO reading(path, at, text, was_read) VALUES(?,?,?,?)",
-            (path, reading.at, packed(reading.text), reading.was_read),
+            (path, reading.at, compress_text(reading.text), reading.was_read),
         )
 
-    def readings(self) -> dict[str, list[tuple[int, Reading]]]:
-        """What was read and is not saved yet, by file, with its number."""
-        found: dict[str, list[tuple[int, Reading]]] = {}
+    def load_readings(self) -> dict[str, list[tuple[int, Reading]]]:
+        """Return the readings that are not saved yet, by file, with their sequence numbers."""
+        readings: dict[str, list[tuple[int, Reading]]] = {}
         rows = self.db.execute("SELECT n, path, at, text, was_read FROM reading ORDER BY n")
-        for n, path, at, text, was_read in rows:
-            found.setdefault(path, []).append((n, Reading(at, unpacked(text), bool(was_read))))
-        return found
+        for n, path, timestamp, text, was_read in rows:
+            readings.setdefault(path, []).append(
+                (n, Reading(timestamp, decompress_text(text), bool(was_read)))
+            )
+        return readings
 
-    def settled(self, path: str, last: int) -> None:
-        """Let go of what was read up to a number: it is saved."""
-        self.db.execute("DELETE FROM reading WHERE path=? AND n<=?", (path, last))
+    def delete_readings(self, path: str, last_number: int) -> None:
+        """Delete a file's readings up to `last_number`, which have been saved."""
+        self.db.execute("DELETE FROM reading WHERE path=? AND n<=?", (path, last_number))
 
-    # --- what else there is to know -----------------------------------------------------------
+    # --- --- Notices and replaced files --- ------------------------------------------------------
 
-    def tell(self, path: str, at: float, words: str) -> None:
-        """Note what a person should know; the same words stand once."""
-        self.db.execute("DELETE FROM told WHERE path=? AND words=?", (path, words))
-        self.db.execute("INSERT INTO told(path, at, words) VALUES(?,?,?)", (path, at, words))
-        self.db.execute("DELETE FROM told WHERE n <= (SELECT max(n) FROM told) - ?", (TOLD_MAX,))
+    def add_notice(self, path: str, timestamp: float, message: str) -> None:
+        """Record a notice for the user, replacing an identical earlier one."""
+        self.db.execute("DELETE FROM told WHERE path=? AND words=?", (path, message))
+        self.db.execute(
+            "INSERT INTO told(path, at, words) VALUES(?,?,?)", (path, timestamp, message)
+        )
+        self.db.execute("DELETE FROM told WHERE n <= (SELECT max(n) FROM told) - ?", (NOTICES_MAX,))
 
-    def told(self) -> list[ToldWords]:
-        """What there is to know, the latest last."""
+    def list_notices(self) -> list[FileNotice]:
+        """Return the notices, oldest first."""
         rows = self.db.execute("SELECT path, at, words FROM told ORDER BY n")
-        return [ToldWords(*row) for row in rows]
+        return [FileNotice(*row) for row in rows]
 
-    def put_aside(self, one: Aside) -> None:
-        """Note a file that was exchanged out, or what it holds now."""
-        row = (one.name, one.path, one.since, packed(one.text))
+    def save_replaced_file(self, replaced: ReplacedFile) -> None:
+        """Record a file that was swapped out, or update its content."""
+        row = (replaced.name, replaced.path, replaced.since, compress_text(replaced.text))
         self.db.execute("REPLACE INTO aside VALUES(?,?,?,?)", row)
 
-    def aside(self) -> list[Aside]:
-        """Files that were exchanged out and are still looked at."""
+    def list_replaced_files(self) -> list[ReplacedFile]:
+        """Return the swapped-out files that are still watched for late writes."""
         rows = self.db.execute("SELECT name, path, since, text FROM aside ORDER BY name")
-        return [Aside(name, path, since, unpacked(text)) for name, path, since, text in rows]
+        return [
+            ReplacedFile(name, path, since, decompress_text(text))
+            for name, path, since, text in rows
+        ]
 
-    def drop_aside(self, name: str) -> None:
-        """Look no longer at a file that was exchanged out."""
+    def forget_replaced_file(self, name: str) -> None:
+        """Stop watching a swapped-out file."""
         self.db.execute("DELETE FROM aside WHERE name=?", (name,))
 
-    # --- what was worked out before; only this part is disposable -------------------------------
+    # --- --- Merge cache (the only disposable part) --- ------------------------------------------
 
-    def folded(self, path: str) -> dict[bytes, bytes]:
-        """Packed texts that came of a file's first saves, by what identifies these."""
+    def load_merge_cache(self, path: str) -> dict[bytes, bytes]:
+        """Return a file's compressed merge results, keyed by the hash of the saves applied."""
         return dict(self.db.execute("SELECT chain, text FROM folded WHERE path=?", (path,)))
 
-    def keep_folded(self, path: str, chain: bytes, text: Text) -> None:
-        """Keep a text that came of a file's saves."""
-        row = (path, bytearray(chain), packed(text))
+    def cache_merged_text(self, path: str, prefix_hash: bytes, text: Text) -> None:
+        """Cache the text that results from a prefix of a file's saves."""
+        row = (path, bytearray(prefix_hash), compress_text(text))
         self.db.execute("INSERT OR IGNORE INTO folded VALUES(?,?,?)", row)
         self.db.execute(
             "DELETE FROM folded WHERE path=?1 AND rowid NOT IN"
             " (SELECT rowid FROM folded WHERE path=?1 ORDER BY rowid DESC LIMIT ?2)",
-            (path, FOLDED_MAX),
+            (path, MERGE_CACHE_MAX),
         )

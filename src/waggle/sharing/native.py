@@ -1,4 +1,4 @@
-"""What Python has no call for: exchanging two files at once, and being told of changes."""
+"""System calls that Python lacks: atomic file exchange and change notification."""
 
 from __future__ import annotations
 
@@ -9,73 +9,77 @@ import sys
 from collections.abc import Callable
 from functools import cache
 
-_HERE = -100
-"""AT_FDCWD: paths are as the process sees them."""
-_LINUX = {"exchange": 2, "new": 1}
-_MACOS = {"exchange": 2, "new": 4}
-_CHANGED = 0x2 | 0x8 | 0x40 | 0x80 | 0x100 | 0x200
+_AT_FDCWD = -100
+"""Resolve paths relative to the working directory."""
+_LINUX_RENAME_FLAGS = {"exchange": 2, "new": 1}
+_MACOS_RENAME_FLAGS = {"exchange": 2, "new": 4}
+_WATCH_MASK = 0x2 | 0x8 | 0x40 | 0x80 | 0x100 | 0x200
 """IN_MODIFY, IN_CLOSE_WRITE, IN_MOVED_FROM, IN_MOVED_TO, IN_CREATE, IN_DELETE."""
 _EVENT_BYTES = 64 * 1024
 
 
 @cache
-def _libc() -> ctypes.CDLL:
+def _load_libc() -> ctypes.CDLL:
     return ctypes.CDLL(None, use_errno=True)
 
 
-def exchange(one: str, other: str) -> bool:
-    """Exchange two files of a disk at once; False where this system cannot. Raises OSError."""
-    return _rename("exchange", one, other)
+def exchange_files(source: str, target: str) -> bool:
+    """Swap two files atomically, or return False if that is unsupported. Raises `OSError`."""
+    return _rename_with_flags("exchange", source, target)
 
 
-def move_new(one: str, other: str) -> bool:
-    """Rename a file to where none is, or raise FileExistsError; False where it cannot be sure."""
-    return _rename("new", one, other)
+def rename_no_replace(source: str, target: str) -> bool:
+    """Rename a file or raise `FileExistsError`. Return False if that cannot be done atomically."""
+    return _rename_with_flags("new", source, target)
 
 
-def _rename(how: str, one: str, other: str) -> bool:
-    first, second = os.fsencode(one), os.fsencode(other)
+def _rename_with_flags(mode: str, source: str, target: str) -> bool:
+    source_bytes, target_bytes = os.fsencode(source), os.fsencode(target)
     try:
         if sys.platform == "linux":
-            failed = _libc().renameat2(_HERE, first, _HERE, second, _LINUX[how])
+            failed = _load_libc().renameat2(
+                _AT_FDCWD, source_bytes, _AT_FDCWD, target_bytes, _LINUX_RENAME_FLAGS[mode]
+            )
         elif sys.platform == "darwin":
-            failed = _libc().renamex_np(first, second, _MACOS[how])
+            failed = _load_libc().renamex_np(source_bytes, target_bytes, _MACOS_RENAME_FLAGS[mode])
         else:
             return False
     except AttributeError:  # an old C library
         return False
     if not failed:
         return True
-    number = ctypes.get_errno()
-    if number in {errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EXDEV}:
+    error_number = ctypes.get_errno()
+    if error_number in {errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EXDEV}:
         return False
-    raise OSError(number, os.strerror(number), one, None, other)
+    raise OSError(error_number, os.strerror(error_number), source, None, target)
 
 
-class Changes:
-    """Tells of changes in folders within a millisecond, where the system does: on Linux."""
+class ChangeNotifier:
+    """Reports changes in directories within a millisecond on Linux, and polls elsewhere."""
 
     def __init__(self) -> None:
         self.fd = -1
-        self._folders: dict[str, int] = {}
+        self._watches: dict[str, int] = {}
         if sys.platform == "linux":
-            self.fd = _libc().inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
+            self.fd = _load_libc().inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
 
-    def watch(self, folders: set[str]) -> None:
-        """Watch these folders, and no others any more."""
+    def watch(self, directories: set[str]) -> None:
+        """Watch exactly these directories."""
         if self.fd < 0:
             return
-        for folder in self._folders.keys() - folders:
-            _libc().inotify_rm_watch(self.fd, self._folders.pop(folder))
-        for folder in folders:  # again, since another folder may have taken its place
-            found = _libc().inotify_add_watch(self.fd, os.fsencode(folder), _CHANGED)
-            if found >= 0:
-                self._folders[folder] = found
+        for directory in self._watches.keys() - directories:
+            _load_libc().inotify_rm_watch(self.fd, self._watches.pop(directory))
+        for directory in directories:  # add all again, because a directory may have been replaced
+            watch_descriptor = _load_libc().inotify_add_watch(
+                self.fd, os.fsencode(directory), _WATCH_MASK
+            )
+            if watch_descriptor >= 0:
+                self._watches[directory] = watch_descriptor
 
     def wait(self, seconds: float, sleep: Callable[[float], object]) -> bool:
-        """Wait for a change, or for so long; tell whether there was one, as far as is known."""
+        """Wait up to `seconds` for a change, and return whether there may have been one."""
         if self.fd < 0:
-            sleep(min(seconds, POLL_S))
+            sleep(min(seconds, POLL_INTERVAL_S))
             return True
         import select
 
@@ -91,5 +95,5 @@ class Changes:
             self.fd = -1
 
 
-POLL_S = 0.02
-"""How often files are looked at where nothing tells of changes."""
+POLL_INTERVAL_S = 0.02
+"""How often files are polled on systems without change notification."""

@@ -1,7 +1,7 @@
-"""What agents of a race write in their copies of shared files: it comes in with their result.
+"""Agents' edits to their copies of shared files, which are applied together with a candidate.
 
-A run is lent copies of what git ignores. What it began with is kept beside them, out of its
-agent's reach, so that the agent's own changes are known however long it worked.
+A run gets copies of the files that git ignores. Their initial content is saved where the agent
+cannot reach it, so its own changes can be identified however long it works.
 """
 
 from __future__ import annotations
@@ -15,142 +15,153 @@ from typing import TYPE_CHECKING
 
 from waggle.choice import candidates
 from waggle.log.entry import Agent, Body
-from waggle.sharing.disk import SharedFiles, UnfitFileError, read_file
-from waggle.sharing.folded import UnreadableTextError, read_text
-from waggle.sharing.known import FILE, KnownTexts
-from waggle.sharing.secret_lines import without_secrets
+from waggle.sharing.disk import SharedFiles, UnshareableFileError, read_text_file
+from waggle.sharing.folded import UnreadableTextError, read_blob_text
+from waggle.sharing.known import DB_FILE, VersionStore
+from waggle.sharing.secret_lines import strip_secret_lines
 from waggle.space import Draft
-from waggle.state.shared_texts import FileOffer, FileSave, has_offers, offers
-from waggle.texts.merging import Text, merge
+from waggle.state.shared_texts import FileOffer, FileSave, has_offers, list_file_offers
+from waggle.texts.merging import Text, merge_text
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
     from waggle.worktree.folders import Worktree
 
-FOLDER = "shared"
-"""Within a run's folder: shared files as they were lent to it."""
+BASE_COPIES_DIR = "shared"
+"""The subdirectory of a run that holds the shared files as they were when it started."""
 OFFERS_MAX = 200
-"""Files that one run can change."""
-Changes = Mapping[str, tuple[Text, Text]]
-"""By path, the text that a run began with and the one that it ended with."""
+"""The number of shared files that one run can change."""
+FileEdits = Mapping[str, tuple[Text, Text]]
+"""For each path, the text at the start of a run and the text at its end."""
 
 
-def note_lent(space: LocalSpace, tree: Worktree) -> bool:
-    """Keep the shared files as a run has them, before its agent begins; tell whether it is new."""
-    folder = os.path.join(tree.folder, FOLDER)
-    if os.path.exists(folder) or not os.path.exists(os.path.join(space.store_dir, FILE)):
+def save_base_copies(space: LocalSpace, worktree: Worktree) -> bool:
+    """Copy a run's shared files before its agent starts, and return whether this call did so."""
+    directory = os.path.join(worktree.folder, BASE_COPIES_DIR)
+    if os.path.exists(directory) or not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
         return False
-    os.mkdir(folder)
-    for path, text in _texts(tree.tree, _items(space)):
-        _write(os.path.join(folder, path), text)
+    os.mkdir(directory)
+    for path, text in _iter_file_texts(worktree.tree, _load_shared_paths(space)):
+        _write_text(os.path.join(directory, path), text)
     return True
 
 
-def lay(space: LocalSpace, tree: Worktree, candidate: str) -> None:
-    """Let a run have what came with an earlier result, before its agent begins."""
-    for path, (base, text) in _offered(space, candidate):
-        place = os.path.join(tree.tree, path)
-        merged = merge(base, read_file(place), text)
+def merge_edits_into_run(space: LocalSpace, worktree: Worktree, candidate: str) -> None:
+    """Merge an earlier candidate's shared-file edits into a run, before its agent starts."""
+    for path, (base, text) in _iter_candidate_edits(space, candidate):
+        full_path = os.path.join(worktree.tree, path)
+        merged = merge_text(base, read_text_file(full_path), text)
         if merged is not None:
-            _write(place, merged)
-        elif os.path.exists(place):
-            os.remove(place)
+            _write_text(full_path, merged)
+        elif os.path.exists(full_path):
+            os.remove(full_path)
 
 
-def _write(place: str, text: str) -> None:
-    os.makedirs(os.path.dirname(place), exist_ok=True)
-    with open(place, "w", encoding="utf-8", newline="") as file:
+def _write_text(full_path: str, text: str) -> None:
+    os.makedirs(os.path.dirname(full_path), exist_ok=True)
+    with open(full_path, "w", encoding="utf-8", newline="") as file:
         file.write(text)
 
 
-def _offered(space: LocalSpace, candidate: str) -> Iterator[tuple[str, tuple[Text, Text]]]:
-    """What comes with a candidate, as the device says that made it."""
-    db = space.fresh()
+def _iter_candidate_edits(
+    space: LocalSpace, candidate: str
+) -> Iterator[tuple[str, tuple[Text, Text]]]:
+    """Yield a candidate's shared-file edits, as published by the device that produced it."""
+    db = space.refresh_view()
     if not has_offers(db, candidate):
         return
-    author = candidates.origin(db, candidate).author
-    for one in offers(db, candidate, author.partition("/")[0]):
-        with suppress(UnreadableTextError):  # it has not come here yet, or is none
-            yield one.path, (read_text(space, one.base), read_text(space, one.text))
+    author = candidates.get_origin(db, candidate).author
+    for file_offer in list_file_offers(db, candidate, author.partition("/")[0]):
+        with suppress(UnreadableTextError):  # not here yet, or not text
+            yield (
+                file_offer.path,
+                (read_blob_text(space, file_offer.base), read_blob_text(space, file_offer.text)),
+            )
 
 
-def _items(space: LocalSpace) -> list[str]:
-    with closing(KnownTexts(space.store_dir)) as known:
-        return known.items()
+def _load_shared_paths(space: LocalSpace) -> list[str]:
+    with closing(VersionStore(space.store_dir)) as store:
+        return store.list_shared_paths()
 
 
-def _texts(top: str, items: list[str]) -> Iterator[tuple[str, str]]:
-    files = SharedFiles(top, top)
-    for path in sorted(files.list(items)):
+def _iter_file_texts(root: str, shared_paths: list[str]) -> Iterator[tuple[str, str]]:
+    files = SharedFiles(root, root)
+    for path in sorted(files.list_files(shared_paths)):
         try:
             text = files.read(path)
-        except UnfitFileError:  # it is no text, or an agent made a link of it
+        except UnshareableFileError:  # not text, or the agent replaced it with a symlink
             continue
         if text is not None:
             yield path, text
 
 
-def changed(space: LocalSpace, tree: Worktree, in_commit: Collection[str]) -> Changes:
-    """What a run has made of shared files, but for those that its commit has."""
-    if not os.path.exists(os.path.join(space.store_dir, FILE)):
+def collect_edits(
+    space: LocalSpace, worktree: Worktree, committed_paths: Collection[str]
+) -> FileEdits:
+    """Return a run's edits to shared files, except for the files in its commit."""
+    if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
         return {}
-    items = _items(space)
-    before = dict(_texts(os.path.join(tree.folder, FOLDER), items))
-    after = dict(_texts(tree.tree, items))
-    gone = [
-        path for path in before.keys() - after if not os.path.lexists(os.path.join(tree.tree, path))
+    shared_paths = _load_shared_paths(space)
+    before = dict(_iter_file_texts(os.path.join(worktree.folder, BASE_COPIES_DIR), shared_paths))
+    after = dict(_iter_file_texts(worktree.tree, shared_paths))
+    deleted = [
+        path
+        for path in before.keys() - after
+        if not os.path.lexists(os.path.join(worktree.tree, path))
     ]
-    texts = {path: (before.get(path), after.get(path)) for path in sorted([*after, *gone])}
-    found = [
-        (path, pair) for path, pair in texts.items() if pair[0] != pair[1] and path not in in_commit
+    texts = {path: (before.get(path), after.get(path)) for path in sorted([*after, *deleted])}
+    edits = [
+        (path, pair)
+        for path, pair in texts.items()
+        if pair[0] != pair[1] and path not in committed_paths
     ]
-    return dict(found[:OFFERS_MAX])
+    return dict(edits[:OFFERS_MAX])
 
 
-def offer(space: LocalSpace, changes: Changes, candidate: str, by: Agent) -> None:
-    """Tell all what comes with a candidate; raise as `LocalSpace.append_all`."""
+def publish_edits(space: LocalSpace, edits: FileEdits, candidate: str, by: Agent) -> None:
+    """Log the edits that belong to a candidate. Raises like `LocalSpace.append_all`."""
     space.append_all(
         [
-            _draft(space, partial(FileOffer, candidate=candidate), path, texts)
-            for path, texts in changes.items()
+            _build_edit_draft(space, partial(FileOffer, candidate=candidate), path, texts)
+            for path, texts in edits.items()
         ],
         by,
     )
 
 
-def difference(space: LocalSpace, candidate: str) -> str:
-    """What comes with a candidate, as a unified diff."""
+def format_edits_diff(space: LocalSpace, candidate: str) -> str:
+    """Return a candidate's shared-file edits as a unified diff."""
     lines: list[str] = []
-    for path, texts in _offered(space, candidate):
+    for path, texts in _iter_candidate_edits(space, candidate):
         old, new = ((text or "").splitlines() for text in texts)
         lines += unified_diff(old, new, f"a/{path}", f"b/{path}", lineterm="")
     return "".join(f"{line}\n" for line in lines)
 
 
-def take(space: LocalSpace, candidate: str, by: Agent, *, back: bool) -> list[str]:
-    """Save what comes with a candidate, or take it `back`; give the paths.
+def apply_edits(space: LocalSpace, candidate: str, by: Agent, *, revert: bool) -> list[str]:
+    """Save a candidate's shared-file edits, or revert them, and return their paths.
 
-    Raises as `LocalSpace.append_all`.
+    Raises like `LocalSpace.append_all`.
     """
-    found = dict(_offered(space, candidate))
-    if found:
+    edits = dict(_iter_candidate_edits(space, candidate))
+    if edits:
         drafts = [
-            _draft(space, FileSave, path, texts[::-1] if back else texts)
-            for path, texts in found.items()
+            _build_edit_draft(space, FileSave, path, texts[::-1] if revert else texts)
+            for path, texts in edits.items()
         ]
         space.append_all(drafts, by)
-    return [*found]
+    return [*edits]
 
 
-def _draft(
-    space: LocalSpace, kind: Callable[..., Body], path: str, texts: tuple[Text, Text]
+def _build_edit_draft(
+    space: LocalSpace, make_body: Callable[..., Body], path: str, texts: tuple[Text, Text]
 ) -> Draft:
-    """A change of a shared file, without what looks like a secret."""
-    find = partial(space.suspects, place=path)
-    bare = {
-        name: without_secrets(text, find)
+    """Return the draft entry for a shared-file edit, without lines that look like secrets."""
+    find_secrets = partial(space.scan_for_secrets, place=path)
+    redacted = {
+        name: strip_secret_lines(text, find_secrets)
         for name, text in zip(("base", "text"), texts, strict=True)
     }
-    content = {name: text.encode() for name, text in bare.items() if text is not None}
-    oids = {name: space.objects.blob(data) for name, data in content.items()}
-    return Draft(body=kind(path=path, **oids), content=content)
+    content = {name: text.encode() for name, text in redacted.items() if text is not None}
+    oids = {name: space.objects.write_blob(data) for name, data in content.items()}
+    return Draft(body=make_body(path=path, **oids), content=content)

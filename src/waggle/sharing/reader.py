@@ -1,6 +1,6 @@
-"""Notices each other text that a shared file holds, and whether anybody read the one before.
+"""Detect each new version of a shared file, and whether anyone read the previous version.
 
-Reading and exchanging exclude each other, so that no text is taken for newer than it is.
+Reading and swapping are mutually exclusive, so that no version is taken to be newer than it is.
 """
 
 from __future__ import annotations
@@ -9,109 +9,120 @@ import os
 import threading
 from collections.abc import Callable, Mapping, Sequence
 
-from waggle.sharing.disk import SharedFiles, UnfitFileError, belongs
+from waggle.sharing.disk import SharedFiles, UnshareableFileError, find_shared_root
 from waggle.texts.base import Reading
 from waggle.texts.merging import Text
 
-_OPEN_MAX = 200
-"""Files that are held open to learn of their readers."""
-_NO_TRACE = getattr(os, "O_NOATIME", 0)
+_OPEN_FILES_MAX = 200
+"""The number of files that are kept open to detect their readers."""
+_O_NOATIME = getattr(os, "O_NOATIME", 0)
 
 
-class Reader:
-    """Reads shared files, from any thread."""
+class SharedFileReader:
+    """A thread-safe reader of shared files."""
 
     def __init__(
-        self, files: SharedFiles, seen: Mapping[str, Text], now: Callable[[], float], *, stays: bool
+        self,
+        files: SharedFiles,
+        last_texts: Mapping[str, Text],
+        now: Callable[[], float],
+        *,
+        long_running: bool,
     ) -> None:
-        """`seen` is what the files held; `stays`: it goes on, and may hold files open."""
+        """Start from `last_texts`. A `long_running` reader may keep files open."""
         self.files = files
         self.lock = threading.RLock()
-        """Held while files are read or exchanged."""
-        self.unfit: dict[str, str] = {}
-        """Files that cannot be read as texts, and why."""
-        self._seen = dict(seen)
+        """Held while files are read or swapped."""
+        self.unshareable: dict[str, str] = {}
+        """The files that cannot be read as text, with the reason."""
+        self._last_texts = dict(last_texts)
         self._now = now
-        self._stays = stays and not _keeps_no_times(files.top)
-        self._open: dict[str, tuple[int, int]] = {}
-        """A file's handle, and when it was last read by others than us."""
-        self._found: list[tuple[str, Reading]] = []
+        self._tracks_reads = long_running and not _lacks_access_times(files.root)
+        self._open_files: dict[str, tuple[int, int]] = {}
+        """Each file's descriptor, and when another process last read it."""
+        self._pending: list[tuple[str, Reading]] = []
 
-    def look(self, items: Sequence[str]) -> bool:
-        """Read the files of these items; tell whether any holds another text than before."""
+    def scan(self, shared_paths: Sequence[str]) -> bool:
+        """Read the files under `shared_paths`, and return whether any has changed."""
         with self.lock:
-            known = {path for path in self._seen if belongs(path, items)}
-            count = len(self._found)
-            for path in sorted(self.files.list(items) | known):
-                self._look_at(path)
-            return len(self._found) > count
+            known_paths = {
+                path for path in self._last_texts if find_shared_root(path, shared_paths)
+            }
+            count = len(self._pending)
+            for path in sorted(self.files.list_files(shared_paths) | known_paths):
+                self._scan_file(path)
+            return len(self._pending) > count
 
-    def _look_at(self, path: str) -> None:
+    def _scan_file(self, path: str) -> None:
         try:
             text = self.files.read(path)
-        except UnfitFileError as error:
-            self.unfit[path] = str(error)
+        except UnshareableFileError as error:
+            self.unshareable[path] = str(error)
             return
-        self.unfit.pop(path, None)
-        if text != self._seen.get(path):
-            self._found.append((path, Reading(self._since(path), text, self._was_read(path))))
-            self._seen[path] = text
-        elif self._stays and path not in self._open:
-            self._was_read(path)
+        self.unshareable.pop(path, None)
+        if text != self._last_texts.get(path):
+            self._pending.append(
+                (path, Reading(self._get_change_time(path), text, self._check_was_read(path)))
+            )
+            self._last_texts[path] = text
+        elif self._tracks_reads and path not in self._open_files:
+            self._check_was_read(path)
 
-    def _since(self, path: str) -> float:
-        """When a file was written or taken away, as far as the disk tells."""
+    def _get_change_time(self, path: str) -> float:
+        """Return when a file was written or removed, as far as the file system can tell."""
         now = self._now()
-        if self._stays:
+        if self._tracks_reads:
             return now
-        place = os.path.join(self.files.top, path)
-        while not os.path.lexists(place):
-            place = os.path.dirname(place)
-        return min(now, os.lstat(place).st_mtime)
+        full_path = os.path.join(self.files.root, path)
+        while not os.path.lexists(full_path):
+            full_path = os.path.dirname(full_path)
+        return min(now, os.lstat(full_path).st_mtime)
 
-    def _was_read(self, path: str) -> bool:
-        """Tell whether anybody read what a file held until now; where nobody knows, say yes."""
-        if not self._stays:
+    def _check_was_read(self, path: str) -> bool:
+        """Return whether anyone read the file's previous version, or True if that is unknown."""
+        if not self._tracks_reads:
             return True
-        handle, before = self._open.pop(path, (-1, 0))
-        was = handle < 0 or os.fstat(handle).st_atime_ns > before
-        if handle >= 0:
-            os.close(handle)
-        if len(self._open) < _OPEN_MAX:
+        fd, last_read_ns = self._open_files.pop(path, (-1, 0))
+        was_read = fd < 0 or os.fstat(fd).st_atime_ns > last_read_ns
+        if fd >= 0:
+            os.close(fd)
+        if len(self._open_files) < _OPEN_FILES_MAX:
             try:
-                handle = os.open(self.files.place(path), os.O_RDONLY | _NO_TRACE | os.O_NOFOLLOW)
-            except (OSError, UnfitFileError):
-                return was
-            times = os.fstat(handle)  # whoever read it before us read it after it was written
-            self._open[path] = handle, min(times.st_atime_ns, times.st_mtime_ns)
-        return was
+                fd = os.open(
+                    self.files.resolve_path(path), os.O_RDONLY | _O_NOATIME | os.O_NOFOLLOW
+                )
+            except (OSError, UnshareableFileError):
+                return was_read
+            status = os.fstat(fd)  # an access after the last write counts as a read of this version
+            self._open_files[path] = fd, min(status.st_atime_ns, status.st_mtime_ns)
+        return was_read
 
-    def take(self) -> list[tuple[str, Reading]]:
-        """Texts that were found since the last time, in their order."""
+    def take_readings(self) -> list[tuple[str, Reading]]:
+        """Return and clear the readings that were collected since the last call, in order."""
         with self.lock:
-            found, self._found = self._found, []
-            return found
+            readings, self._pending = self._pending, []
+            return readings
 
-    def found(self, path: str) -> bool:
-        """Tell whether a file holds another text than whoever takes these knows of."""
-        return any(one == path for one, _ in self._found)
+    def has_pending_reading(self, path: str) -> bool:
+        """Return whether a file has a new version that `take_readings` has not returned yet."""
+        return any(pending_path == path for pending_path, _ in self._pending)
 
-    def wrote(self, path: str, text: Text) -> bool:
-        """Note what was just put in a file's place; tell whether what it held was read.
+    def record_write(self, path: str, text: Text) -> bool:
+        """Record the text just written to a file, and return whether the old one was read.
 
-        The lock is held.
+        The caller must hold the lock.
         """
-        self._seen[path] = text
-        return self._was_read(path)
+        self._last_texts[path] = text
+        return self._check_was_read(path)
 
     def close(self) -> None:
-        """Close what was held open."""
-        for handle, _ in self._open.values():
-            os.close(handle)
-        self._open.clear()
+        """Close the files that were kept open."""
+        for fd, _ in self._open_files.values():
+            os.close(fd)
+        self._open_files.clear()
 
 
-def _keeps_no_times(folder: str) -> bool:
-    """Tell whether the disk does not note when files are read."""
+def _lacks_access_times(directory: str) -> bool:
+    """Return whether the file system does not record access times."""
     flag = getattr(os, "ST_NOATIME", 0)
-    return not flag or bool(os.statvfs(folder).f_flag & flag)
+    return not flag or bool(os.statvfs(directory).f_flag & flag)

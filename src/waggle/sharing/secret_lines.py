@@ -1,36 +1,36 @@
-"""Lines of a shared file that stay on this device, since they look like secrets."""
+"""Keep the lines of a shared file that look like secrets on this device."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
 from waggle.store.secrets import SecretFinding
-from waggle.texts.merging import Text, merge
+from waggle.texts.merging import Text, merge_text
 
-_TRIES = 20
-"""Not all findings are told of at once."""
-
-
-Find = Callable[[str], Sequence[SecretFinding]]
+_SCAN_PASSES_MAX = 20
+"""One scan does not report all findings."""
 
 
-def without_secrets(text: Text, find: Find) -> Text:
-    """A text without such lines, and without the whole block of a key."""
-    for _ in range(_TRIES):
-        found = {one.line for one in find(text)} if text else set()
-        if not found or not text:
+SecretFinder = Callable[[str], Sequence[SecretFinding]]
+
+
+def strip_secret_lines(text: Text, find_secrets: SecretFinder) -> Text:
+    """Return `text` without the lines that look like secrets. A key block is removed entirely."""
+    for _ in range(_SCAN_PASSES_MAX):
+        secret_line_numbers = {finding.line for finding in find_secrets(text)} if text else set()
+        if not secret_line_numbers or not text:
             return text
-        lines, kept, within = text.split("\n"), [], False
+        lines, kept_lines, in_key_block = text.split("\n"), [], False
         for number, line in enumerate(lines, 1):
-            within = within or (number in found and "-----BEGIN" in line)
-            if not within and number not in found:
-                kept.append(line)
-            within = within and "-----END" not in line
-        text = "\n".join(kept)
+            in_key_block = in_key_block or (number in secret_line_numbers and "-----BEGIN" in line)
+            if not in_key_block and number not in secret_line_numbers:
+                kept_lines.append(line)
+            in_key_block = in_key_block and "-----END" not in line
+        text = "\n".join(kept_lines)
     return ""
 
 
-def with_secrets(text: Text, here: Text, find: Find) -> Text:
-    """A text for this device's file, with the secret lines that it holds."""
-    bare = without_secrets(here, find)
-    return text if bare == here else merge(bare, text, here)
+def restore_secret_lines(text: Text, local_text: Text, find_secrets: SecretFinder) -> Text:
+    """Return `text` with the secret lines of this device's `local_text` merged back in."""
+    stripped = strip_secret_lines(local_text, find_secrets)
+    return text if stripped == local_text else merge_text(stripped, text, local_text)

@@ -1,7 +1,7 @@
-"""One look at all shared files: what changed is saved, and what came is written back.
+"""One pass over all shared files: save local changes and write incoming ones back.
 
-A file is the same as here, changed (read, and kept durably at once), saved (an entry tells all),
-behind (others have changed it), or it waits, and it is said why.
+A file is in one of these states: unchanged, changed (read and immediately stored durably), saved
+(published in a log entry), behind (others have changed it), or blocked for a recorded reason.
 """
 
 from __future__ import annotations
@@ -17,275 +17,327 @@ from msgspec import structs
 
 from waggle.base.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.sharing.disk import SharedFiles, UnfitFileError, belongs, read_file
-from waggle.sharing.folded import text_of
-from waggle.sharing.known import Aside, KnownTexts, SeenFile
-from waggle.sharing.reader import Reader
-from waggle.sharing.secret_lines import Find, with_secrets, without_secrets
+from waggle.sharing.disk import SharedFiles, UnshareableFileError, find_shared_root, read_text_file
+from waggle.sharing.folded import compute_merged_text
+from waggle.sharing.known import FileState, ReplacedFile, VersionStore
+from waggle.sharing.reader import SharedFileReader
+from waggle.sharing.secret_lines import SecretFinder, restore_secret_lines, strip_secret_lines
 from waggle.space import Draft
-from waggle.state.shared_texts import FileSave, saved_paths
-from waggle.texts.base import Held, Reading, TextChange, settle
+from waggle.state.shared_texts import FileSave, list_saved_paths
+from waggle.texts.base import FileVersion, Reading, TextChange, classify_readings
 from waggle.texts.merging import Text
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
-QUIET_S = 1.0
-"""A text is saved when its file has been quiet for so long."""
-BACK_S = 2.0
-"""A file is written back when it has been quiet for so long."""
-GONE_S = 10.0
-"""Whether files were deleted is decided so long after the last one went."""
-MANY = 3
-"""So many files that go at once, and half of all, were not deleted by anybody."""
-ASIDE_S = 600.0
-"""Whoever had a file open may write into it for so long after it was exchanged."""
+SAVE_DELAY_S = 1.0
+"""A change is saved once its file has been unchanged for this long."""
+WRITE_BACK_DELAY_S = 2.0
+"""Incoming changes are written to a file once it has been unchanged for this long."""
+DELETION_DELAY_S = 10.0
+"""Missing files count as deleted this long after the last one disappeared."""
+MASS_DELETION_MIN = 3
+"""If this many files, and half of all, disappear together, it is treated as an accident."""
+REPLACED_FILE_RETENTION_S = 600.0
+"""How long a process that had a file open may still write to it after it was swapped out."""
 PHASES = ("read", "appended", "prepared", "noted", "exchanged", "written")
-"""How far a look is, as a crash test is told."""
-STAYS = "what looks like a secret stays on this device, and the rest goes out"
-_BY = Agent(name="files")
+"""The phases of a pass, at which crash tests can kill the process."""
+SECRETS_NOTICE = "lines that look like secrets stay on this device; the rest is shared"
+_AUTHOR = Agent(name="files")
 
 
-class Sharer:
-    """Looks after the shared files of a work tree, one process at a time."""
+class FileSynchronizer:
+    """Synchronizes the shared files of a working tree. Only one process may do so at a time."""
 
-    def __init__(self, space: LocalSpace, known: KnownTexts, reader: Reader) -> None:
-        self.space, self.known, self.reader = space, known, reader
+    def __init__(self, space: LocalSpace, store: VersionStore, reader: SharedFileReader) -> None:
+        self.space, self.store, self.reader = space, store, reader
         self.files: SharedFiles = reader.files
-        self._seen = known.files()
-        self._pending = known.readings()
-        self._held: dict[str, list[Held]] = {}
-        self._written = 0
-        self._unfit = {path for path, one in self._seen.items() if one.waits}
-        self._folded: tuple[object, dict[str, Text]] = (None, {})
+        self._file_states = store.load_file_states()
+        self._pending = store.load_readings()
+        self._histories: dict[str, list[FileVersion]] = {}
+        self._write_count = 0
+        self._unshareable = {
+            path for path, state in self._file_states.items() if state.blocked_reason
+        }
+        self._merged_cache: tuple[object, dict[str, Text]] = (None, {})
 
     is_unsettled = False
-    """Whether a file has to be quiet for a moment more until it is saved or written back."""
+    """Whether a file is still waiting for its delay before it is saved or written back."""
 
-    def tick(self, now: float) -> None:
-        """Keep what was read, save what is quiet, and write back what came."""
-        self._keep(self.reader.take())
-        self._look_aside(now)
-        items, self.is_unsettled = self.known.items(), False
-        self._note_unfit()
-        for path in self._quiet(now, items):
-            self._save(path, now)
-        for path, text in self._wanted(items).items():
-            self._follow(path, text, now, items)
+    def sync_files(self, now: float) -> None:
+        """Store new readings, save settled changes, and write incoming changes to disk."""
+        self._store_readings(self.reader.take_readings())
+        self._check_replaced_files(now)
+        shared_paths, self.is_unsettled = self.store.list_shared_paths(), False
+        self._update_unshareable()
+        for path in self._find_settled_paths(now, shared_paths):
+            self._save_changes(path, now)
+        for path, text in self._compute_merged_texts(shared_paths).items():
+            self._write_back_if_idle(path, text, now, shared_paths)
 
-    def _keep(self, found: Sequence[tuple[str, Reading]], *, aside: bool = False) -> None:
-        """Keep texts durably; those of files that were exchanged out stand in no file now."""
-        if not found:
+    def _store_readings(
+        self, readings: Sequence[tuple[str, Reading]], *, from_replaced_file: bool = False
+    ) -> None:
+        """Store readings durably. One from a swapped-out file is not the file's content."""
+        if not readings:
             return
-        with self.known.writing():
-            for path, reading in found:
-                self.known.read(path, reading)
-                if not aside:
-                    self._see(path, reading.text, reading.at)
-        self._pending = self.known.readings()
-        self._reached("read")
+        with self.store.transaction():
+            for path, reading in readings:
+                self.store.add_reading(path, reading)
+                if not from_replaced_file:
+                    self._record_file_state(path, reading.text, reading.at)
+        self._pending = self.store.load_readings()
+        self._report_phase("read")
 
-    def _note_unfit(self) -> None:
-        """Say of files that are no texts why they wait, for as long as they are none."""
-        unfit = dict(self.reader.unfit)
-        for path in self._unfit - unfit.keys():
-            self._wait(path, "")
-        for path, why in unfit.items():
-            self._wait(path, why)
-        self._unfit = {*unfit}
+    def _update_unshareable(self) -> None:
+        """Mark files as blocked for as long as they cannot be read as text."""
+        unshareable = dict(self.reader.unshareable)
+        for path in self._unshareable - unshareable.keys():
+            self._set_blocked_reason(path, "")
+        for path, reason in unshareable.items():
+            self._set_blocked_reason(path, reason)
+        self._unshareable = {*unshareable}
 
-    def _reached(self, phase: str) -> None:
-        self.space.outside.reached(f"file {phase}")
+    def _report_phase(self, phase: str) -> None:
+        self.space.runtime.on_crash_point(f"file {phase}")
 
-    def _see(self, path: str, text: Text, at: float, waits: str = "") -> None:
-        self.known.see(path, text, at, waits)
-        self._seen[path] = SeenFile(text, at, waits)
+    def _record_file_state(
+        self, path: str, text: Text, timestamp: float, blocked_reason: str = ""
+    ) -> None:
+        self.store.save_file_state(path, text, timestamp, blocked_reason)
+        self._file_states[path] = FileState(text, timestamp, blocked_reason)
 
-    # --- saving ----------------------------------------------------------------------------
+    # --- --- Saving --- --------------------------------------------------------------------------
 
-    def _quiet(self, now: float, items: Sequence[str]) -> list[str]:
-        """Files whose texts can be saved."""
-        lasts = {path: rows[-1][1] for path, rows in self._pending.items()}
-        gone = {path: one.at for path, one in lasts.items() if one.text is None}
-        for path in [path for path in gone if not belongs(path, items)]:
-            self._let_go(path)  # shared no longer: what becomes of it is this device's affair
-            del gone[path], lasts[path]
-        there = [path for path in lasts if path not in gone]
-        quiet = [path for path in there if now - lasts[path].at >= QUIET_S]
-        self.is_unsettled |= len(quiet) < len(there)
-        for item in {belongs(path, items) or path for path in gone}:
-            inside = [path for path in gone if belongs(path, items) == item]
-            if now - max(gone[path] for path in inside) >= GONE_S:
-                quiet += self._deleted(item, inside, now)
-        return sorted(quiet)
+    def _find_settled_paths(self, now: float, shared_paths: Sequence[str]) -> list[str]:
+        """Return the files whose changes are ready to be saved."""
+        latest = {path: rows[-1][1] for path, rows in self._pending.items()}
+        missing = {path: reading.at for path, reading in latest.items() if reading.text is None}
+        for path in [path for path in missing if not find_shared_root(path, shared_paths)]:
+            self._discard_readings(path)  # no longer shared, so its deletion stays local
+            del missing[path], latest[path]
+        present = [path for path in latest if path not in missing]
+        settled = [path for path in present if now - latest[path].at >= SAVE_DELAY_S]
+        self.is_unsettled |= len(settled) < len(present)
+        for shared_path in {find_shared_root(path, shared_paths) or path for path in missing}:
+            missing_in_root = [
+                path for path in missing if find_shared_root(path, shared_paths) == shared_path
+            ]
+            if now - max(missing[path] for path in missing_in_root) >= DELETION_DELAY_S:
+                settled += self._confirm_deletions(shared_path, missing_in_root, now)
+        return sorted(settled)
 
-    def _deleted(self, item: str, gone: Sequence[str], now: float) -> Sequence[str]:
-        """Of files that are gone, those that somebody deleted; all others come back."""
-        if self._is_missing(item):
-            for path in gone:
-                self._wait(path, f"the folder {item} is missing")
+    def _confirm_deletions(
+        self, shared_path: str, missing: Sequence[str], now: float
+    ) -> Sequence[str]:
+        """Return the missing files that were deleted on purpose. The others are restored."""
+        if self._is_root_missing(shared_path):
+            for path in missing:
+                self._set_blocked_reason(path, f"the directory {shared_path} is missing")
             return ()
-        there = [path for path, one in self._seen.items() if one.text and belongs(path, (item,))]
-        if len(gone) < MANY or 2 * len(gone) < len(there) + len(gone):
-            return gone
-        with self.known.writing():
-            for path in gone:
-                self._let_go(path)
-                self.known.tell(path, now, "went together with others, and came back")
+        present = [
+            path
+            for path, state in self._file_states.items()
+            if state.text and find_shared_root(path, (shared_path,))
+        ]
+        if len(missing) < MASS_DELETION_MIN or 2 * len(missing) < len(present) + len(missing):
+            return missing
+        with self.store.transaction():
+            for path in missing:
+                self._discard_readings(path)
+                self.store.add_notice(
+                    path, now, "disappeared together with many other files and was restored"
+                )
         return ()
 
-    def _let_go(self, path: str) -> None:
-        """Save nothing of what was read of a file."""
-        self.known.settled(path, self._pending.pop(path)[-1][0])
+    def _discard_readings(self, path: str) -> None:
+        """Discard a file's pending readings without saving them."""
+        self.store.delete_readings(path, self._pending.pop(path)[-1][0])
 
-    def _is_missing(self, item: str) -> bool:
-        """Tell whether a shared folder that had files is not there, or another disk is."""
-        inside = any(
-            path.startswith(f"{item}/") and one.changed for path, one in self._seen.items()
+    def _is_root_missing(self, shared_path: str) -> bool:
+        """Return whether a shared directory that had files is gone, for example unmounted."""
+        had_files = any(
+            path.startswith(f"{shared_path}/") and state.changed_at
+            for path, state in self._file_states.items()
         )
-        return inside and not os.path.isdir(os.path.join(self.files.top, item))
+        return had_files and not os.path.isdir(os.path.join(self.files.root, shared_path))
 
-    def _save(self, path: str, now: float) -> None:
-        """Tell all what changed in a file; it is done once, however often it is begun."""
+    def _save_changes(self, path: str, now: float) -> None:
+        """Append a file's changes to the log. Repeating this after a crash adds nothing."""
         rows = self._pending[path]
-        before = self._held_by(path)
-        held = before[:]
-        changes = [*settle(held, [reading for _, reading in rows])]
-        drafts = [self._draft(path, change) for change in changes if change.is_save]
+        before = self._get_history(path)
+        history = before[:]
+        changes = [*classify_readings(history, [reading for _, reading in rows])]
+        drafts = [self._build_save_draft(path, change) for change in changes if change.is_save]
         try:
             if drafts:
-                self.space.fresh()
-                self.space.append_all([one for one in drafts if one], _BY)
+                self.space.refresh_view()
+                self.space.append_all([draft for draft in drafts if draft], _AUTHOR)
         except WaggleError as error:
-            self._wait(path, error.message)
+            self._set_blocked_reason(path, error.message)
             return
-        self._reached("appended")
-        with self.known.writing():
-            self._held[path] = self.known.hold(path, before, held)
-            self.known.settled(path, rows[-1][0])
+        self._report_phase("appended")
+        with self.store.transaction():
+            self._histories[path] = self.store.update_history(path, before, history)
+            self.store.delete_readings(path, rows[-1][0])
             for change in changes:
-                if words := _words(change, held[-1].text):
-                    self.known.tell(path, now, words)
-            if (last := held[-1].text) != without_secrets(last, self._find(path)):
-                self.known.tell(path, now, STAYS)
+                if notice := _format_change_notice(change, history[-1].text):
+                    self.store.add_notice(path, now, notice)
+            if (latest_text := history[-1].text) != strip_secret_lines(
+                latest_text, self._make_secret_finder(path)
+            ):
+                self.store.add_notice(path, now, SECRETS_NOTICE)
         del self._pending[path]
 
-    def _held_by(self, path: str) -> list[Held]:
-        """The texts that a file held."""
-        if path not in self._held:
-            self._held[path] = self.known.held(path)
-        return self._held[path]
+    def _get_history(self, path: str) -> list[FileVersion]:
+        """Return the versions that a file has had."""
+        if path not in self._histories:
+            self._histories[path] = self.store.load_history(path)
+        return self._histories[path]
 
-    def _draft(self, path: str, change: TextChange) -> Draft | None:
+    def _build_save_draft(self, path: str, change: TextChange) -> Draft | None:
         texts = {"base": change.base, "text": change.text}
-        bare = {name: without_secrets(text, self._find(path)) for name, text in texts.items()}
-        if bare["base"] == bare["text"]:
+        redacted = {
+            name: strip_secret_lines(text, self._make_secret_finder(path))
+            for name, text in texts.items()
+        }
+        if redacted["base"] == redacted["text"]:
             return None
-        content = {name: text.encode() for name, text in bare.items() if text is not None}
-        oids = {name: self.space.objects.blob(data) for name, data in content.items()}
-        mark = sha256(repr((path, change.at, change.text)).encode()).hexdigest()
-        return Draft(body=FileSave(path=path, **oids), key=f"file-{mark[:32]}", content=content)
+        content = {name: text.encode() for name, text in redacted.items() if text is not None}
+        oids = {name: self.space.objects.write_blob(data) for name, data in content.items()}
+        digest = sha256(repr((path, change.at, change.text)).encode()).hexdigest()
+        return Draft(body=FileSave(path=path, **oids), key=f"file-{digest[:32]}", content=content)
 
-    def _find(self, path: str) -> Find:
-        return partial(self.space.suspects, place=path)
+    def _make_secret_finder(self, path: str) -> SecretFinder:
+        return partial(self.space.scan_for_secrets, place=path)
 
-    def _wait(self, path: str, why: str) -> None:
-        seen = self._seen.get(path, SeenFile(None, 0, ""))
-        if seen.waits != why:
-            self._see(path, seen.text, seen.changed, why)
+    def _set_blocked_reason(self, path: str, reason: str) -> None:
+        state = self._file_states.get(path, FileState(None, 0, ""))
+        if state.blocked_reason != reason:
+            self._record_file_state(path, state.text, state.changed_at, reason)
 
-    # --- writing back ----------------------------------------------------------------------
+    # --- --- Writing back --- --------------------------------------------------------------------
 
-    def _wanted(self, items: Sequence[str]) -> Mapping[str, Text]:
-        """What each shared file should hold; worked out when something came."""
-        db = self.space.fresh()
-        # Texts may come after the entries that name them: then git's part of the journal changes.
-        state = (self.space.view.state(), self.space.journal.state(), tuple(items))
-        if self._folded[0] != state:
-            paths = [path for path in saved_paths(db) if belongs(path, items)]
-            texts = {path: text_of(self.space, self.known, path) for path in paths}
-            self._folded = state, texts
-        return self._folded[1]
+    def _compute_merged_texts(self, shared_paths: Sequence[str]) -> Mapping[str, Text]:
+        """Return the text that each shared file should have, cached until the log changes."""
+        db = self.space.refresh_view()
+        # A text may arrive after the entry that names it, which changes the journal's git state.
+        state = (
+            self.space.view.get_data_version(),
+            self.space.journal.get_version(),
+            tuple(shared_paths),
+        )
+        if self._merged_cache[0] != state:
+            paths = [path for path in list_saved_paths(db) if find_shared_root(path, shared_paths)]
+            texts = {path: compute_merged_text(self.space, self.store, path) for path in paths}
+            self._merged_cache = state, texts
+        return self._merged_cache[1]
 
-    def _follow(self, path: str, text: Text, now: float, items: Sequence[str]) -> None:
-        """Write a file back, unless somebody is at it."""
-        seen = self._seen.get(path, SeenFile(None, 0, ""))
-        if seen.text != text:
-            text = with_secrets(text, seen.text, self._find(path))
-        item = belongs(path, items) or path
-        if seen.text == text or path in self._pending:
+    def _write_back_if_idle(
+        self, path: str, text: Text, now: float, shared_paths: Sequence[str]
+    ) -> None:
+        """Write incoming changes to a file, unless someone is editing it."""
+        state = self._file_states.get(path, FileState(None, 0, ""))
+        if state.text != text:
+            text = restore_secret_lines(text, state.text, self._make_secret_finder(path))
+        shared_path = find_shared_root(path, shared_paths) or path
+        if state.text == text or path in self._pending:
             return
-        if now - seen.changed < BACK_S:
+        if now - state.changed_at < WRITE_BACK_DELAY_S:
             self.is_unsettled = True
             return
-        if path in self.reader.unfit or self._is_missing(item):
-            self._wait(path, self.reader.unfit.get(path, f"the folder {item} is missing"))
+        if path in self.reader.unshareable or self._is_root_missing(shared_path):
+            self._set_blocked_reason(
+                path, self.reader.unshareable.get(path, f"the directory {shared_path} is missing")
+            )
             return
         try:
-            self._write(path, text, now)
-        except (OSError, UnfitFileError) as error:
-            self._wait(path, f"it cannot be written: {error}")
+            self._swap_file(path, text, now)
+        except (OSError, UnshareableFileError) as error:
+            self._set_blocked_reason(path, f"it cannot be written: {error}")
 
-    def _write(self, path: str, text: Text, now: float) -> None:
-        """Exchange a file with a newer text.
+    def _swap_file(self, path: str, text: Text, now: float) -> None:
+        """Swap a file with a newer version.
 
-        What is noted before tells after a crash that the text came from here, and where the file is
-        that was there.
+        The swap is recorded first. After a crash, the record shows that waggle wrote the text and
+        where the replaced file is.
         """
-        self._written += 1
-        aside = Aside(f"{int(now * 1000)}-{os.getpid()}-{self._written}", path, now, text)
+        self._write_count += 1
+        replaced = ReplacedFile(
+            f"{int(now * 1000)}-{os.getpid()}-{self._write_count}", path, now, text
+        )
         if text is not None:
-            self.files.prepare(path, text, aside.name)
-        self._reached("prepared")
+            self.files.stage_text(path, text, replaced.name)
+        self._report_phase("prepared")
         with self.reader.lock:
-            if self.reader.found(path):
-                os.remove(os.path.join(self.files.folder, aside.name))
+            if self.reader.has_pending_reading(path):
+                os.remove(os.path.join(self.files.staging_dir, replaced.name))
                 return
-            with self.known.writing():
-                self.known.put_aside(aside)
-                held = self._held_by(path)
-                new = [*held, Held(now, text, known=False)]
-                held = self._held[path] = self.known.hold(path, held, new)
-            self._reached("noted")
+            with self.store.transaction():
+                self.store.save_replaced_file(replaced)
+                history = self._get_history(path)
+                new_history = [*history, FileVersion(now, text, was_seen=False)]
+                history = self._histories[path] = self.store.update_history(
+                    path, history, new_history
+                )
+            self._report_phase("noted")
             if text is None:
-                self.files.take_away(path, aside.name)
+                self.files.move_aside(path, replaced.name)
             else:
-                self.files.put(path, aside.name)
-            self._reached("exchanged")
-            was_read = self.reader.wrote(path, text)
-        before = self._seen.get(path)
-        with self.known.writing():
-            if was_read and len(held) > 1 and not held[-2].known:
-                new = [*held[:-2], structs.replace(held[-2], known=True), held[-1]]
-                self._held[path] = self.known.hold(path, held, new)
-            self._see(path, text, now)
-            self.known.put_aside(Aside(aside.name, path, now, before.text if before else None))
-        self._reached("written")
-        self._look_aside(now)
+                self.files.swap_in_staged(path, replaced.name)
+            self._report_phase("exchanged")
+            was_read = self.reader.record_write(path, text)
+        previous_state = self._file_states.get(path)
+        with self.store.transaction():
+            if was_read and len(history) > 1 and not history[-2].was_seen:
+                new_history = [
+                    *history[:-2],
+                    structs.replace(history[-2], was_seen=True),
+                    history[-1],
+                ]
+                self._histories[path] = self.store.update_history(path, history, new_history)
+            self._record_file_state(path, text, now)
+            self.store.save_replaced_file(
+                ReplacedFile(
+                    replaced.name, path, now, previous_state.text if previous_state else None
+                )
+            )
+        self._report_phase("written")
+        self._check_replaced_files(now)
 
-    def _look_aside(self, now: float) -> None:
-        """Read again what was exchanged out: somebody may have written it at the last moment."""
-        for one in self.known.aside():
-            place = os.path.join(self.files.folder, one.name)
+    def _check_replaced_files(self, now: float) -> None:
+        """Read swapped-out files again, in case someone wrote to them at the last moment."""
+        for replaced in self.store.list_replaced_files():
+            full_path = os.path.join(self.files.staging_dir, replaced.name)
             try:
-                text = read_file(place)
-            except UnfitFileError:
-                text = one.text
-            if text is not None and text != one.text:
-                self._keep([(one.path, Reading(now, text))], aside=True)
-                self.known.put_aside(Aside(one.name, one.path, now, text))
-            elif text is None or now - one.since > ASIDE_S:
-                self.known.drop_aside(one.name)
+                text = read_text_file(full_path)
+            except UnshareableFileError:
+                text = replaced.text
+            if text is not None and text != replaced.text:
+                self._store_readings([(replaced.path, Reading(now, text))], from_replaced_file=True)
+                self.store.save_replaced_file(ReplacedFile(replaced.name, replaced.path, now, text))
+            elif text is None or now - replaced.since > REPLACED_FILE_RETENTION_S:
+                self.store.forget_replaced_file(replaced.name)
                 if text is not None:
-                    os.remove(place)
+                    os.remove(full_path)
 
 
-def _words(change: TextChange, present: Text) -> str:
-    """What a person should know of a change."""
-    if change.why not in {"stale", "cut"}:
+def _format_change_notice(change: TextChange, current_text: Text) -> str:
+    """Return the notice that the user should see about a change, or an empty string."""
+    if change.kind not in {"stale", "cut"}:
         return ""
-    old = {line.strip() for line in (change.text or "").splitlines()}
-    back = [line for line in re.split(r"\r?\n", present or "") if line.strip() not in old | {""}]
-    count = "1 line" if len(back) == 1 else f"{len(back)} lines"
-    how = "an old copy was written" if change.why == "stale" else "a text broke off"
-    return f"{count} brought back after {how}. Really gone? Delete them again." if back else ""
+    written_lines = {line.strip() for line in (change.text or "").splitlines()}
+    restored_lines = [
+        line
+        for line in re.split(r"\r?\n", current_text or "")
+        if line.strip_signatures() not in written_lines | {""}
+    ]
+    count = "1 line" if len(restored_lines) == 1 else f"{len(restored_lines)} lines"
+    cause = (
+        "an outdated copy was written" if change.kind == "stale" else "a truncated copy was written"
+    )
+    return (
+        f"{count} restored after {cause}. If you meant to delete them, delete them again."
+        if restored_lines
+        else ""
+    )

@@ -1,4 +1,4 @@
-"""Looks after shared files for as long as a node runs, and reads each as soon as it changes."""
+"""Synchronize shared files while the sync daemon runs, and read each one as soon as it changes."""
 
 from __future__ import annotations
 
@@ -11,97 +11,110 @@ from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked
+from waggle.base.files import hold_lock
 from waggle.sharing.disk import SharedFiles
-from waggle.sharing.known import FILE, KnownTexts
-from waggle.sharing.native import Changes
-from waggle.sharing.reader import Reader
-from waggle.sharing.sharer import Sharer
+from waggle.sharing.known import DB_FILE, VersionStore
+from waggle.sharing.native import ChangeNotifier
+from waggle.sharing.reader import SharedFileReader
+from waggle.sharing.sharer import FileSynchronizer
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
-LOCK = "files"
-"""Held by whoever looks after the files; all others leave it to them."""
+LOCK_NAME = "files"
+"""Held by the process that synchronizes the files. Other processes leave the work to it."""
 TICK_S = 0.2
-IDLE_S = 1.0
-"""How often it is looked whether files are shared at all."""
+IDLE_POLL_S = 1.0
+"""How often to check whether any files are shared."""
 
 
 @contextmanager
-def sharing(space: LocalSpace, *, stays: bool, wait_ms: int = 0) -> Iterator[Sharer]:
-    """What looks after the files of a store's work tree; raise `busy` where another process does.
+def open_synchronizer(
+    space: LocalSpace, *, long_running: bool, wait_ms: int = 0
+) -> Iterator[FileSynchronizer]:
+    """Yield the synchronizer for a working tree, or raise `busy` if another process has it.
 
-    `stays`: it goes on for long, and so learns who reads them.
+    A `long_running` synchronizer also tracks whether the files are read.
     """
-    top, store_dir = space.repository.work_tree, space.store_dir
-    if top is None:
-        raise WaggleError("environment", "there is no work tree here", "Use a clone with files.")
-    with locked(store_dir, LOCK, wait_ms), closing(KnownTexts(store_dir)) as known:
-        seen = {path: one.text for path, one in known.files().items()}
-        files = SharedFiles(top, store_dir)
+    root, store_dir = space.repository.work_tree, space.store_dir
+    if root is None:
+        raise WaggleError(
+            "environment", "this repository has no working tree", "Use a clone that is not bare."
+        )
+    with hold_lock(store_dir, LOCK_NAME, wait_ms), closing(VersionStore(store_dir)) as store:
+        last_texts = {path: reader.text for path, reader in store.load_file_states().items()}
+        files = SharedFiles(root, store_dir)
         with closing(
-            Reader(files, seen, lambda: space.outside.now_ms() / 1000, stays=stays)
-        ) as one:
-            yield Sharer(space, known, one)
+            SharedFileReader(
+                files, last_texts, lambda: space.runtime.now_ms() / 1000, long_running=long_running
+            )
+        ) as reader:
+            yield FileSynchronizer(space, store, reader)
 
 
-def watch(
-    store_dir: str, opened: Callable[[], LocalSpace], tell: Callable[[str], None]
+def start_watcher(
+    store_dir: str, open_space: Callable[[], LocalSpace], report: Callable[[str], None]
 ) -> Callable[[], None]:
-    """Look after files, in threads, as soon as any are shared; give what ends it."""
-    over = threading.Event()
+    """Start a thread that synchronizes files once any are shared, and return its stop function."""
+    stopped = threading.Event()
 
-    def work() -> None:
-        while not os.path.exists(os.path.join(store_dir, FILE)):
-            if over.wait(IDLE_S):
+    def run_watcher() -> None:
+        while not os.path.exists(os.path.join(store_dir, DB_FILE)):
+            if stopped.wait(IDLE_POLL_S):
                 return
-        said = ""
-        while not over.is_set():
+        last_error = ""
+        while not stopped.is_set():
             try:
-                with closing(opened()) as space, sharing(space, stays=True, wait_ms=5000) as sharer:
-                    _tend(sharer, over)
-            except (WaggleError, OSError, sqlite3.Error) as error:  # a full disk, say: it may pass
-                if str(error) != said:
-                    said = str(error)
-                    tell(f"shared files wait: {said}")
-                over.wait(IDLE_S)
+                with (
+                    closing(open_space()) as space,
+                    open_synchronizer(space, long_running=True, wait_ms=5000) as synchronizer,
+                ):
+                    _sync_until_stopped(synchronizer, stopped)
+            except (
+                WaggleError,
+                OSError,
+                sqlite3.Error,
+            ) as error:  # may be temporary, such as a full disk
+                if str(error) != last_error:
+                    last_error = str(error)
+                    report(f"shared files are not syncing: {last_error}")
+                stopped.wait(IDLE_POLL_S)
 
-    thread = threading.Thread(target=work, name="waggle-files", daemon=True)
+    thread = threading.Thread(target=run_watcher, name="waggle-files", daemon=True)
     thread.start()
 
     def stop() -> None:
-        over.set()
+        stopped.set()
         thread.join()
 
     return stop
 
 
-def _tend(sharer: Sharer, over: threading.Event) -> None:
-    """Save and write back in this thread, while another one reads at once what changes."""
-    items = sharer.known.items()
-    ended, failed = threading.Event(), list[BaseException]()
+def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:
+    """Save and write back in this thread, while another thread reads changes immediately."""
+    shared_paths = synchronizer.store.list_shared_paths()
+    finished, errors = threading.Event(), list[BaseException]()
 
-    def read() -> None:
-        changes = Changes()
+    def read_changes() -> None:
+        notifier = ChangeNotifier()
         try:
-            while not ended.is_set():
-                changes.watch(sharer.files.folders(items))
-                sharer.reader.look(items)
-                changes.wait(TICK_S, time.sleep)
+            while not finished.is_set():
+                notifier.watch(synchronizer.files.list_watch_dirs(shared_paths))
+                synchronizer.reader.scan(shared_paths)
+                notifier.wait(TICK_S, time.sleep)
         except OSError as error:
-            failed.append(error)
+            errors.append(error)
         finally:
-            changes.close()
+            notifier.close()
 
-    thread = threading.Thread(target=read, name="waggle-read", daemon=True)
+    thread = threading.Thread(target=read_changes, name="waggle-read", daemon=True)
     thread.start()
     try:
-        while not over.wait(TICK_S) and not failed:
-            sharer.tick(sharer.space.outside.now_ms() / 1000)
-            items[:] = sharer.known.items()
-        if failed:
-            raise failed[0]
+        while not stopped.wait(TICK_S) and not errors:
+            synchronizer.sync_files(synchronizer.space.runtime.now_ms() / 1000)
+            shared_paths[:] = synchronizer.store.list_shared_paths()
+        if errors:
+            raise errors[0]
     finally:
-        ended.set()
+        finished.set()
         thread.join()

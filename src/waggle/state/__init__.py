@@ -1,17 +1,25 @@
-"""Shared state that needs no agreement: kinds of entries, their folds, and what is asked of them.
+"""Shared state that needs no consensus: entry kinds, their folds and queries on them.
 
-registers  values that several write at a time, and what of them stands: tasks' fields, and facts
-tasks      pieces of work; fields: their fields; cycles: what waits for itself
-claims     who says to be at work on what
-runs       attempts of agents, and the progress that they saved; remarks: what sent results back
-agent_questions  what agents asked the operator, and the answers
-facts      what is known, since when and from whom
-members    who takes part, and who has fallen silent; replicas: whose logs are known
-folds      all folds that this version knows
-task_kinds the entries that make tasks; task_lists: lists and counts; similar: titles that are alike
-branch     what devices noted of the branch of results; pauses: whether work goes on
-costs      what agents took; asks: those that were asked something, and tried no task
-shared_texts  saves of files that several devices share
-presence   who is silent, and who is alive
-effects    who asks for an act on the outside world, and who allowed it
+registers.py         multi-value registers, used for task fields and facts
+tasks.py             tasks and their state
+fields.py            the fields of tasks, and removals
+cycles.py            dependency cycles among tasks
+task_entries.py      the entry kinds that make up tasks
+task_lists.py        lists and counts of tasks
+duplicate_titles.py  tasks with similar titles
+claims.py            who is working on which task
+runs.py              agents' attempts and their checkpoints
+remarks.py           review comments that sent candidates back
+agent_questions.py   agents' questions to the operator, and the answers
+facts.py             facts, with their time and author
+members.py           which agents have joined or left
+presence.py          which agents are alive and which are silent
+replicas.py          the replicas whose logs are known
+branch.py            test results and landings of the integration branch
+pauses.py            whether queue work is paused
+costs.py             what agents cost
+query_costs.py       the cost of planning and judging queries
+file_saves.py        saves of shared files
+effects.py           requests, approvals and outcomes of external effects
+registry.py          all folds that this version knows
 """

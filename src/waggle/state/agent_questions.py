@@ -9,8 +9,8 @@ from typing import Annotated, ClassVar
 from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Entry, Id
-from waggle.view.trust import believed
-from waggle.view.view import Tables, json_array
+from waggle.view.trust import get_trusted_replicas
+from waggle.view.view import Tables, encode_json_array
 
 QUESTION_CHARS_MAX = 8000
 ANSWER_CHARS_MAX = 8000
@@ -42,7 +42,7 @@ class RunAnswer(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class AgentQuestionFold:
-    """The fold of questions and answers; see view/view.py for what a fold promises."""
+    """The fold of questions and answers. See view/view.py for the contract of a fold."""
 
     name = "agent_questions"
     version = 1
@@ -81,12 +81,12 @@ CREATE INDEX run_answer_question ON run_answer(question);
 
 AGENT_QUESTION_FOLD = AgentQuestionFold()
 
-VEIL = """
+SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW run_question AS SELECT * FROM main.run_question WHERE writer = viewer();
 CREATE TEMP VIEW run_answer AS SELECT * FROM main.run_answer
   WHERE question IN (SELECT id FROM temp.run_question);
 """
-"""An agent in a race sees only its own questions; see faces/guest.py."""
+"""An agent in a race sees only its own questions."""
 
 
 class AgentQuestion(Struct, frozen=True):
@@ -100,7 +100,7 @@ class AgentQuestion(Struct, frozen=True):
     at: int
     answer: str | None = None
     answered_at: int = 0
-    """The stamp of the answer; 0 while there is none."""
+    """The timestamp of the answer, or 0 while there is none."""
 
 
 def list_questions(
@@ -108,7 +108,8 @@ def list_questions(
 ) -> list[AgentQuestion]:
     """Return the questions asked on `trusted` devices, oldest first, of one `task` or of all.
 
-    The earliest answer from a trusted device counts, so a second one never resumes an agent again.
+    Only the earliest answer from a trusted device is used, so a second one never resumes an agent
+    again.
     """
     rows = db.execute(
         """SELECT q.id, q.task, q.replica, q.slot, q.text, q.at, a.text, coalesce(a.at, 0)
@@ -118,7 +119,7 @@ def list_questions(
           ORDER BY at, id LIMIT 1)
         WHERE q.replica IN (SELECT value FROM json_each(?1)) AND (?2 IS NULL OR q.task = ?2)
         ORDER BY q.at, q.id""",
-        (json_array(trusted), task),
+        (encode_json_array(trusted), task),
     )
     return [AgentQuestion(*row) for row in rows]
 
@@ -127,9 +128,11 @@ def find_question(
     db: sqlite3.Connection, task: str, replica: str, slot: int
 ) -> AgentQuestion | None:
     """Return the question that a run asked, with an answer that the run's own device trusts."""
-    questions = list_questions(db, believed(db, replica), task)
-    asked = [found for found in questions if (found.replica, found.slot) == (replica, slot)]
-    return asked[-1] if asked else None
+    questions = list_questions(db, get_trusted_replicas(db, replica), task)
+    matching = [
+        question for question in questions if (question.replica, question.slot) == (replica, slot)
+    ]
+    return matching[-1] if matching else None
 
 
 def find_resumed_question(

@@ -1,4 +1,4 @@
-"""What agents took that were asked something, for a plan or as a judge, and tried no task."""
+"""The cost of queries to agents for a plan or a judgment, which are not attempts at a task."""
 
 from __future__ import annotations
 
@@ -8,30 +8,30 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from waggle.base.clock import stamp
+from waggle.base.clock import make_timestamp
 from waggle.log.entry import Body, Count, Entry, Id, Name
-from waggle.state.runs import Bill
+from waggle.state.runs import Usage
 from waggle.view.view import Tables
 
 
 class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """An agent has answered, or failed to."""
+    """An agent has answered a query, or failed to."""
 
     KIND: ClassVar[str] = "ask.end"
     TEXTS: ClassVar[tuple[str, ...]] = ("command",)
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     command: Annotated[str, Meta(min_length=1, max_length=4096)]
     name: Name
-    """What it was: `plan` or `judge`."""
+    """The kind of query: `plan` or `judge`."""
     task: Id | None = None
-    """Whose results were judged."""
+    """The task whose candidates were judged."""
     tokens: Count | None = None
     cost_microusd: Count | None = None
-    """What the client says that it cost, in millionths of a dollar."""
+    """The cost that the client reports, in millionths of a dollar."""
 
 
-class AskFold:
-    """The fold of answers; see view/view.py for what a fold promises."""
+class QueryCostFold:
+    """The fold of query costs. See view/view.py for the contract of a fold."""
 
     name = "asks"
     version = 1
@@ -54,15 +54,17 @@ CREATE INDEX ask_at ON ask_end(at);
         tables.db.executemany("INSERT OR IGNORE INTO ask_end VALUES(?,?,?,?,?,?,?,?)", rows)
 
 
-ASK_FOLD = AskFold()
+QUERY_COST_FOLD = QueryCostFold()
 
 
-def bills(db: sqlite3.Connection, since_ms: int = 0, task: str | None = None) -> list[Bill]:
-    """What answers took that came since, in their order; those for a plan are of no task."""
+def list_query_usage(
+    db: sqlite3.Connection, since_ms: int = 0, task: str | None = None
+) -> list[Usage]:
+    """Return the usage of queries since `since_ms`, in order. Planning queries have no task."""
     rows = db.execute(
         """SELECT task, replica, name, command, at, NULL, tokens, cost_microusd, 1
         FROM ask_end
         WHERE at >= ?1 AND (?2 IS NULL OR task = ?2) ORDER BY at, id""",
-        (stamp(since_ms), task),
+        (make_timestamp(since_ms), task),
     )
-    return [Bill(*row) for row in rows]
+    return [Usage(*row) for row in rows]

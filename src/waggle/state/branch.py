@@ -1,6 +1,6 @@
-"""What devices noted of the branch on which results are laid together: its tests, and landings.
+"""What devices have recorded about the integration branch: its test results and landings.
 
-Anybody may write such entries, so each reader counts those of devices that it believes alone.
+Any device can write these entries, so each reader uses only those of the devices that it trusts.
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Lease, Oid
-from waggle.view.view import Tables, json_array, upsert_sql
+from waggle.view.view import Tables, build_upsert_sql, encode_json_array
 
 FAILING_MAX = 20
 LANDED_MAX = 256
-"""How many results one entry can name."""
+"""The number of candidates that one entry can name."""
 Digest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
 TestName = Annotated[str, Meta(max_length=1024)]
-Names = Annotated[tuple[TestName, ...], Meta(max_length=FAILING_MAX)]
+TestNames = Annotated[tuple[TestName, ...], Meta(max_length=FAILING_MAX)]
 
 
 class TreeClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """Somebody tests a tree now, so that nobody else does."""
+    """A device is testing a tree, so that others need not."""
 
     KIND: ClassVar[str] = "tree.claim"
     tree: Oid
@@ -33,24 +33,24 @@ class TreeClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """What the project's tests said of a tree."""
+    """The result of running the project's tests on a tree."""
 
     KIND: ClassVar[str] = "tree.check"
     TEXTS: ClassVar[tuple[str, ...]] = ("failing",)
     tree: Oid
     tests: Digest
-    """Of the commands, as they are shared: results of other tests are no answer."""
+    """A digest of the shared test commands. Results of other commands do not apply."""
     exit: ExitStatus
-    """0 passes; also where the branch's target fails the same tests and nothing more."""
+    """0 for a pass, which includes failing only the tests that the target branch fails too."""
     ran: Count | None = None
-    """Single tests, where the runner tells."""
+    """The number of individual tests, if the runner reports it."""
     fails: Count = 0
-    failing: Names = ()
+    failing: TestNames = ()
     duration_ms: Count = 0
 
 
 class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """With this result the branch's tests fail, and without it they pass."""
+    """The integration branch's tests fail with this candidate and pass without it."""
 
     KIND: ClassVar[str] = "result.breaks"
     TEXTS: ClassVar[tuple[str, ...]] = ("failing",)
@@ -59,16 +59,16 @@ class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
     without: Oid
     """The tree that passes."""
     tree: Oid
-    """The one that fails."""
-    failing: Names = ()
+    """The tree that fails."""
+    failing: TestNames = ()
     gate: Count = 1
-    """The version of the rules that the tree was tested by."""
+    """The version of the rules under which the tree was tested."""
     onto: Oid | None = None
     """The target's latest commit at that time that had not landed through the queue."""
 
 
 class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A race has ended with this result: it counts from now on, and its rivals after it."""
+    """A race ended with this candidate as winner. It is accepted and ranks before the others."""
 
     KIND: ClassVar[str] = "result.chosen"
     REFS: ClassVar[tuple[str, ...]] = ("candidate",)
@@ -76,13 +76,13 @@ class ResultChosen(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class ResultLanded(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The target has these results though its history does not name them: they were squashed."""
+    """The target branch contains these candidates, squashed, so its history does not name them."""
 
     KIND: ClassVar[str] = "result.landed"
     REFS: ClassVar[tuple[str, ...]] = ("candidates",)
     candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=LANDED_MAX)]
     commit: Oid
-    """The commit of the target from which on they are there."""
+    """The first commit of the target branch that contains them."""
 
 
 SCHEMA = """
@@ -99,24 +99,24 @@ CREATE TABLE result_chosen(candidate TEXT, replica TEXT, at INTEGER NOT NULL,
 CREATE TABLE result_landed(candidate TEXT, replica TEXT, commit_id TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica, commit_id)) WITHOUT ROWID;
 """
-_CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDATE
+_UPSERT_CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDATE
   SET at = min(at, excluded.at), ends_ms = max(ends_ms, excluded.ends_ms)"""
-_CHECK = upsert_sql(
+_UPSERT_CHECK = build_upsert_sql(
     "tree_check", "tree, tests, replica", "exit, ran, fails, failing, duration_ms, at"
 )
-_BREAKS = upsert_sql(
+_UPSERT_BREAKS = build_upsert_sql(
     "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
 )
-_LANDED = """INSERT INTO result_landed VALUES(?,?,?,?)
+_UPSERT_LANDED = """INSERT INTO result_landed VALUES(?,?,?,?)
   ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
 
 
-_CHOSEN = """INSERT INTO result_chosen VALUES(?,?,?)
+_UPSERT_CHOSEN = """INSERT INTO result_chosen VALUES(?,?,?)
   ON CONFLICT DO UPDATE SET at = min(at, excluded.at)"""
 
 
 class BranchFold:
-    """Keeps the latest word of each device on a tree or a result; see view/view.py."""
+    """Keeps each device's latest record of a tree or a candidate. See view/view.py."""
 
     name = "branch"
     version = 3
@@ -134,39 +134,51 @@ class BranchFold:
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         for entry in entries:
-            _fold(tables.db, entry, entry.body)
+            _apply_entry(tables.db, entry, entry.body)
 
 
 BRANCH_FOLD = BranchFold()
 
 
-def _fold(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
-    here = entry.replica
+def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
+    replica = entry.replica
     if isinstance(body, TreeClaim):
         ends_ms = (entry.at >> 16) + body.lease_s * 1000
-        db.execute(_CLAIM, (body.tree, body.tests, entry.writer, entry.at, ends_ms))
+        db.execute(_UPSERT_CLAIM, (body.tree, body.tests, entry.writer, entry.at, ends_ms))
     elif isinstance(body, TreeCheck):
-        said = (body.exit, body.ran, body.fails, _json(body.failing), body.duration_ms)
-        db.execute(_CHECK, (body.tree, body.tests, here, *said, entry.at))
+        check_columns = (
+            body.exit,
+            body.ran,
+            body.fails,
+            _encode_test_names(body.failing),
+            body.duration_ms,
+        )
+        db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
     elif isinstance(body, ResultBreaks):
-        said_of = (body.without, body.tree, _json(body.failing), body.gate, body.onto)
-        db.execute(_BREAKS, (body.candidate, here, *said_of, entry.at))
+        blame_columns = (
+            body.without,
+            body.tree,
+            _encode_test_names(body.failing),
+            body.gate,
+            body.onto,
+        )
+        db.execute(_UPSERT_BREAKS, (body.candidate, replica, *blame_columns, entry.at))
     elif isinstance(body, ResultChosen):
-        db.execute(_CHOSEN, (body.candidate, here, entry.at))
+        db.execute(_UPSERT_CHOSEN, (body.candidate, replica, entry.at))
     elif isinstance(body, ResultLanded):
-        rows = [(one, here, body.commit, entry.at) for one in body.candidates]
-        db.executemany(_LANDED, rows)
+        rows = [(candidate, replica, body.commit, entry.at) for candidate in body.candidates]
+        db.executemany(_UPSERT_LANDED, rows)
 
 
-def _json(names: Iterable[str]) -> str:
+def _encode_test_names(names: Iterable[str]) -> str:
     return msgspec.json.encode([*names]).decode()
 
 
-# --- reading -------------------------------------------------------------------------------------
+# --- --- Queries --- -----------------------------------------------------------------------------
 
 
 class TreeTestResult(Struct, frozen=True):
-    """What one device's tests said of a tree."""
+    """One device's test result for a tree."""
 
     tree: str
     replica: str
@@ -177,30 +189,34 @@ class TreeTestResult(Struct, frozen=True):
     at: int
 
 
-def checks(db: sqlite3.Connection, tests: str, believed: Iterable[str]) -> list[TreeTestResult]:
-    """What these devices' tests said of trees, by these commands."""
+def list_tree_test_results(
+    db: sqlite3.Connection, tests_digest: str, trusted: Iterable[str]
+) -> list[TreeTestResult]:
+    """Return the `trusted` devices' test results for trees, for the given test commands."""
     rows = db.execute(
         "SELECT tree, replica, exit, ran, fails, failing, at FROM tree_check WHERE tests = ?"
         " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
-        (tests, json_array(believed)),
+        (tests_digest, encode_json_array(trusted)),
     )
     return [
-        TreeTestResult(tree, replica, status, ran, fails, _names(failing), at)
+        TreeTestResult(tree, replica, status, ran, fails, _decode_test_names(failing), at)
         for tree, replica, status, ran, fails, failing, at in rows
     ]
 
 
-_names = msgspec.json.Decoder(tuple[str, ...]).decode
+_decode_test_names = msgspec.json.Decoder(tuple[str, ...]).decode
 
 
-def breaking(db: sqlite3.Connection, believed: Iterable[str]) -> dict[str, tuple[str, ...]]:
-    """Results with which tests fail, by the word of these devices: the names of tests."""
+def read_breaking_candidates(
+    db: sqlite3.Connection, trusted: Iterable[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return the candidates that break the tests on `trusted` devices, with the failing tests."""
     rows = db.execute(
         "SELECT candidate, failing FROM result_breaks"
         " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY candidate, at, replica",
-        (json_array(believed),),
+        (encode_json_array(trusted),),
     )
-    return {candidate: _names(failing) for candidate, failing in rows}
+    return {candidate: _decode_test_names(failing) for candidate, failing in rows}
 
 
 class Blame(Struct, frozen=True):
@@ -216,39 +232,42 @@ def read_blame(db: sqlite3.Connection, gate: int, trusted: Iterable[str]) -> dic
     rows = db.execute(
         "SELECT candidate, at, onto, failing FROM result_breaks WHERE gate = ?"
         " AND replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
-        (gate, json_array(trusted)),
+        (gate, encode_json_array(trusted)),
     )
-    return {candidate: Blame(at, onto, _names(failing)) for candidate, at, onto, failing in rows}
+    return {
+        candidate: Blame(at, onto, _decode_test_names(failing))
+        for candidate, at, onto, failing in rows
+    }
 
 
-def chosen(db: sqlite3.Connection, believed: Iterable[str]) -> set[str]:
-    """Results with which races ended on these devices."""
+def read_race_winners(db: sqlite3.Connection, trusted: Iterable[str]) -> set[str]:
+    """Return the candidates that won races on `trusted` devices."""
     rows = db.execute(
         "SELECT candidate FROM result_chosen WHERE replica IN (SELECT value FROM json_each(?))",
-        (json_array(believed),),
+        (encode_json_array(trusted),),
     )
     return {candidate for (candidate,) in rows}
 
 
-def landed(db: sqlite3.Connection, believed: Iterable[str]) -> list[tuple[str, str]]:
-    """Results that these devices found in the target, each with the commit that has it."""
+def list_landed_candidates(db: sqlite3.Connection, trusted: Iterable[str]) -> list[tuple[str, str]]:
+    """Return the candidates that `trusted` devices found in the target, each with its commit."""
     return db.execute(
         "SELECT DISTINCT candidate, commit_id FROM result_landed"
         " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY at, candidate, commit_id",
-        (json_array(believed),),
+        (encode_json_array(trusted),),
     ).fetchall()
 
 
-def under_test(db: sqlite3.Connection, tests: str, now_ms: int) -> dict[str, str]:
-    """Trees that are tested now, and by whom, as `replica/agent`: who began first.
+def read_trees_under_test(db: sqlite3.Connection, tests_digest: str, now_ms: int) -> dict[str, str]:
+    """Return the trees that are being tested, each with its first claimant as `replica/agent`.
 
-    A claim is over as soon as its device has said what came of it.
+    A claim ends as soon as its device has reported the result.
     """
     rows = db.execute(
         "SELECT tree, writer FROM tree_claim AS claim WHERE tests = ? AND ends_ms > ?"
         " AND NOT EXISTS (SELECT 1 FROM tree_check AS done WHERE done.tree = claim.tree"
         " AND done.tests = claim.tests AND claim.writer LIKE done.replica || '/%'"
         " AND done.at > claim.at) ORDER BY at DESC, writer DESC",
-        (tests, now_ms),
+        (tests_digest, now_ms),
     )
     return dict(rows.fetchall())

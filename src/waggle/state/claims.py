@@ -1,12 +1,12 @@
-"""Claims on tasks: who says to be at work on what. Optimistic: a claim waits for nobody.
+"""Claims on tasks, which say who is working on what. They are optimistic and never block.
 
-Of the claims on a task that hold at a moment, the earliest wins (stamp, writer, id), the same
-everywhere where the same entries are. A claim holds until its lease is over, which its writer can
-prolong, unless its writer gave it up or another claim knowingly took over from it. So two who
-claimed without seeing each other both hold a claim, and the loser sees that it lost as soon as
-the other's entry arrives. Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for
-Distributed File Cache Consistency", SOSP 1989, section 2; without a server a lease here is a
-promise among agents and excludes nobody.
+Of the active claims on a task, the earliest wins (by timestamp, writer and id), so devices with the
+same entries agree. A claim is active until its lease expires, its writer releases it, or another
+claim explicitly takes it over. Its writer can renew the lease. Two agents that claim concurrently
+therefore both hold a claim, and the loser finds out as soon as the other's entry arrives.
+
+See Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
+Consistency", SOSP 1989, section 2. Without a server, a lease here is advisory and excludes nobody.
 """
 
 from __future__ import annotations
@@ -17,34 +17,34 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.base.clock import millis
+from waggle.base.clock import timestamp_to_millis
 from waggle.base.errors import WaggleError
 from waggle.log.entry import Body, Entry, Id
-from waggle.state.task_kinds import Over
-from waggle.view.view import Tables, json_array
+from waggle.state.task_kinds import SupersededIds
+from waggle.view.view import Tables, encode_json_array
 
 LEASE_S_MAX = 30 * 24 * 3600
-LAPSED_SHOWN_MS = 24 * 3600 * 1000
-"""How long an agent is shown a claim of its own after it lapsed."""
+EXPIRED_SHOWN_MS = 24 * 3600 * 1000
+"""How long an agent still sees its own claim after it has expired."""
 CLAIMS_MAX = 100
 """How many claims on one task are shown."""
 Lease = Annotated[int, Meta(ge=1, le=LEASE_S_MAX)]
-"""How long a claim holds, in seconds from its entry's stamp."""
+"""The duration of a claim, in seconds from its entry's timestamp."""
 
 
 class TaskClaim(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """An agent says that it works on a task, and until when unless it says so again."""
+    """An agent declares that it is working on a task until the lease expires."""
 
     KIND: ClassVar[str] = "task.claim"
     REFS: ClassVar[tuple[str, ...]] = ("task", "over")
     task: Id
     lease_s: Lease
-    over: Over = ()
-    """Claims on the task that this one knowingly takes over from: lapsed ones, as a rule."""
+    over: SupersededIds = ()
+    """The claims on the task that this one explicitly takes over, usually expired ones."""
 
 
 class TaskRenew(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The writer of a claim prolongs it."""
+    """The writer of a claim renews it."""
 
     KIND: ClassVar[str] = "task.renew"
     REFS: ClassVar[tuple[str, ...]] = ("claim",)
@@ -53,19 +53,19 @@ class TaskRenew(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class TaskRelease(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The writer of some claims gives them up."""
+    """The writer of some claims releases them."""
 
     KIND: ClassVar[str] = "task.release"
     REFS: ClassVar[tuple[str, ...]] = ("claims",)
-    claims: Over
+    claims: SupersededIds
 
 
-# --- folding -------------------------------------------------------------------------------------
-# `task_lease` and `task_taken_over` only grow, so that what is said of a claim can come before it.
+# --- --- Folding --- -----------------------------------------------------------------------------
+# `task_lease` and `task_taken_over` only grow, so an update to a claim may arrive before the claim.
 
 
 class ClaimFold:
-    """The fold of claims; see view/view.py for what a fold promises."""
+    """The fold of claims. See view/view.py for the contract of a fold."""
 
     name = "claims"
     version = 1
@@ -89,22 +89,26 @@ CREATE TABLE task_taken_over(task TEXT, claim TEXT, PRIMARY KEY(task, claim)) WI
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         pairs = [(entry, entry.body) for entry in entries]
-        _claim(tables.db, [(one, body) for one, body in pairs if isinstance(body, TaskClaim)])
-        later = [(one, body) for one, body in pairs if isinstance(body, TaskRenew | TaskRelease)]
-        _change(tables.db, later)
+        _fold_claims(
+            tables.db, [(entry, body) for entry, body in pairs if isinstance(body, TaskClaim)]
+        )
+        updates = [
+            (entry, body) for entry, body in pairs if isinstance(body, TaskRenew | TaskRelease)
+        ]
+        _fold_lease_updates(tables.db, updates)
 
 
 CLAIM_FOLD = ClaimFold()
 
 
-def _claim(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClaim]]) -> None:
-    """Fold claims; what was said of them before they came is waiting in the other tables."""
-    rows, over = [], []
+def _fold_claims(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClaim]]) -> None:
+    """Fold new claims, including updates that arrived earlier and wait in the other tables."""
+    rows, taken_over = [], []
     for entry, body in entries:
-        ends_ms = millis(entry.at) + body.lease_s * 1000
+        ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
         rows.append((entry.id, body.task, entry.writer, entry.at, ends_ms))
-        over += [(body.task, one) for one in body.over if one != entry.id]
-    db.executemany("INSERT OR IGNORE INTO task_taken_over VALUES(?,?)", over)
+        taken_over += [(body.task, claim_id) for claim_id in body.over if claim_id != entry.id]
+    db.executemany("INSERT OR IGNORE INTO task_taken_over VALUES(?,?)", taken_over)
     db.executemany(
         """INSERT OR IGNORE INTO task_claim SELECT ?1, ?2, ?3, ?4,
           max(?5, coalesce((SELECT ends_ms FROM task_lease WHERE claim=?1 AND by=?3), 0)),
@@ -112,17 +116,17 @@ def _claim(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskClaim]]) -
           coalesce((SELECT released FROM task_lease WHERE claim=?1 AND by=?3), 0)""",
         rows,
     )
-    db.executemany("UPDATE task_claim SET taken_over=1 WHERE task=? AND id=?", over)
+    db.executemany("UPDATE task_claim SET taken_over=1 WHERE task=? AND id=?", taken_over)
 
 
-def _change(
+def _fold_lease_updates(
     db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskRenew | TaskRelease]]
 ) -> None:
-    """Fold what writers say later of their own claims; nobody else's word counts for a claim."""
+    """Fold renewals and releases. Only a claim's own writer can renew or release it."""
     rows: list[tuple[str, str, int, int]] = []
     for entry, body in entries:
         if isinstance(body, TaskRenew):
-            ends_ms = millis(entry.at) + body.lease_s * 1000
+            ends_ms = timestamp_to_millis(entry.at) + body.lease_s * 1000
             rows.append((body.claim, entry.writer, ends_ms, 0))
         else:
             rows += [(claim, entry.writer, 0, 1) for claim in body.claims]
@@ -138,30 +142,32 @@ def _change(
     )
 
 
-# --- reading -------------------------------------------------------------------------------------
+# --- --- Queries --- -----------------------------------------------------------------------------
 
 _COLUMNS = "id, task, by, at, ends_ms, taken_over"
 
 
 class Claim(Struct, frozen=True):
-    """A claim that was not given up."""
+    """A claim that has not been released."""
 
     id: str
     task: str
     by: str
     at: int
     ends_ms: int
-    """When its lease ends, in milliseconds since 1970."""
+    """When its lease ends, in milliseconds since the epoch."""
     taken_over: int
-    """Whether a later claim knowingly took over from it."""
+    """Whether a later claim explicitly took it over."""
 
-    def holds(self, now_ms: int) -> bool:
-        """Tell whether it counts at a moment."""
+    def is_active(self, now_ms: int) -> bool:
+        """Return whether the claim is in force at `now_ms`."""
         return self.ends_ms > now_ms and not self.taken_over
 
 
-def claims(db: sqlite3.Connection, task: str, now_ms: int, limit: int = CLAIMS_MAX) -> list[Claim]:
-    """Up to `limit` claims on a task that hold, the winner first."""
+def list_active_claims(
+    db: sqlite3.Connection, task: str, now_ms: int, limit: int = CLAIMS_MAX
+) -> list[Claim]:
+    """Return up to `limit` active claims on a task, the winner first."""
     rows = db.execute(
         f"SELECT {_COLUMNS} FROM task_claim WHERE task=? AND released=0 AND ends_ms>?"
         " AND taken_over=0 ORDER BY at, by, id LIMIT ?",
@@ -170,19 +176,22 @@ def claims(db: sqlite3.Connection, task: str, now_ms: int, limit: int = CLAIMS_M
     return [Claim(*row) for row in rows]
 
 
-def holder(db: sqlite3.Connection, task: str, now_ms: int) -> Claim | None:
-    """The claim that wins a task, None where it is free."""
-    return next(iter(claims(db, task, now_ms, 1)), None)
+def find_winning_claim(db: sqlite3.Connection, task: str, now_ms: int) -> Claim | None:
+    """Return the winning claim on a task, or None if the task is unclaimed."""
+    return next(iter(list_active_claims(db, task, now_ms, 1)), None)
 
 
-def holders(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]:
-    """Winning claim of every task that is claimed."""
-    return {task: found[0] for task, found in by_task(db, now_ms).items()}
+def read_winning_claims(db: sqlite3.Connection, now_ms: int) -> dict[str, Claim]:
+    """Return the winning claim of every claimed task."""
+    return {
+        task: task_claims[0]
+        for task, task_claims in group_active_claims_by_task(db, now_ms).items()
+    }
 
 
-def by_task(db: sqlite3.Connection, now_ms: int) -> dict[str, list[Claim]]:
-    """Claims that hold, of every task that is claimed, the winner first."""
-    found: dict[str, list[Claim]] = {}
+def group_active_claims_by_task(db: sqlite3.Connection, now_ms: int) -> dict[str, list[Claim]]:
+    """Return the active claims of every claimed task, the winner first."""
+    claims_by_task: dict[str, list[Claim]] = {}
     rows = db.execute(
         f"SELECT {_COLUMNS} FROM task_claim WHERE released=0 AND ends_ms>?"
         " AND taken_over=0 ORDER BY at, by, id",
@@ -190,22 +199,22 @@ def by_task(db: sqlite3.Connection, now_ms: int) -> dict[str, list[Claim]]:
     )
     for row in rows:
         claim = Claim(*row)
-        found.setdefault(claim.task, []).append(claim)
-    return found
+        claims_by_task.setdefault(claim.task, []).append(claim)
+    return claims_by_task
 
 
-def taken(db: sqlite3.Connection, tasks: Iterable[str], now_ms: int) -> set[str]:
-    """Those of some tasks that a claim holds."""
+def filter_claimed_tasks(db: sqlite3.Connection, tasks: Iterable[str], now_ms: int) -> set[str]:
+    """Return those of `tasks` that have an active claim."""
     rows = db.execute(
         "SELECT task FROM json_each(?) JOIN task_claim ON task = value"
         " WHERE released=0 AND ends_ms>? AND taken_over=0",
-        (json_array(tasks), now_ms),
+        (encode_json_array(tasks), now_ms),
     )
     return {task for (task,) in rows}
 
 
-def standing(db: sqlite3.Connection, task: str) -> list[Claim]:
-    """Claims on a task that nobody gave up or took over from, lapsed ones too."""
+def list_unreleased_claims(db: sqlite3.Connection, task: str) -> list[Claim]:
+    """Return a task's claims that were not released or taken over, including expired ones."""
     rows = db.execute(
         f"SELECT {_COLUMNS} FROM task_claim WHERE task=? AND released=0"
         " AND taken_over=0 ORDER BY at, by, id",
@@ -214,30 +223,30 @@ def standing(db: sqlite3.Connection, task: str) -> list[Claim]:
     return [Claim(*row) for row in rows]
 
 
-def of_writer(
+def list_writer_claims(
     db: sqlite3.Connection, writer: str, now_ms: int, task: str | None = None
 ) -> list[Claim]:
-    """A writer's claims, on one task or on all, that hold, or ended less than a day ago.
+    """Return a writer's claims that are active or expired less than a day ago, newest first.
 
-    Those that were taken over from are among them, those that were given up are not. The newest
-    comes first; `writer` is `replica/agent`.
+    Claims that were taken over are included, and released ones are not. `writer` is
+    `replica/agent`, and `task` restricts the list to one task.
     """
     rows = db.execute(
         f"SELECT {_COLUMNS} FROM task_claim WHERE by=? AND released=0 AND ends_ms>?"
         " ORDER BY at DESC, id",
-        (writer, now_ms - LAPSED_SHOWN_MS),
+        (writer, now_ms - EXPIRED_SHOWN_MS),
     )
     return [claim for row in rows if task in (None, (claim := Claim(*row)).task)]
 
 
-def find_claim(db: sqlite3.Connection, entry: str) -> Claim:
-    """The claim of a whole id; raise `not_found` where it does not count here."""
+def find_claim(db: sqlite3.Connection, claim_id: str) -> Claim:
+    """Return the claim with this full id, or raise `not_found` if it is not accepted here."""
     query = f"SELECT {_COLUMNS} FROM task_claim WHERE id=?"
-    row = db.execute(query, (entry,)).fetchone()
+    row = db.execute(query, (claim_id,)).fetchone()
     if row is None:
         raise WaggleError(
             "not_found",
-            f"claim {entry[:8]} does not count here",
-            "See why this log's entries are held back: `waggle members`.",
+            f"claim {claim_id[:8]} is not accepted on this device",
+            "Run `waggle members` to see why this log's entries are being ignored.",
         )
     return Claim(*row)

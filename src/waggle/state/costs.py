@@ -1,7 +1,7 @@
-"""What work costs: sums of what clients say that runs took.
+"""The cost of work, summed from the usage that clients report for their runs.
 
-Some clients tell no price, such as those that are paid by the month. Unknown is not zero: such runs
-are counted beside each sum, and no price is made of them.
+Some clients report no price, for example those on a monthly subscription. Unknown is not zero: such
+runs are counted next to each sum, and no price is estimated for them.
 """
 
 from __future__ import annotations
@@ -11,114 +11,121 @@ from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import Struct
 
-from waggle.base.shape import Shape
+from waggle.base.shape import Model
 from waggle.choice import candidates, checks
 from waggle.state import asks, tasks
-from waggle.state.runs import Bill, bills
+from waggle.state.runs import Usage, list_run_usage
 
 
-class Cost(Shape, frozen=True, kw_only=True):
-    """What some runs took."""
+class Cost(Model, frozen=True, kw_only=True):
+    """The total usage of a set of runs."""
 
     runs: int
     unpriced: int
-    """Runs and answers whose client tells no price; what they cost is in no sum."""
+    """The runs and queries whose client reports no price. No sum includes their cost."""
     cost_microusd: int | None
-    """In millionths of a dollar; None where no run has a price."""
+    """In millionths of a dollar. None if no run has a price."""
     tokens: int | None
     accepted: int
-    """How many of their results pass their tests, or were approved."""
+    """How many of their candidates pass their tests or were approved."""
     answers: int = 0
-    """How many more times an agent was only asked something, for a plan or as a judge."""
+    """The number of additional queries to an agent for a plan or a judgment."""
 
 
-class Price(Struct, frozen=True, kw_only=True):
-    """What an agent's accepted results cost, each on average, with its failures."""
+class AgentPrice(Struct, frozen=True, kw_only=True):
+    """An agent's average cost per accepted candidate, including its failed runs."""
 
     agent: str
-    """Its client or command line, as the log has it."""
+    """Its client or command line, as recorded in the log."""
     accepted: int
     microusd: int | None
-    """None where its client tells no price."""
+    """None if its client reports no price."""
 
 
-def cost(found: Iterable[Bill], accepted: Collection[str]) -> Cost:
-    """Sum up what runs took; `accepted` are candidates."""
-    found = list(found)
-    prices = [one.cost_microusd for one in found if one.cost_microusd is not None]
-    tokens = [one.tokens for one in found if one.tokens is not None]
-    # In Python: sums of what strangers say may be beyond what SQLite adds.
-    answers = sum(one.is_answer for one in found)
+def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
+    """Sum the usage of some runs. `accepted_ids` are the ids of accepted candidates."""
+    usages = list(usages)
+    prices = [usage.cost_microusd for usage in usages if usage.cost_microusd is not None]
+    tokens = [usage.tokens for usage in usages if usage.tokens is not None]
+    # Summed in Python, because values from untrusted devices could overflow SQLite's sum.
+    answers = sum(usage.is_query for usage in usages)
     return Cost(
-        runs=len(found) - answers,
+        runs=len(usages) - answers,
         answers=answers,
-        unpriced=len(found) - len(prices),
+        unpriced=len(usages) - len(prices),
         cost_microusd=sum(prices) if prices else None,
         tokens=sum(tokens) if tokens else None,
-        accepted=len({one.candidate for one in found}.intersection(accepted)),
+        accepted=len({usage.candidate for usage in usages}.intersection(accepted_ids)),
     )
 
 
-def spent(db: sqlite3.Connection, since_ms: int, replicas: Collection[str] | None = None) -> int:
-    """What agents cost that ended since, in millionths of a dollar, as far as it is known.
+def compute_spend_since(
+    db: sqlite3.Connection, since_ms: int, replicas: Collection[str] | None = None
+) -> int:
+    """Return the known cost of agents that finished since `since_ms`, in millionths of a dollar.
 
-    `replicas`: on these devices alone, as others may say what they like.
+    `replicas` restricts the sum to those devices, because others can report anything.
     """
-    found = [*bills(db, since_ms), *asks.bills(db, since_ms)]
-    return cost(_of(found, replicas), ()).cost_microusd or 0
+    usages = [*list_run_usage(db, since_ms), *asks.list_query_usage(db, since_ms)]
+    return sum_costs(_filter_by_replica(usages, replicas), ()).cost_microusd or 0
 
 
-def cheapest(
+def rank_agents_by_price(
     db: sqlite3.Connection, labels: Iterable[str] = (), replicas: Collection[str] | None = None
-) -> list[Price]:
-    """Agents that have accepted results, those first whose results cost least.
+) -> list[AgentPrice]:
+    """Return the agents that have accepted candidates, cheapest per candidate first.
 
-    Tasks with one of these labels count; where there are none, or none of them was worked on, all
-    do. Agents without a price come last, of these the one with the most results first.
+    Only tasks with one of `labels` are considered. If there are no labels, or no such task was
+    worked on, all tasks are. Agents without a price come last, ordered by their number of accepted
+    candidates, highest first.
     """
-    found, wanted = _of(bills(db), replicas), set(labels)
-    if wanted:
-        like = {
-            one.id
-            for one in tasks.some(db, {bill.task for bill in found})
-            if wanted.intersection(one.body.labels)
+    usages, label_set = _filter_by_replica(list_run_usage(db), replicas), set(labels)
+    if label_set:
+        labeled_tasks = {
+            item.id
+            for item in tasks.list_tasks_by_id(db, {usage.task for usage in usages})
+            if label_set.intersection(item.body.labels)
         }
-        found = [one for one in found if one.task in like] or found
-    good = accepted(db, found)
+        usages = [item for item in usages if item.task in labeled_tasks] or usages
+    accepted_ids = find_accepted_candidates(db, usages)
     prices = [
-        _price(agent, [one for one in found if one.command == agent], good)
-        for agent in dict.fromkeys(one.command for one in found)
+        _compute_agent_price(
+            agent, [item for item in usages if item.command == agent], accepted_ids
+        )
+        for agent in dict.fromkeys(item.command for item in usages)
     ]
-    return sorted((one for one in prices if one.accepted), key=_order)
+    return sorted((item for item in prices if item.accepted), key=_get_price_sort_key)
 
 
-def accepted(db: sqlite3.Connection, found: Iterable[Bill]) -> set[str]:
-    """Those of the runs' candidates that pass their tests, or were approved, by any device."""
-    known = candidates.verdicts(db, {one.candidate for one in found if one.candidate})
-    raced = {one.number: one.author for one in known if not one.worked}
+def find_accepted_candidates(db: sqlite3.Connection, usages: Iterable[Usage]) -> set[str]:
+    """Return the runs' candidates that passed their tests or were approved on any device."""
+    verdicts = candidates.list_verdicts(db, {item.candidate for item in usages if item.candidate})
+    race_authors = {item.number: item.author for item in verdicts if not item.worked}
     passes: dict[int, bool] = {}
-    for number, _, fails, *_ in checks.exams(db, raced):
+    for number, _, fails, *_ in checks.read_test_runs(db, race_authors):
         passes[number] = passes.get(number, True) and not fails
     return {
-        one.id
-        for one in known
-        if one.ruled > 0 or (one.ruled == 0 and (one.worked > 1 or passes.get(one.number)))
+        item.id
+        for item in verdicts
+        if item.ruled > 0 or (item.ruled == 0 and (item.worked > 1 or passes.get(item.number)))
     }
 
 
-def _of(found: Iterable[Bill], replicas: Collection[str] | None) -> list[Bill]:
-    return [one for one in found if replicas is None or one.replica in replicas]
+def _filter_by_replica(usages: Iterable[Usage], replicas: Collection[str] | None) -> list[Usage]:
+    return [usage for usage in usages if replicas is None or usage.replica in replicas]
 
 
-def _price(agent: str, found: Sequence[Bill], good: Collection[str]) -> Price:
-    priced = cost((one for one in found if one.cost_microusd is not None), good)
-    known = priced.cost_microusd is not None and priced.accepted
-    return Price(
+def _compute_agent_price(
+    agent: str, usages: Sequence[Usage], accepted_ids: Collection[str]
+) -> AgentPrice:
+    priced = sum_costs((usage for usage in usages if usage.cost_microusd is not None), accepted_ids)
+    has_price = priced.cost_microusd is not None and priced.accepted
+    return AgentPrice(
         agent=agent,
-        accepted=cost(found, good).accepted,
-        microusd=(priced.cost_microusd or 0) // priced.accepted if known else None,
+        accepted=sum_costs(usages, accepted_ids).accepted,
+        microusd=(priced.cost_microusd or 0) // priced.accepted if has_price else None,
     )
 
 
-def _order(one: Price) -> tuple[bool, int, int, str]:
-    return one.microusd is None, one.microusd or 0, -one.accepted, one.agent
+def _get_price_sort_key(price: AgentPrice) -> tuple[bool, int, int, str]:
+    return price.microusd is None, price.microusd or 0, -price.accepted, price.agent

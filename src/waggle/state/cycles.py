@@ -1,4 +1,4 @@
-"""Tasks that wait for one another in a circle, so that none of them is ever ready."""
+"""Dependency cycles among tasks, in which no task ever becomes ready."""
 
 from __future__ import annotations
 
@@ -6,67 +6,69 @@ import sqlite3
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 
-from waggle.state.task_lists import blocked, blockers
+from waggle.state.task_lists import list_blocked_tasks, list_blockers
 
 VISITS_MAX = 1000
-"""How many blocked tasks one search for cycles looks at."""
+"""The number of blocked tasks that one cycle search visits."""
 
 
-def through(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
-    """The shortest way on which a task waits for itself: it, what it waits for, and so on.
+def find_cycle_through(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
+    """Return the shortest dependency cycle through `task`, starting with the task itself.
 
-    Empty where there is none among the first VISITS_MAX tasks that it waits for.
+    The result is empty if there is no cycle among its first `VISITS_MAX` transitive dependencies.
     """
-    came: dict[str, str] = {}
+    predecessors: dict[str, str] = {}
     queue = deque([task])
-    while queue and len(came) < VISITS_MAX:
-        one = queue.popleft()
-        for other in blockers(db, one):
-            if other == task:
-                return _way(came, one)
-            if other not in came:
-                came[other] = one
-                queue.append(other)
+    while queue and len(predecessors) < VISITS_MAX:
+        current = queue.popleft()
+        for blocker in list_blockers(db, current):
+            if blocker == task:
+                return _reconstruct_path(predecessors, current)
+            if blocker not in predecessors:
+                predecessors[blocker] = current
+                queue.append(blocker)
     return ()
 
 
-def _way(came: dict[str, str], last: str) -> tuple[str, ...]:
-    way = [last]
-    while way[-1] in came:
-        way.append(came[way[-1]])
-    return tuple(reversed(way))
+def _reconstruct_path(predecessors: dict[str, str], last: str) -> tuple[str, ...]:
+    path = [last]
+    while path[-1] in predecessors:
+        path.append(predecessors[path[-1]])
+    return tuple(reversed(path))
 
 
-def found(db: sqlite3.Connection) -> list[tuple[str, ...]]:
-    """Circles of tasks that wait for one another, each from its lowest id on.
+def find_cycles(db: sqlite3.Connection) -> list[tuple[str, ...]]:
+    """Return dependency cycles, each starting at its lowest task id.
 
-    Among the first VISITS_MAX blocked tasks. Wherever tasks wait in circles at least one of these
-    is given; those that share tasks with it may not be.
+    Only the first `VISITS_MAX` blocked tasks are searched. Of several cycles that share tasks, at
+    least one is returned, but not necessarily all.
     """
-    return sorted(set(_circles(blocked(db, VISITS_MAX), lambda task: blockers(db, task))))
+    return sorted(
+        set(_iter_cycles(list_blocked_tasks(db, VISITS_MAX), lambda task: list_blockers(db, task)))
+    )
 
 
-def _circles(
-    roots: Iterable[str], blockers: Callable[[str], Iterable[str]]
+def _iter_cycles(
+    roots: Iterable[str], get_blockers: Callable[[str], Iterable[str]]
 ) -> Iterator[tuple[str, ...]]:
-    """Walk depth first and give the circles that back edges close."""
-    done: set[str] = set()
+    """Search depth first and yield the cycles that back edges close."""
+    finished: set[str] = set()
     for root in roots:
-        if root in done:
+        if root in finished:
             continue
-        way, open_at = [root], {root: 0}
-        left = [iter(blockers(root))]
-        while way:
-            other = next(left[-1], None)
-            if other is None or len(done) + len(way) > VISITS_MAX:
-                del open_at[way[-1]]
-                done.add(way.pop())
-                left.pop()
-            elif other in open_at:
-                circle = way[open_at[other] :]
-                lowest = circle.index(min(circle))
-                yield (*circle[lowest:], *circle[:lowest])
-            elif other not in done:
-                open_at[other] = len(way)
-                way.append(other)
-                left.append(iter(blockers(other)))
+        path, path_index = [root], {root: 0}
+        iterators = [iter(get_blockers(root))]
+        while path:
+            blocker = next(iterators[-1], None)
+            if blocker is None or len(finished) + len(path) > VISITS_MAX:
+                del path_index[path[-1]]
+                finished.add(path.pop())
+                iterators.pop()
+            elif blocker in path_index:
+                cycle = path[path_index[blocker] :]
+                lowest = cycle.index(min(cycle))
+                yield (*cycle[lowest:], *cycle[:lowest])
+            elif blocker not in finished:
+                path_index[blocker] = len(path)
+                path.append(blocker)
+                iterators.append(iter(get_blockers(blocker)))

@@ -1,7 +1,8 @@
-"""What logs say of effects: who asks for one, which of them the operator allows, how one ended.
+"""Log entries about effects: requests, the operator's approvals, and outcomes.
 
-A ledger alone decides what runs (waggle/ledger). The outcome is said in the log, too: where the
-ledger is out of reach at the end, any other device can enter it there.
+Only the ledger decides what runs (see waggle/ledger). The outcome is also written to the log, so
+that any other device can enter it in the ledger if the ledger was unreachable when the attempt
+ended.
 """
 
 from __future__ import annotations
@@ -13,39 +14,39 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import millis
-from waggle.base.shape import Shape
+from waggle.base.clock import timestamp_to_millis
+from waggle.base.shape import Model
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name
 from waggle.log.statements import SignedStatement
-from waggle.view.view import Tables, upsert_sql
+from waggle.view.view import Tables, build_upsert_sql
 
 OUT_CHARS_MAX = 32 * 1024
-SAID_CHARS_MAX = 2048
+MESSAGE_CHARS_MAX = 2048
 VALUES_MAX = 32
 WITHIN_S_MAX = 30 * 24 * 3600
 KEY_CHARS_MAX = 200
 Key = Annotated[str, Meta(min_length=1, max_length=KEY_CHARS_MAX)]
-Short = Annotated[str, Meta(max_length=1024)]
+ShortText = Annotated[str, Meta(max_length=1024)]
 State = Literal["running", "done", "open", "in doubt"]
 
 
 class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """An effect that whoever has the secrets for it is asked to carry out."""
+    """A request that the device with the necessary secrets execute an effect."""
 
     KIND: ClassVar[str] = "effect.request"
     TEXTS: ClassVar[tuple[str, ...]] = ("values",)
     offer: Name
-    """Its name in the settings of whoever carries it out."""
-    values: Annotated[tuple[Short, ...], Meta(max_length=VALUES_MAX)] = ()
+    """The effect's name in the coordinator's settings."""
+    values: Annotated[tuple[ShortText, ...], Meta(max_length=VALUES_MAX)] = ()
     """Each as NAME=VALUE."""
     effect: Key
-    """Names the intention: two requests for the same effect are one."""
+    """The idempotency key. Two requests with the same key are the same effect."""
     within_s: Annotated[int, Meta(ge=1, le=WITHIN_S_MAX)]
-    """After so long it is not carried out any more."""
+    """The request expires after this many seconds."""
 
 
 class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
-    """An operator allows a request, or refuses it."""
+    """An operator approves or refuses a request."""
 
     KIND: ClassVar[str] = "effect.approval"
     SEAL: ClassVar[str] = "waggle-effect"
@@ -54,27 +55,27 @@ class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=T
     refused: bool
 
     def said(self, space: str) -> bytes:
-        """Bytes that the operator signs."""
-        word = "refused" if self.refused else "allowed"
-        return "\0".join((space, self.request, word, str(self.made))).encode()
+        """Return the bytes that the operator signs."""
+        decision = "refused" if self.refused else "allowed"
+        return "\0".join((space, self.request, decision, str(self.made))).encode()
 
 
-class EffectOutcome(Shape, frozen=True, kw_only=True, omit_defaults=True):
-    """How an attempt ended, as it stands in the log and in the ledger."""
+class EffectOutcome(Model, frozen=True, kw_only=True, omit_defaults=True):
+    """The outcome of an attempt, as stored in the log and in the ledger."""
 
     state: State
     ended_ms: Count
     exit: ExitStatus | None = None
     out: Annotated[str, Meta(max_length=OUT_CHARS_MAX)] = ""
-    """What it printed."""
+    """Its standard output."""
     kept: bool = False
-    """Whether what it printed stays with its runner: it is long, or looks like a secret."""
-    said: Annotated[str, Meta(max_length=SAID_CHARS_MAX)] = ""
-    """The end of its errors, or why somebody decided."""
+    """Whether the output stays on the runner's device because it is long or looks like a secret."""
+    said: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] = ""
+    """The end of its standard error, or the reason for a manual decision."""
 
 
 class EffectEnd(EffectOutcome, Body, frozen=True, kw_only=True, omit_defaults=True):
-    """How an attempt ended, by whoever ran it."""
+    """The outcome of an attempt, reported by the device that ran it."""
 
     KIND: ClassVar[str] = "effect.end"
     TEXTS: ClassVar[tuple[str, ...]] = ("out", "said")
@@ -83,23 +84,23 @@ class EffectEnd(EffectOutcome, Body, frozen=True, kw_only=True, omit_defaults=Tr
 
 
 class RecordedRequest(Struct, frozen=True, kw_only=True):
-    """A request, with where it stands in time."""
+    """A request with its creation and expiry times."""
 
     id: str
     by: str
     """`replica/agent`."""
-    asked: EffectRequest
-    asked_ms: int
+    body: EffectRequest
+    requested_ms: int
     until_ms: int
 
     @property
-    def run(self) -> str:
-        """Names the attempt that there is not, where somebody says why."""
+    def run_id(self) -> str:
+        """The placeholder attempt id under which a rejection of the request is logged."""
         return self.id[:16]
 
 
 class EffectFold:
-    """The fold of what is said of effects."""
+    """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
     version = 2
@@ -121,63 +122,67 @@ CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         for entry in entries:
-            body, said = entry.body, msgspec.json.encode(entry.body).decode()
+            body, body_json = entry.body, msgspec.json.encode(entry.body).decode()
             if isinstance(body, EffectRequest):
-                at_ms = millis(entry.at)
+                at_ms = timestamp_to_millis(entry.at)
                 tables.db.execute(
                     "INSERT OR IGNORE INTO effect_request VALUES(?,?,?,?,?)",
-                    (entry.id, entry.writer, at_ms, at_ms + body.within_s * 1000, said),
+                    (entry.id, entry.writer, at_ms, at_ms + body.within_s * 1000, body_json),
                 )
             elif isinstance(body, EffectApproval):
                 tables.db.execute(
                     "INSERT OR IGNORE INTO effect_approval VALUES(?,?,?)",
-                    (body.request, entry.id, said),
+                    (body.request, entry.id, body_json),
                 )
             elif isinstance(body, EffectEnd):
                 tables.db.execute(
-                    _END,
-                    (body.effect, body.run, entry.replica, entry.at, said),
+                    _UPSERT_END,
+                    (body.effect, body.run, entry.replica, entry.at, body_json),
                 )
 
 
-_END = upsert_sql("effect_end", "effect, run, replica", "at, body")
+_UPSERT_END = build_upsert_sql("effect_end", "effect, run, replica", "at, body")
 EFFECT_FOLD = EffectFold()
 
 
-def requests(db: sqlite3.Connection, now_ms: int) -> Iterator[RecordedRequest]:
-    """Requests that are still to be carried out in time, oldest first."""
+def iter_unexpired_requests(db: sqlite3.Connection, now_ms: int) -> Iterator[RecordedRequest]:
+    """Yield the requests that have not expired, oldest first."""
     rows = db.execute(
         """SELECT id, by, at_ms, until_ms, body FROM effect_request
         WHERE until_ms > ? ORDER BY at_ms, id""",
         (now_ms,),
     )
-    for id_, by, asked_ms, until_ms, body in rows:
-        asked = msgspec.json.decode(body, type=EffectRequest)
-        yield RecordedRequest(id=id_, by=by, asked=asked, asked_ms=asked_ms, until_ms=until_ms)
+    for request_id, by, requested_ms, until_ms, body in rows:
+        request = msgspec.json.decode(body, type=EffectRequest)
+        yield RecordedRequest(
+            id=request_id, by=by, body=request, requested_ms=requested_ms, until_ms=until_ms
+        )
 
 
-def approvals(db: sqlite3.Connection, request: str) -> list[EffectApproval]:
-    """What is said to be an operator's word on a request; whoever believes it verifies it."""
-    rows = db.execute("SELECT body FROM effect_approval WHERE request=? ORDER BY id", (request,))
+def list_approvals(db: sqlite3.Connection, request_id: str) -> list[EffectApproval]:
+    """Return the claimed operator decisions on a request. The caller must verify them."""
+    rows = db.execute("SELECT body FROM effect_approval WHERE request=? ORDER BY id", (request_id,))
     return [msgspec.json.decode(body, type=EffectApproval) for (body,) in rows]
 
 
-def end_of(db: sqlite3.Connection, effect: str, run: str, runner: str) -> EffectEnd | None:
-    """How an attempt ended, in the words of the replica that ran it."""
+def find_attempt_outcome(
+    db: sqlite3.Connection, effect: str, run: str, runner: str
+) -> EffectEnd | None:
+    """Return an attempt's outcome as reported by the replica that ran it, if there is one."""
     query = "SELECT body FROM effect_end WHERE effect=? AND run=? AND replica=?"
     row = db.execute(query, (effect, run, runner)).fetchone()
     return None if row is None else msgspec.json.decode(row[0], type=EffectEnd)
 
 
-def refusal(db: sqlite3.Connection, one: RecordedRequest) -> str:
-    """Why a request is not carried out, in the words of who would; empty: nobody said so."""
+def find_rejection_reason(db: sqlite3.Connection, request: RecordedRequest) -> str:
+    """Return a coordinator's reason for not executing a request, or an empty string."""
     query = "SELECT body FROM effect_end WHERE effect=? AND run=? ORDER BY at DESC LIMIT 1"
-    row = db.execute(query, (one.asked.effect, one.run)).fetchone()
+    row = db.execute(query, (request.body.effect, request.run_id)).fetchone()
     return "" if row is None else msgspec.json.decode(row[0], type=EffectEnd).said
 
 
-def told_done(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
-    """Who says that an effect is done, and that word; the oldest one."""
+def find_first_done_outcome(db: sqlite3.Connection, effect: str) -> tuple[str, EffectEnd] | None:
+    """Return the oldest `done` outcome of an effect, with the replica that reported it."""
     rows = db.execute("SELECT replica, body FROM effect_end WHERE effect=? ORDER BY at", (effect,))
-    said = ((replica, msgspec.json.decode(body, type=EffectEnd)) for replica, body in rows)
-    return next((one for one in said if one[1].state == "done"), None)
+    outcomes = ((replica, msgspec.json.decode(body, type=EffectEnd)) for replica, body in rows)
+    return next((outcome for outcome in outcomes if outcome[1].state == "done"), None)

@@ -1,7 +1,8 @@
-"""Facts: what is known of an entity's attributes. Grow-only; a new fact supersedes what it names.
+"""Facts: values of an entity's attributes, in a set that only grows.
 
-Every (entity, attribute) is a multi-value register (registers.py), whose heads are the facts that
-no other fact of it supersedes. A retraction is a head without a value.
+A new fact supersedes those that it names. Every (entity, attribute) pair is a multi-value register
+(registers.py). Its heads are the facts that no other fact of the register supersedes. A retraction
+is a head without a value.
 """
 
 from __future__ import annotations
@@ -15,26 +16,26 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import unique
+from waggle.base.ids import require_unique_match
 from waggle.log.entry import Body, Entry, Id
-from waggle.state.registers import Registers, RegisterWrite, Row, Text
+from waggle.state.registers import IndexedText, Registers, RegisterWrite, Row
 from waggle.view.view import Tables
 
 TERM_CHARS_MAX = 256
-"""The name of an entity or an attribute."""
+"""The length limit for the name of an entity or an attribute."""
 VALUE_CHARS_MAX = 16 * 1024
 SOURCE_CHARS_MAX = 1024
 SUPERSEDES_MAX = 256
 """How many facts one entry can supersede."""
-_TERM = r"^(?!\s)[^\x00-\x1f\x7f-\x9f\u2028\u2029]+(?<!\s)\Z"
-Term = Annotated[str, Meta(min_length=1, max_length=TERM_CHARS_MAX, pattern=_TERM)]
-"""One line, without control characters and without space around it."""
+_TERM_PATTERN = r"^(?!\s)[^\x00-\x1f\x7f-\x9f\u2028\u2029]+(?<!\s)\Z"
+Term = Annotated[str, Meta(min_length=1, max_length=TERM_CHARS_MAX, pattern=_TERM_PATTERN)]
+"""One line, without control characters or surrounding whitespace."""
 Value = Annotated[str, Meta(max_length=VALUE_CHARS_MAX)]
 Source = Annotated[str, Meta(max_length=SOURCE_CHARS_MAX)]
 
 
 class FactAssert(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A value of an entity's attribute; the entry's stamp is the time from which it is known."""
+    """A value of an entity's attribute, known since the entry's timestamp."""
 
     KIND: ClassVar[str] = "fact.assert"
     TEXTS: ClassVar[tuple[str, ...]] = ("entity", "attribute", "value", "source")
@@ -43,13 +44,13 @@ class FactAssert(Body, frozen=True, kw_only=True, omit_defaults=True):
     attribute: Term
     value: Value
     source: Source | None = None
-    """From what it is known: a URL, a path at a commit, words."""
+    """Where the value comes from: a URL, a path at a commit, or free text."""
     supersedes: Annotated[tuple[Id, ...], Meta(max_length=SUPERSEDES_MAX)] = ()
-    """Facts of the same register, as the author saw them; of others it has no effect."""
+    """The facts of this register that the author saw. Ids from other registers are ignored."""
 
 
 class FactRetract(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """What was known of an entity's attribute no longer holds, and no other value is known."""
+    """The value of an entity's attribute no longer holds, and no other value is known."""
 
     KIND: ClassVar[str] = "fact.retract"
     TEXTS: ClassVar[tuple[str, ...]] = ("entity", "attribute", "source")
@@ -64,31 +65,31 @@ FactBody = FactAssert | FactRetract
 
 
 class Fact(Struct, frozen=True, kw_only=True):
-    """A fact as the view has it."""
+    """A fact as stored in the view."""
 
     id: str
     entity: str
     attribute: str
     value: str | None
-    """None where this retracts what was known."""
+    """None for a retraction."""
     source: str | None
     writer: str
     """`replica/agent`."""
     at: int
-    """A stamp: from when it is known."""
+    """The timestamp from which it is known."""
     until: int
-    """The least stamp of what supersedes it; ALWAYS for a head."""
+    """The earliest timestamp of a fact that supersedes it, or ALWAYS for a head."""
     supersedes: tuple[str, ...]
 
 
-_said = msgspec.json.Decoder(tuple[str | None, tuple[str, ...]]).decode
+_decode_extra = msgspec.json.Decoder(tuple[str | None, tuple[str, ...]]).decode
 
 
-def _fact(row: Row) -> Fact:
-    entry, entity, attribute, value, said, writer, at, until = row
-    source, supersedes = _said(said or "")
+def _row_to_fact(row: Row) -> Fact:
+    entry_id, entity, attribute, value, extra, writer, at, until = row
+    source, supersedes = _decode_extra(extra or "")
     return Fact(
-        id=entry,
+        id=entry_id,
         entity=entity,
         attribute=attribute,
         value=value,
@@ -100,127 +101,135 @@ def _fact(row: Row) -> Fact:
     )
 
 
-# --- words ---------------------------------------------------------------------------------------
-# The full-text index follows the heads: their words come in with them, and go out when something
-# supersedes them. No trigger does that: each would open a savepoint, on which FTS5 writes out what
-# it has gathered, three times as slow. It does so, too, whenever a lower number comes.
+# --- --- Full-text index --- ---------------------------------------------------------------------
+# The full-text index tracks the heads: a fact is added when it becomes a head and removed when it
+# is superseded. Triggers would be three times as slow, because each opens a savepoint, which makes
+# FTS5 flush its pending data. FTS5 also flushes whenever a rowid is lower than the previous one.
 
 
-class _Words:
-    """The words of heads, for searching, without a second copy of the text (`content=''`)."""
+class _FullTextIndex:
+    """A search index of the heads that stores no second copy of the text (`content=''`)."""
 
     schema = """
 CREATE VIRTUAL TABLE fact_index USING fts5(entity, attribute, value, content='',
   tokenize='unicode61 remove_diacritics 2');
 """
 
-    def leave(self, db: sqlite3.Connection, texts: Sequence[Text]) -> None:
-        """Let go of some."""
+    def remove_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
+        """Remove texts from the index."""
         db.executemany(
             "INSERT INTO fact_index(fact_index, rowid, entity, attribute, value)"
             " VALUES('delete', ?, ?, ?, ?)",
             texts,
         )
 
-    def enter(self, db: sqlite3.Connection, texts: Sequence[Text]) -> None:
-        """Take some in."""
+    def add_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
+        """Add texts to the index."""
         db.executemany(
             "INSERT INTO fact_index(rowid, entity, attribute, value) VALUES(?, ?, ?, ?)", texts
         )
 
 
-FACTS = Registers("fact", _fact, _Words())
-"""Each attribute of an entity is a register; what is asked of facts is asked here."""
-VEIL = FACTS.veil
+FACTS = Registers("fact", _row_to_fact, _FullTextIndex())
+"""The registers, one for each attribute of an entity. Queries on facts go through this."""
+SANDBOX_VIEWS_SQL = FACTS.sandbox_views_sql
 
 
 class FactFold:
-    """The fold of facts; see view/view.py for what a fold promises."""
+    """The fold of facts. See view/view.py for the contract of a fold."""
 
     name = "facts"
     version = 2
     kinds: tuple[type[Body], ...] = (FactAssert, FactRetract)
-    schema = FACTS.schema + _Words.schema
+    schema = FACTS.schema + _FullTextIndex.schema
     digests: Mapping[str, str] = FACTS.digests
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        facts = [(one, body) for one in entries if isinstance(body := one.body, FactBody)]
-        FACTS.fold(tables, [_written(one, body) for one, body in facts])
+        facts = [(entry, body) for entry in entries if isinstance(body := entry.body, FactBody)]
+        FACTS.fold_writes(tables, [_build_register_write(entry, body) for entry, body in facts])
 
 
 FACT_FOLD = FactFold()
 
 
-def _written(entry: Entry, body: FactBody) -> RegisterWrite:
+def _build_register_write(entry: Entry, body: FactBody) -> RegisterWrite:
     value = body.value if isinstance(body, FactAssert) else None
-    said = msgspec.json.encode((body.source, body.supersedes)).decode()
+    extra = msgspec.json.encode((body.source, body.supersedes)).decode()
     key = (entry.id, body.entity, body.attribute)
-    return RegisterWrite(*key, entry.at, entry.writer, value, body.supersedes, said)
+    return RegisterWrite(*key, entry.at, entry.writer, value, body.supersedes, extra)
 
 
-def check_term(what: str, text: str) -> str:
-    """Name of an entity or an attribute back, or raise `invalid`."""
-    if len(text) > TERM_CHARS_MAX or not re.search(_TERM, text):
+def validate_term(kind: str, text: str) -> str:
+    """Return `text` if it is a valid entity or attribute name, or raise `invalid`."""
+    if len(text) > TERM_CHARS_MAX or not re.search(_TERM_PATTERN, text):
         raise WaggleError(
             "invalid",
-            f"{text[:TERM_CHARS_MAX]!r} is no name of an {what}",
-            f"Use 1 to {TERM_CHARS_MAX} characters on one line, without space around them; long "
-            "text belongs in the value.",
+            f"{text[:TERM_CHARS_MAX]!r} is not a valid {kind} name",
+            f"Use 1 to {TERM_CHARS_MAX} characters on one line, without surrounding whitespace. "
+            "Put long text in the value.",
         )
     return text
 
 
-def named(db: sqlite3.Connection, entity: str, attribute: str, prefix: str) -> str:
-    """Id of a fact of one register from its beginning; raise `not_found`, `ambiguous`."""
-    found, what = FACTS.find(db, entity, attribute, prefix), "fact of this entity and attribute"
-    listing = "See `waggle fact history ENTITY ATTRIBUTE --json`, which gives whole ids."
-    return unique(prefix, found, what, listing)
+def resolve_fact_id(db: sqlite3.Connection, entity: str, attribute: str, prefix: str) -> str:
+    """Expand an id prefix to a fact id in one register. Raises `not_found` or `ambiguous`."""
+    matches, description = (
+        FACTS.find_ids_by_prefix(db, entity, attribute, prefix),
+        "fact of this entity and attribute",
+    )
+    hint = "Run `waggle fact history ENTITY ATTRIBUTE --json` to see the full ids."
+    return require_unique_match(prefix, matches, description, hint)
 
 
-# --- searching -----------------------------------------------------------------------------------
-# The heads are searched by SQLite's FTS5 and ranked by BM25: Robertson, Zaragoza, "The
-# Probabilistic Relevance Framework: BM25 and Beyond", 2009, section 3; the query language stands in
-# https://www.sqlite.org/fts5.html, section 3.
+# --- --- Searching --- ---------------------------------------------------------------------------
+# Heads are searched with SQLite's FTS5 and ranked by BM25 (Robertson and Zaragoza, "The
+# Probabilistic Relevance Framework: BM25 and Beyond", 2009, section 3). The query language is
+# described in https://www.sqlite.org/fts5.html, section 3.
 
 QUERY_CHARS_MAX = 1024
 QUERY_WORDS_MAX = 32
 _RANK = "bm25(fact_index, 4.0, 2.0, 1.0)"
-"""A word in an entity's name weighs more than in an attribute's, and that more than in a value."""
+"""A match in the entity name weighs most, then the attribute name, then the value."""
 
 
-class Hit(Struct, frozen=True, kw_only=True):
-    """A head that a search found."""
+class SearchHit(Struct, frozen=True, kw_only=True):
+    """A head that matches a search."""
 
     fact: Fact
     conflict: bool
-    """Whether its register has other heads with other values."""
+    """Whether its register has other heads with different values."""
 
 
-def search(db: sqlite3.Connection, words: str, limit: int) -> list[Hit]:
-    """Heads that hold every word or its beginning, the best first, then by id.
+def search_facts(db: sqlite3.Connection, query: str, limit: int) -> list[SearchHit]:
+    """Return the heads that match every word as a prefix, ordered by relevance and then by id.
 
-    Costs what the words match, since all of that is ranked. Raises `invalid` as `expression` does.
+    The cost grows with the number of matches, because all are ranked. Raises `invalid` like
+    `build_match_expression`.
     """
-    numbers = f"SELECT rowid AS n, {_RANK} AS rank FROM fact_index WHERE fact_index MATCH ?"
-    found = FACTS.ranked(db, numbers, (expression(words),), limit)
-    return [Hit(fact=fact, conflict=conflict) for fact, conflict in found]
+    ranking_sql = f"SELECT rowid AS n, {_RANK} AS rank FROM fact_index WHERE fact_index MATCH ?"
+    matches = FACTS.list_ranked_writes(db, ranking_sql, (build_match_expression(query),), limit)
+    return [SearchHit(fact=fact, conflict=conflict) for fact, conflict in matches]
 
 
-def expression(words: str) -> str:
-    """FTS5 expression for a user's words: each is a string and a prefix, never syntax.
+def build_match_expression(query: str) -> str:
+    """Return the FTS5 expression for a query, with each word as a quoted prefix, never as syntax.
 
-    Within a string only the quote has a meaning; a NUL would end the expression. Raises `invalid`
-    where there is nothing to search for, or too much.
+    Inside a string only the quote is special, and a NUL would end the expression. Raises `invalid`
+    if the query is empty or too long.
     """
-    if len(words) > QUERY_CHARS_MAX:
-        raise _refused(f"the search has {len(words)} characters; at most {QUERY_CHARS_MAX} can be")
-    terms = [word for word in words.replace("\0", " ").split() if any(map(str.isalnum, word))]
+    if len(query) > QUERY_CHARS_MAX:
+        raise _make_query_error(
+            f"the search has {len(query)} characters; the limit is {QUERY_CHARS_MAX}"
+        )
+    terms = [word for word in query.replace("\0", " ").split() if any(map(str.isalnum, word))]
     if not terms:
-        raise _refused(f"there is no letter or digit to search for in {words!r}")
+        raise _make_query_error(f"the search {query!r} contains no letters or digits")
     if len(terms) > QUERY_WORDS_MAX:
-        raise _refused(f"the search has {len(terms)} words; at most {QUERY_WORDS_MAX} can be")
+        raise _make_query_error(
+            f"the search has {len(terms)} words; the limit is {QUERY_WORDS_MAX}"
+        )
     return " ".join('"' + term.replace('"', '""') + '"*' for term in terms)
 
 
-def _refused(message: str) -> WaggleError:
-    return WaggleError("invalid", message, "Give a few words of what you look for.")
+def _make_query_error(message: str) -> WaggleError:
+    return WaggleError("invalid", message, "Search for a few keywords.")

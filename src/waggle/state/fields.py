@@ -1,9 +1,9 @@
-"""The fields of tasks as registers (registers.py), and removals.
+"""The fields of tasks as registers (registers.py), and task removals.
 
-A field that was never edited is as the task was added; the add is a write to all fields, and has no
-row of its own. A removal hides a task as far as its author saw it: as soon as a head is an edit
-that no removal names, the task is in the set again, and says so. Whoever edits a removed task
-restores it.
+A field that was never edited has the value from the task's add entry. The add is a write to all
+fields and has no row of its own. A removal hides a task only as its author saw it: if any head is
+an edit that no removal names, the task is visible again and is marked accordingly. Editing a
+removed task therefore restores it.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from msgspec import Struct
 
 from waggle.log.entry import Entry
 from waggle.state.registers import Register, Registers, RegisterWrite, Row
-from waggle.state.task_kinds import FIELDS, Field, TaskAdd, TaskEdit, TaskRemove, value
+from waggle.state.task_kinds import FIELDS, Field, TaskAdd, TaskEdit, TaskRemove, encode_field_value
 from waggle.view.view import Tables
 
 
-class Write(Struct, frozen=True, order=True):
-    """A write to a field that still stands."""
+class FieldWrite(Struct, frozen=True, order=True):
+    """A write to a field that has not been superseded."""
 
     at: int
     by: str
@@ -30,18 +30,18 @@ class Write(Struct, frozen=True, order=True):
     """As canonical JSON."""
 
     @property
-    def said(self) -> object:
-        """The value itself."""
+    def decoded_value(self) -> object:
+        """The value, decoded from JSON."""
         return msgspec.json.decode(self.value)
 
 
-def _write(row: Row) -> Write:
-    entry, _, _, text, _, by, at, _ = row
-    return Write(at, by, entry, text or "")
+def _row_to_write(row: Row) -> FieldWrite:
+    entry_id, _, _, text, _, by, at, _ = row
+    return FieldWrite(at, by, entry_id, text or "")
 
 
-Fields = Mapping[Field, Register[Write]]
-_FIELDS = Registers("task_field", _write)
+Fields = Mapping[Field, Register[FieldWrite]]
+_FIELDS = Registers("task_field", _row_to_write)
 SCHEMA = f"""{_FIELDS.schema}
 CREATE TABLE task_removed(task TEXT, id TEXT, by TEXT, PRIMARY KEY(task, id, by)) WITHOUT ROWID;
 """
@@ -49,123 +49,143 @@ DIGESTS: Mapping[str, str] = {
     **_FIELDS.digests,
     "task_removed": "SELECT * FROM task_removed ORDER BY task, id, by",
 }
-CHUNK = 500
-"""Values in one question to SQLite."""
+SQL_PARAMETERS_MAX = 500
+"""The number of values in one SQLite query."""
 
 
 def fold_edits(tables: Tables, entries: Iterable[tuple[Entry, TaskEdit]]) -> set[str]:
-    """Fold edits; give the tasks whose fields may have changed."""
+    """Fold edits and return the tasks whose fields may have changed."""
     writes, tasks = [], set()
     for entry, body in entries:
         if entry.id in {body.task, *body.over}:
             continue  # only a forged `was` makes an entry name itself
         tasks.add(body.task)
         for field in FIELDS:
-            text = value(body, field)
+            text = encode_field_value(body, field)
             if text is not None:
                 key = (entry.id, body.task, field)
                 writes.append(RegisterWrite(*key, entry.at, entry.writer, text, body.over))
     if writes:
-        _FIELDS.fold(tables, writes)
+        _FIELDS.fold_writes(tables, writes)
     return tasks
 
 
 def fold_removals(db: sqlite3.Connection, entries: Iterable[tuple[Entry, TaskRemove]]) -> set[str]:
-    """Fold removals; give the tasks that they name."""
+    """Fold removals and return the tasks that they name."""
     rows, tasks = [], set()
     for entry, body in entries:
         tasks.add(body.task)
-        rows += [(body.task, one, entry.writer) for one in (body.task, *body.over)]
+        rows += [(body.task, entry_id, entry.writer) for entry_id in (body.task, *body.over)]
     db.executemany("INSERT OR IGNORE INTO task_removed VALUES(?,?,?)", rows)
     return tasks
 
 
-def edits_at_odds(db: sqlite3.Connection) -> tuple[int, int]:
-    """Count the edits that did not know of another one that then stood; and all edits."""
-    return _FIELDS.at_odds(db)
+def count_concurrent_edits(db: sqlite3.Connection) -> tuple[int, int]:
+    """Return the number of edits made without seeing a current edit, and the total number."""
+    return _FIELDS.count_concurrent_writes(db)
 
 
-def removed_by(devices: str) -> str:
-    """Condition that one of these devices, a list as JSON, removed the row of `task`."""
+def build_removed_by_sql(devices: str) -> str:
+    """Return an SQL condition that one of `devices`, a JSON list, removed the `task` row."""
     return f"""EXISTS(SELECT 1 FROM task_removed r WHERE r.task = task.id AND r.id = task.id
       AND substr(r.by, 1, instr(r.by, '/') - 1) IN (SELECT value FROM json_each({devices})))"""
 
 
-def touched(db: sqlite3.Connection, tasks: Sequence[str]) -> set[str]:
-    """Those of some tasks that were edited or removed, here perhaps before they were added."""
-    found = set(among(db, "SELECT DISTINCT task FROM task_removed WHERE task IN", tasks))
-    return found | _FIELDS.written(db, tasks)
+def filter_modified_tasks(db: sqlite3.Connection, tasks: Sequence[str]) -> set[str]:
+    """Return those of `tasks` that were edited or removed, even if their add has not arrived."""
+    removed = set(
+        query_in_chunks(db, "SELECT DISTINCT task FROM task_removed WHERE task IN", tasks)
+    )
+    return removed | _FIELDS.filter_written_subjects(db, tasks)
 
 
-def among(db: sqlite3.Connection, query: str, values: Iterable[str]) -> Iterator[str]:
-    """The first column of a query that ends in `IN`, for any number of values."""
-    left = list(values)
-    for start in range(0, len(left), CHUNK):
-        chunk = left[start : start + CHUNK]
-        marks = ",".join("?" * len(chunk))
-        yield from (one for (one,) in db.execute(f"{query} ({marks})", chunk))
+def query_in_chunks(db: sqlite3.Connection, query: str, values: Iterable[str]) -> Iterator[str]:
+    """Yield the first column of a query that ends in `IN`, for any number of values."""
+    all_values = list(values)
+    for start in range(0, len(all_values), SQL_PARAMETERS_MAX):
+        chunk = all_values[start : start + SQL_PARAMETERS_MAX]
+        placeholders = ",".join("?" * len(chunk))
+        yield from (
+            first_column for (first_column,) in db.execute(f"{query} ({placeholders})", chunk)
+        )
 
 
-def edited(db: sqlite3.Connection, task: str, by: str, at: int, body: TaskAdd) -> Fields:
-    """Those fields that were edited of the task that an entry added, by name."""
-    found = _FIELDS.of(db, task)
-    over = _FIELDS.lacking(db, task, task) if found else set()
-    fields: dict[Field, Register[Write]] = {}
+def read_edited_fields(
+    db: sqlite3.Connection, task: str, by: str, at: int, body: TaskAdd
+) -> Fields:
+    """Return the edited fields of a task by name, given its add entry."""
+    registers = _FIELDS.read_registers(db, task)
+    superseded_fields = _FIELDS.find_attributes_superseding(db, task, task) if registers else set()
+    fields: dict[Field, Register[FieldWrite]] = {}
     for field in FIELDS:
-        if field in found:
-            heads = found[field].heads
-            if field not in over:
-                add = Write(at, by, task, value(body, field) or "")
+        if field in registers:
+            heads = registers[field].heads
+            if field not in superseded_fields:
+                add = FieldWrite(at, by, task, encode_field_value(body, field) or "")
                 heads = tuple(sorted((*heads, add), reverse=True))
             fields[field] = Register(heads)
     return fields
 
 
-def every(db: sqlite3.Connection, task: str, by: str, at: int, body: TaskAdd) -> Fields:
-    """All fields of the task that an entry added, by name.
+def read_all_fields(db: sqlite3.Connection, task: str, by: str, at: int, body: TaskAdd) -> Fields:
+    """Return all fields of a task by name, given its add entry.
 
-    A field whose every write is superseded, as only forged entries do in a circle, is as added.
+    If every write to a field is superseded, which only a cycle of forged entries can cause, the
+    field has its initial value.
     """
-    found = edited(db, task, by, at, body)
+    edited_fields = read_edited_fields(db, task, by, at, body)
     return {
-        field: found.get(field) or Register((Write(at, by, task, value(body, field) or ""),))
+        field: edited_fields.get(field)
+        or Register((FieldWrite(at, by, task, encode_field_value(body, field) or ""),))
         for field in FIELDS
     }
 
 
-def unseen(db: sqlite3.Connection, task: str, fields: Fields) -> list[Write] | None:
-    """Edits that keep a removed task in the set; None where nobody removed the task.
+def find_edits_surviving_removal(
+    db: sqlite3.Connection, task: str, fields: Fields
+) -> list[FieldWrite] | None:
+    """Return the edits that keep a removed task visible, or None if nobody removed the task.
 
-    `fields` are at least those that were edited. The latest comes first; an empty list means that
+    `fields` must include all edited fields. The latest edit comes first. An empty list means that
     the task is removed.
     """
-    named = {
-        one for (one,) in db.execute("SELECT id FROM task_removed WHERE task=?", (task,)).fetchall()
+    removed_ids = {
+        entry_id
+        for (entry_id,) in db.execute(
+            "SELECT id FROM task_removed WHERE task=?", (task,)
+        ).fetchall()
     }
-    if task not in named:
+    if task not in removed_ids:
         return None
-    left = {head for register in fields.values() for head in register.heads if head.id not in named}
-    by_id = {head.id: head for head in sorted(left)}
+    surviving = {
+        head
+        for register in fields.values()
+        for head in register.heads
+        if head.id not in removed_ids
+    }
+    by_id = {head.id: head for head in sorted(surviving)}
     return sorted(by_id.values(), reverse=True)
 
 
-def edits(fields: Fields) -> list[Write]:
-    """One head of each entry that still stands in some field, the add too, oldest first."""
+def list_current_writes(fields: Fields) -> list[FieldWrite]:
+    """Return one head for each entry that is current in some field, with the add, oldest first."""
     heads = {head.id: head for register in fields.values() for head in register.heads}
     return sorted(heads.values())
 
 
-def past(db: sqlite3.Connection, task: str, field: Field) -> list[Write]:
-    """All edits of a field, superseded ones too, the latest first."""
-    return _FIELDS.history(db, task, field)
+def list_field_history(db: sqlite3.Connection, task: str, field: Field) -> list[FieldWrite]:
+    """Return all edits of a field, including superseded ones, latest first."""
+    return _FIELDS.list_history(db, task, field)
 
 
-def written(db: sqlite3.Connection, task: str) -> set[str]:
-    """Ids of all writes to a task, the add too, and of those that others supersede."""
-    return _FIELDS.known(db, task) | {task}
+def read_write_ids(db: sqlite3.Connection, task: str) -> set[str]:
+    """Return the ids of all writes to a task, including the add and superseded writes."""
+    return _FIELDS.read_write_ids(db, task) | {task}
 
 
-def result(fields: Fields) -> str | None:
-    """Candidate that was named with the state that is shown."""
-    _, candidate = msgspec.json.decode(fields["state"].shown.value, type=tuple[str, str | None])
+def get_result_candidate(fields: Fields) -> str | None:
+    """Return the candidate that was recorded with the task's displayed state, if any."""
+    _, candidate = msgspec.json.decode(
+        fields["state"].latest_head.value, type=tuple[str, str | None]
+    )
     return candidate

@@ -1,8 +1,9 @@
-"""Who takes part: agents join and leave by entries, and renew by beats that leave no history.
+"""Membership: agents join and leave through entries, and renew through unlogged heartbeats.
 
-Per agent of a replica, the last join and the last leave: two maps whose last writer wins, by the
-log's stamp (`upsert_sql` in view/view.py). One writer's stamps rise strictly, so the later of the
-two says whether the agent is a member. Whether it is alive is no entry's business (presence.py).
+For each agent of a replica, the fold keeps the last join and the last leave. These are two
+last-writer-wins maps ordered by log timestamp (`build_upsert_sql` in view/view.py). One writer's
+timestamps increase strictly, so the later of the two says whether the agent is a member. Liveness
+is not recorded in entries (see presence.py).
 """
 
 from __future__ import annotations
@@ -16,16 +17,16 @@ from msgspec import Meta, Struct
 
 from waggle.base.clock import LEASE_S
 from waggle.log.entry import Body, Entry, Lease
-from waggle.view.view import Tables, upsert_sql
+from waggle.view.view import Tables, build_upsert_sql
 
 ROLES_MAX = 16
 Role = Annotated[str, Meta(pattern=r"^[a-z0-9][a-z0-9._-]{0,31}\Z")]
 
 
 class Join(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The agent that writes this takes part; its name, session, model and vendor are the entry's.
+    """The writing agent joins. Its name, session, model and vendor are those of the entry.
 
-    The membership lapses when no beat renews it within the lease.
+    The membership expires unless a heartbeat renews it within the lease.
     """
 
     KIND: ClassVar[str] = "agent.join"
@@ -35,7 +36,7 @@ class Join(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Leave(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The agent that writes this takes part no longer, until it joins again."""
+    """The writing agent leaves, until it joins again."""
 
     KIND: ClassVar[str] = "agent.leave"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
@@ -43,14 +44,14 @@ class Leave(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Membership(Struct, frozen=True, kw_only=True):
-    """What the view knows of one agent."""
+    """One agent's membership as stored in the view."""
 
     replica: str
     name: str
     joined: int = 0
-    """The stamp of its last join, 0 where none is here."""
+    """The timestamp of its last join, or 0 if none has arrived."""
     left: int = 0
-    """The stamp of its last leave, 0 where none is here."""
+    """The timestamp of its last leave, or 0 if none has arrived."""
     reason: str = ""
     """Why it left."""
     session: str | None = None
@@ -61,13 +62,13 @@ class Membership(Struct, frozen=True, kw_only=True):
     """In seconds."""
 
     @property
-    def gone(self) -> bool:
+    def has_left(self) -> bool:
         """Whether it left and has not joined again."""
         return self.left > self.joined
 
 
 class MemberFold:
-    """The fold of members; see view/view.py for what a fold promises."""
+    """The fold of members. See view/view.py for the contract of a fold."""
 
     name = "members"
     version = 2
@@ -84,7 +85,7 @@ CREATE TABLE agent_member(replica TEXT, name TEXT, joined_at INTEGER NOT NULL DE
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch: the last of each agent. Stamps are equal only across a fork; then ids."""
+        """Keep each agent's last join and leave. Ids break ties, which occur only in forks."""
         joins, leaves = [], []
         for entry in entries:
             key, by, body = (entry.replica, entry.by.name, entry.at, entry.id), entry.by, entry.body
@@ -93,43 +94,43 @@ CREATE TABLE agent_member(replica TEXT, name TEXT, joined_at INTEGER NOT NULL DE
                 joins.append((*key, by.session, by.model, by.vendor, roles, body.lease))
             elif isinstance(body, Leave):
                 leaves.append((*key, body.reason))
-        tables.db.executemany(_JOIN, joins)
-        tables.db.executemany(_LEAVE, leaves)
+        tables.db.executemany(_UPSERT_JOIN, joins)
+        tables.db.executemany(_UPSERT_LEAVE, leaves)
 
 
 MEMBER_FOLD = MemberFold()
-_JOIN = upsert_sql(
+_UPSERT_JOIN = build_upsert_sql(
     "agent_member",
     "replica, name",
     "joined_at, join_id, session, model, vendor, roles, lease",
-    newer="joined_at, join_id",
+    order_columns="joined_at, join_id",
 )
-_LEAVE = upsert_sql(
-    "agent_member", "replica, name", "left_at, leave_id, reason", newer="left_at, leave_id"
+_UPSERT_LEAVE = build_upsert_sql(
+    "agent_member", "replica, name", "left_at, leave_id, reason", order_columns="left_at, leave_id"
 )
 _SELECT = (
     "SELECT replica, name, joined_at, left_at, reason, session, model, vendor, roles, lease"
     " FROM agent_member"
 )
-_roles = msgspec.json.Decoder(tuple[str, ...])
+_roles_decoder = msgspec.json.Decoder(tuple[str, ...])
 _Row = tuple[str, str, int, int, str, str | None, str | None, str | None, str, int]
 
 
-def memberships(db: sqlite3.Connection) -> list[Membership]:
-    """All agents that ever joined or left, by replica and name."""
-    return [_membership(row) for row in db.execute(f"{_SELECT} ORDER BY replica, name")]
+def list_memberships(db: sqlite3.Connection) -> list[Membership]:
+    """Return all agents that ever joined or left, ordered by replica and name."""
+    return [_row_to_membership(row) for row in db.execute(f"{_SELECT} ORDER BY replica, name")]
 
 
-def membership(db: sqlite3.Connection, replica: str, name: str) -> Membership | None:
-    """One agent, None where it never joined nor left."""
+def find_membership(db: sqlite3.Connection, replica: str, name: str) -> Membership | None:
+    """Return an agent's membership, or None if it never joined or left."""
     query = f"{_SELECT} WHERE replica=? AND name=?"
     row = db.execute(query, (replica, name)).fetchone()
-    return None if row is None else _membership(row)
+    return None if row is None else _row_to_membership(row)
 
 
-def _membership(row: _Row) -> Membership:
+def _row_to_membership(row: _Row) -> Membership:
     replica, name, joined, left, reason, session, model, vendor, roles, lease = row
     return Membership(
         replica=replica, name=name, joined=joined, left=left, reason=reason, session=session,
-        model=model, vendor=vendor, roles=_roles.decode(roles), lease=lease,
+        model=model, vendor=vendor, roles=_roles_decoder.decode(roles), lease=lease,
     )  # fmt: skip

@@ -1,4 +1,4 @@
-"""Whether work is paused on all devices: an operator's signed word, heard where logs come."""
+"""Whether work is paused on all devices: an operator's signed decision, which syncs with the logs."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from msgspec import Meta, Struct
 
 from waggle.log.entry import Body, Entry
 from waggle.log.statements import SignedStatement
-from waggle.view.view import Tables, upsert_sql
+from waggle.view.view import Tables, build_upsert_sql
 
 
 class WorkPause(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
-    """Nobody begins with a task from now on, or all go on."""
+    """Stop starting tasks on all devices, or resume."""
 
     KIND: ClassVar[str] = "work.pause"
     SEAL: ClassVar[str] = "waggle-pause"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
     over: bool = False
-    """Whether all go on."""
+    """True to resume work, False to pause it."""
     reason: Annotated[str, Meta(max_length=1024)] = ""
 
     def said(self, space: str) -> bytes:
-        """Bytes that the operator signs; only the last field may hold line breaks."""
+        """Return the bytes that the operator signs. Only the last field may have newlines."""
         fields = (space, "resume" if self.over else "pause", str(self.made), self.reason)
         return "\n".join(("waggle work", *fields)).encode()
 
@@ -33,13 +33,13 @@ SCHEMA = """
 CREATE TABLE work_pause(operator TEXT PRIMARY KEY, made INTEGER NOT NULL, paused INTEGER NOT NULL,
   id TEXT NOT NULL, by TEXT NOT NULL, reason TEXT NOT NULL) WITHOUT ROWID;
 """
-_PAUSE = upsert_sql(
-    "work_pause", "operator", "made, paused, id, by, reason", newer="made, paused, id"
+_UPSERT_PAUSE = build_upsert_sql(
+    "work_pause", "operator", "made, paused, id, by, reason", order_columns="made, paused, id"
 )
 
 
 class PauseFold:
-    """The fold of pauses; see view/view.py for what a fold promises."""
+    """The fold of pauses. See view/view.py for the contract of a fold."""
 
     name = "pauses"
     version = 1
@@ -48,29 +48,31 @@ class PauseFold:
     digests: Mapping[str, str] = {"work_pause": "SELECT * FROM work_pause ORDER BY operator"}
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch: each operator's last word."""
+        """Keep each operator's latest decision."""
         for entry in entries:
             body = entry.body
-            if isinstance(body, WorkPause) and tables.is_signed(body, body.said(tables.space)):
+            if isinstance(body, WorkPause) and tables.is_signed_by_operator(
+                body, body.said(tables.space)
+            ):
                 row = (body.operator, body.made, not body.over, entry.id, entry.writer, body.reason)
-                tables.db.execute(_PAUSE, row)
+                tables.db.execute(_UPSERT_PAUSE, row)
 
 
 PAUSE_FOLD = PauseFold()
 
 
 class Pause(Struct, frozen=True, kw_only=True):
-    """A pause that holds."""
+    """A pause that is in effect."""
 
     made: int
-    """Since when, in milliseconds since 1970."""
+    """When it began, in milliseconds since the epoch."""
     by: str
-    """Who said so, as `replica/agent`."""
+    """Who paused the work, as `replica/agent`."""
     reason: str
 
 
-def paused(db: sqlite3.Connection) -> Pause | None:
-    """Pause that holds: the last word of all operators counts; None where work goes on."""
+def find_active_pause(db: sqlite3.Connection) -> Pause | None:
+    """Return the pause that is in effect, if any. The latest decision of any operator wins."""
     row = db.execute(
         "SELECT paused, made, by, reason FROM work_pause ORDER BY made DESC, paused DESC, operator"
     ).fetchone()
@@ -79,7 +81,7 @@ def paused(db: sqlite3.Connection) -> Pause | None:
     return Pause(made=row[1], by=row[2], reason=row[3])
 
 
-def last_word(db: sqlite3.Connection) -> int:
-    """When an operator last paused or resumed work, in milliseconds; 0 where none did."""
-    (made,) = db.execute("SELECT max(made) FROM work_pause").fetchone()
-    return int(made or 0)
+def get_last_decision_ms(db: sqlite3.Connection) -> int:
+    """Return when an operator last paused or resumed work, in milliseconds, or 0 if none did."""
+    (decided_ms,) = db.execute("SELECT max(made) FROM work_pause").fetchone()
+    return int(decided_ms or 0)

@@ -1,4 +1,4 @@
-"""Who is silent, and who is alive, as far as can be known here."""
+"""Which agents are alive and which are silent, as far as this device can tell."""
 
 from __future__ import annotations
 
@@ -8,87 +8,89 @@ from typing import Generic, Literal, TypeVar
 
 from msgspec import Struct
 
-from waggle.base.clock import DRIFT_MS_MAX, LEASE_S_MIN, millis
-from waggle.log.beat import Beat
+from waggle.base.clock import DRIFT_MS_MAX, LEASE_S_MIN, timestamp_to_millis
+from waggle.log.beat import Heartbeat
 from waggle.state.members import Membership
-from waggle.store.beats import DetectorState, HeardBeat
+from waggle.store.beats import DetectorState, ReceivedHeartbeat
 
-# --- whom to suspect -----------------------------------------------------------------------------
-# The phi accrual failure detector, by arrival times only: Hayashibara, Defago, Yared, Katayama,
-# "The phi accrual failure detector", SRDS 2004, sections 4 and 5. For the time since the last
-# arrival, phi is -log10 of the probability that an arrival comes later than that, after a normal
-# distribution with the mean and deviation of the last intervals. So phi = 3 is wrong once in a
-# thousand silences of this agent, if its rhythm goes on.
+# --- --- Failure detection --- -------------------------------------------------------------------
+# This is the phi accrual failure detector, which uses only arrival times (Hayashibara, Defago,
+# Yared and Katayama, "The phi accrual failure detector", SRDS 2004, sections 4 and 5). Phi is
+# -log10 of the probability that the next heartbeat arrives even later than now, under a normal
+# distribution with the mean and deviation of the recent intervals. At phi = 3, the suspicion is
+# therefore wrong once in a thousand silences, if the agent keeps its pace.
 #
-# What is added, because agents think for minutes and the live path may drop a message:
+# Agents think for minutes and live sync may drop a message, so the detector is extended:
 #
-# - The deviation has a floor, DEVIATION_MIN of the mean: no rhythm of agents is exact.
-# - A pause is acceptable on top of the mean: one more interval (a lost message), and never less
-#   than the longest silence that the agent came back from, as far as the window remembers.
-# - A silence beyond the lease is no rhythm: the membership had lapsed. It is not learned.
-# - Before START intervals are known, the lease stands in: a renewal at a third of it is expected.
+#   - The deviation is at least DEVIATION_MIN of the mean, because no agent is exactly regular.
+#   - A pause is tolerated on top of the mean: one more interval (a lost message), and at least
+#     the longest silence in the window that the agent recovered from.
+#   - A silence longer than the lease is not learned, because the membership had expired.
+#   - Until INTERVALS_MIN intervals are known, a heartbeat is expected every third of the lease.
 #
-# Times are seconds of a monotonic clock of whoever hears: a wall clock that jumps changes nothing.
-# Floats are fine here, because none of it is in the view; what is kept on disk is integers.
+# Times are seconds on the receiver's monotonic clock, so a jump of the wall clock has no effect.
+# Floats are safe here because none of this is in the view, and only integers are stored on disk.
 
-WINDOW = 64
-"""Intervals that are remembered."""
-START = 8
-"""Intervals from which on they count instead of the lease."""
+INTERVAL_WINDOW = 64
+"""The number of intervals that are remembered."""
+INTERVALS_MIN = 8
+"""The number of intervals needed before they replace the estimate from the lease."""
 DEVIATION_MIN = 0.25
-"""Of the mean: the least deviation."""
+"""The smallest deviation, as a fraction of the mean."""
 DEVIATION_S_MIN = 1.0
-LEVELS = (3.0, 5.0, 8.0)
-"""From which phi on an agent is suspected at level 1, 2 and 3."""
+PHI_THRESHOLDS = (3.0, 5.0, 8.0)
+"""The phi values at which suspicion reaches levels 1, 2 and 3."""
 PHI_MAX = 100.0
 AGENTS_MAX = 16_384
-"""Agents that one detector watches; the one that was silent for longest goes."""
+"""The number of agents that one detector tracks. The one silent for longest is evicted."""
 
 A = TypeVar("A", bound=Hashable)
 
 
-class Rhythm(Struct, frozen=True, kw_only=True):
-    """One agent's arrivals: when the last was, and the intervals before it, oldest first."""
+class ArrivalHistory(Struct, frozen=True, kw_only=True):
+    """One agent's last heartbeat arrival and the intervals before it, oldest first."""
 
     lease_s: float
     last_s: float
-    """When it was heard last, by the hearer's monotonic clock."""
+    """When the last heartbeat arrived, on the receiver's monotonic clock."""
     intervals: tuple[float, ...] = ()
-    """Seconds, at most WINDOW of them."""
+    """In seconds. At most `INTERVAL_WINDOW` are kept."""
 
-    def heard(self, now_s: float, lease_s: float) -> Rhythm:
-        """Rhythm after another arrival; `lease_s` is what the agent says now."""
+    def add_arrival(self, now_s: float, lease_s: float) -> ArrivalHistory:
+        """Return the history after another arrival. `lease_s` is the agent's current lease."""
         interval = max(0.0, now_s - self.last_s)
-        learned = self.intervals
+        intervals = self.intervals
         if interval <= self.lease_s:
-            learned = (*learned[1 - WINDOW :], interval)
-        return Rhythm(lease_s=lease_s, last_s=max(now_s, self.last_s), intervals=learned)
+            intervals = (*intervals[1 - INTERVAL_WINDOW :], interval)
+        return ArrivalHistory(lease_s=lease_s, last_s=max(now_s, self.last_s), intervals=intervals)
 
-    def phi(self, now_s: float) -> float:
-        """Suspicion, from 0 to PHI_MAX; it never falls while the agent is silent."""
-        mean, deviation, longest = self._expected()
-        late = now_s - self.last_s - max(2 * mean, longest)
-        tail = math.erfc(late / deviation / math.sqrt(2)) / 2
+    def compute_phi(self, now_s: float) -> float:
+        """Return the suspicion, from 0 to `PHI_MAX`. It never falls during a silence."""
+        mean, deviation, longest = self._compute_interval_stats()
+        lateness = now_s - self.last_s - max(2 * mean, longest)
+        tail = math.erfc(lateness / deviation / math.sqrt(2)) / 2
         return PHI_MAX if tail <= 10**-PHI_MAX else max(0.0, -math.log10(tail))
 
-    def _expected(self) -> tuple[float, float, float]:
-        """Mean, deviation and longest of the intervals, in seconds."""
-        if len(self.intervals) < START:
+    def _compute_interval_stats(self) -> tuple[float, float, float]:
+        """Return the mean, deviation and maximum of the intervals, in seconds."""
+        if len(self.intervals) < INTERVALS_MIN:
             mean = self.lease_s / 3
             return mean, max(DEVIATION_S_MIN, DEVIATION_MIN * mean), 0.0
         mean = math.fsum(self.intervals) / len(self.intervals)
-        variance = math.fsum((one - mean) ** 2 for one in self.intervals) / len(self.intervals)
+        variance = math.fsum((interval - mean) ** 2 for interval in self.intervals) / len(
+            self.intervals
+        )
         deviation = max(DEVIATION_S_MIN, DEVIATION_MIN * mean, math.sqrt(variance))
         return mean, deviation, max(self.intervals)
 
 
-def level(phi: float) -> int:
-    """How strong a suspicion is: 0 (none) to 3."""
-    return sum(phi >= threshold for threshold in LEVELS)
+def get_suspicion_level(phi: float) -> int:
+    """Return the suspicion level for `phi`, from 0 (none) to 3."""
+    return sum(phi >= threshold for threshold in PHI_THRESHOLDS)
 
 
 class Suspicion(Struct, frozen=True, kw_only=True):
-    """What a detector thinks of an agent: integers, to be kept on disk."""
+    """A detector's assessment of an agent, in integers so that it can be stored on disk."""
 
     level: int
     phi_milli: int
@@ -98,153 +100,175 @@ class Suspicion(Struct, frozen=True, kw_only=True):
     intervals_ms: tuple[int, ...]
 
 
-class Detector(Generic[A]):
-    """Watches agents by their arrivals. All times are seconds of one monotonic clock."""
+class FailureDetector(Generic[A]):
+    """Tracks agents by their heartbeat arrivals. All times are seconds on one monotonic clock."""
 
     def __init__(self) -> None:
-        self._rhythms: dict[A, Rhythm] = {}
-        """By agent, the one that was heard last at the end."""
-        self._learned: dict[A, tuple[float, ...]] = {}
-        """Intervals of agents that were not heard yet since this process began."""
+        self._histories: dict[A, ArrivalHistory] = {}
+        """The history of each agent, with the most recently active one last."""
+        self._restored_intervals: dict[A, tuple[float, ...]] = {}
+        """The saved intervals of agents that have sent no heartbeat since this process started."""
 
-    def restore(self, agent: A, intervals_ms: Iterable[int]) -> None:
-        """Take what an earlier process learned of an agent; it counts from its next arrival on."""
-        if len(self._learned) < AGENTS_MAX:
-            self._learned[agent] = tuple(one / 1000 for one in intervals_ms)[-WINDOW:]
+    def restore_intervals(self, agent: A, intervals_ms: Iterable[int]) -> None:
+        """Load an agent's intervals from an earlier process, for use from its next arrival."""
+        if len(self._restored_intervals) < AGENTS_MAX:
+            self._restored_intervals[agent] = tuple(interval / 1000 for interval in intervals_ms)[
+                -INTERVAL_WINDOW:
+            ]
 
-    def hear(self, agent: A, now_s: float, lease_s: float) -> None:
-        """Note an arrival of a new beat."""
-        known = self._rhythms.pop(agent, None)
-        if known is None:
-            learned = self._learned.pop(agent, ())
-            self._rhythms[agent] = Rhythm(lease_s=lease_s, last_s=now_s, intervals=learned)
+    def record_arrival(self, agent: A, now_s: float, lease_s: float) -> None:
+        """Record the arrival of a new heartbeat."""
+        history = self._histories.pop(agent, None)
+        if history is None:
+            restored = self._restored_intervals.pop(agent, ())
+            self._histories[agent] = ArrivalHistory(
+                lease_s=lease_s, last_s=now_s, intervals=restored
+            )
         else:
-            self._rhythms[agent] = known.heard(now_s, lease_s)
-        if len(self._rhythms) > AGENTS_MAX:
-            del self._rhythms[next(iter(self._rhythms))]
+            self._histories[agent] = history.add_arrival(now_s, lease_s)
+        if len(self._histories) > AGENTS_MAX:
+            del self._histories[next(iter(self._histories))]
 
-    def forget(self, agent: A) -> None:
-        """Watch an agent no longer: it left."""
-        self._rhythms.pop(agent, None)
-        self._learned.pop(agent, None)
+    def forget_agent(self, agent: A) -> None:
+        """Stop tracking an agent that has left."""
+        self._histories.pop(agent, None)
+        self._restored_intervals.pop(agent, None)
 
-    def suspicions(self, now_s: float) -> dict[A, Suspicion]:
-        """What is thought of every agent that is watched."""
-        return {agent: _suspicion(rhythm, now_s) for agent, rhythm in self._rhythms.items()}
+    def compute_suspicions(self, now_s: float) -> dict[A, Suspicion]:
+        """Return the current suspicion of every tracked agent."""
+        return {
+            agent: _compute_suspicion(history, now_s) for agent, history in self._histories.items()
+        }
 
 
-def _suspicion(rhythm: Rhythm, now_s: float) -> Suspicion:
-    phi = rhythm.phi(now_s)
+def _compute_suspicion(history: ArrivalHistory, now_s: float) -> Suspicion:
+    phi = history.compute_phi(now_s)
     return Suspicion(
-        level=level(phi),
+        level=get_suspicion_level(phi),
         phi_milli=round(phi * 1000),
-        silent_ms=max(0, round((now_s - rhythm.last_s) * 1000)),
-        intervals_ms=tuple(round(one * 1000) for one in rhythm.intervals),
+        silent_ms=max(0, round((now_s - history.last_s) * 1000)),
+        intervals_ms=tuple(round(interval * 1000) for interval in history.intervals),
     )
 
 
-# --- who is alive --------------------------------------------------------------------------------
-# As far as can be known here, from entries, beats and the failure detector together:
+# --- --- Presence --- ----------------------------------------------------------------------------
+# An agent's state combines its entries, its heartbeats and the failure detector:
 #
-#     left      it said so, and gave no sign of life since
-#     lapsed    its lease is over: nothing more is known, for it may be offline
-#     suspect   it is heard live, and was silent for unlike its rhythm
-#     alive     its lease runs
+#     left      it wrote a leave entry and has sent no heartbeat since
+#     lapsed    its lease has expired; nothing more is known, as it may only be offline
+#     suspect   it is connected live and has been silent for unusually long
+#     alive     its lease is running
 #
-# Nobody is ever called dead. A lease counts from the earlier of when a beat says that it was made
-# and when it came, so neither a clock that runs ahead nor an old record that comes late keeps an
-# agent alive. Where clocks lag behind, agents lapse early: `waggle doctor` looks at clocks.
+# No agent is ever declared dead. A lease starts at the earlier of a heartbeat's own timestamp and
+# its arrival, so neither a fast clock nor a delayed old record keeps an agent alive. A slow clock
+# makes agents expire early, which is why `waggle doctor` checks the clocks.
 
 State = Literal["alive", "suspect", "lapsed", "left"]
 
 
 class Presence(Struct, frozen=True, kw_only=True):
-    """One agent. Times are milliseconds since 1970."""
+    """One agent's presence. Times are milliseconds since the epoch."""
 
     replica: str
     name: str
     state: State
     since: int
-    """Since when it is so; 0 where nothing tells."""
-    back: bool
-    """Whether it is alive again after its lease had been over."""
+    """When it entered this state, or 0 if that is unknown."""
+    has_returned: bool
+    """Whether it is alive again after its lease had expired."""
     level: int
-    """How strong the suspicion is, 1 to 3; 0 where there is none."""
+    """The suspicion level, from 1 to 3, or 0 if it is not suspected."""
     phi_milli: int | None
-    """Phi in thousandths; None where no running node hears the agent."""
-    seen: int
-    """When it gave the last sign of life that can be trusted; 0 for never."""
+    """Phi in thousandths, or None if no running sync daemon receives the agent's heartbeats."""
+    last_seen: int
+    """The time of its last plausible join or heartbeat, or 0 if there was none."""
     until: int
-    """When its lease ends, or ended; 0 where nothing tells."""
+    """When its lease ends or ended, or 0 if that is unknown."""
     member: Membership | None
-    """What it said when it joined, once that entry is here."""
-    beat: Beat | None
+    """Its membership, once its join entry has arrived."""
+    heartbeat: Heartbeat | None
 
 
-def presences(
+def compute_presences(
     members: Iterable[Membership],
-    heard: Iterable[HeardBeat],
-    watched: Iterable[DetectorState],
+    heartbeats: Iterable[ReceivedHeartbeat],
+    detector_states: Iterable[DetectorState],
     now_ms: int,
 ) -> list[Presence]:
-    """All agents that joined or beat, by replica and name; `watched`: by a running node."""
-    joined = {(one.replica, one.name): one for one in members}
-    beats = {(one.replica, one.beat.name): one for one in heard}
-    levels = {(one.replica, one.name): one for one in watched}
+    """Return the presence of all agents that joined or sent a heartbeat, by replica and name.
+
+    `detector_states` come from a running sync daemon.
+    """
+    memberships = {(record.replica, record.name): record for record in members}
+    heartbeats_by_agent = {(record.replica, record.beat.name): record for record in heartbeats}
+    states_by_agent = {(record.replica, record.name): record for record in detector_states}
     return [
-        _presence(who, joined.get(who), beats.get(who), levels.get(who), now_ms)
-        for who in sorted({*joined, *beats})
+        _compute_presence(
+            agent_key,
+            memberships.get(agent_key),
+            heartbeats_by_agent.get(agent_key),
+            states_by_agent.get(agent_key),
+            now_ms,
+        )
+        for agent_key in sorted({*memberships, *heartbeats_by_agent})
     ]
 
 
-def _presence(
-    who: tuple[str, str],
+def _compute_presence(
+    agent_key: tuple[str, str],
     member: Membership | None,
-    heard: HeardBeat | None,
-    watched: DetectorState | None,
+    received: ReceivedHeartbeat | None,
+    detector_state: DetectorState | None,
     now_ms: int,
 ) -> Presence:
-    joined = millis(member.joined) if member and not member.gone else 0
-    seen = max(_trusted(joined, now_ms), _seen(heard, now_ms))
-    lease = heard.beat.lease if heard else member.lease if member else 0
-    until = seen + lease * 1000 if seen else 0
-    since = max(joined, heard.beat.since) if heard else joined
-    # A beat that came after the node looked last is news that its suspicion does not know of.
-    current = watched if watched and heard and heard.heard <= watched.heard_ms else None
+    joined = timestamp_to_millis(member.joined) if member and not member.has_left else 0
+    last_seen = max(_discard_future_time(joined, now_ms), _get_last_heartbeat_ms(received, now_ms))
+    lease = received.beat.lease if received else member.lease if member else 0
+    until = last_seen + lease * 1000 if last_seen else 0
+    since = max(joined, received.beat.since) if received else joined
+    # Ignore the detector's state if a heartbeat has arrived since it was computed.
+    current = (
+        detector_state
+        if detector_state and received and received.heard <= detector_state.heard_ms
+        else None
+    )
     state: State = "alive"
-    if member is not None and member.gone and seen <= millis(member.left):
-        state, since = "left", millis(member.left)
+    if member is not None and member.has_left and last_seen <= timestamp_to_millis(member.left):
+        state, since = "left", timestamp_to_millis(member.left)
     elif now_ms > until:
         state, since = "lapsed", until
     elif current is not None and current.level:
         state, since = "suspect", current.heard_ms
     return Presence(
-        replica=who[0],
-        name=who[1],
+        replica=agent_key[0],
+        name=agent_key[1],
         state=state,
         since=since,
-        back=state in {"alive", "suspect"} and _is_back(joined, heard),
+        has_returned=state in {"alive", "suspect"} and _has_returned(joined, received),
         level=current.level if current and state == "suspect" else 0,
-        phi_milli=watched.phi_milli if watched and current else None,
-        seen=seen,
+        phi_milli=detector_state.phi_milli if detector_state and current else None,
+        last_seen=last_seen,
         until=until,
         member=member,
-        beat=heard.beat if heard else None,
+        heartbeat=received.beat if received else None,
     )
 
 
-def _seen(heard: HeardBeat | None, now_ms: int) -> int:
-    return _trusted(min(heard.beat.at, heard.heard), now_ms) if heard else 0
+def _get_last_heartbeat_ms(received: ReceivedHeartbeat | None, now_ms: int) -> int:
+    return _discard_future_time(min(received.beat.at, received.heard), now_ms) if received else 0
 
 
-def _trusted(at_ms: int, now_ms: int) -> int:
-    """Time, 0 where it is from the future: a clock was wrong, and says nothing then."""
+def _discard_future_time(at_ms: int, now_ms: int) -> int:
+    """Return `at_ms`, or 0 if it is in the future, which means that a clock was wrong."""
     return at_ms if at_ms <= now_ms + DRIFT_MS_MAX else 0
 
 
-def _is_back(joined: int, heard: HeardBeat | None) -> bool:
-    """Tell whether an agent's unbroken time began after a lapse, not with its join.
+def _has_returned(joined: int, received: ReceivedHeartbeat | None) -> bool:
+    """Return whether an agent's current activity began after an expiry, not with its join.
 
-    The first beat follows the join at once; no lapse is shorter than the shortest lease.
+    The first heartbeat follows the join immediately, and a lease cannot expire sooner than the
+    minimum lease.
     """
-    return heard is not None and bool(joined) and heard.beat.since > joined + LEASE_S_MIN * 1000
+    return (
+        received is not None and bool(joined) and received.beat.since > joined + LEASE_S_MIN * 1000
+    )

@@ -1,15 +1,15 @@
-"""Multi-value registers: what is known of the attributes of subjects, and what of it stands.
+"""Multi-value registers, which hold the current values of the attributes of subjects.
 
-A register keeps every write that no other write of it supersedes: its heads (Shapiro, Preguica,
-Baquero, Zawirski, "A comprehensive study of Convergent and Commutative Replicated Data Types",
-2011, section 3.2.2). Which write comes after which is not told by a version vector but by ids: a
-write names those that its author saw, so agents that share a replica can be concurrent, too. Of
-several heads the latest (stamp, writer, id) is shown; heads of differing values are a conflict,
-shown with it until a write supersedes them knowingly. So nothing hangs on the clocks but which of
-several values stands first.
+A register keeps every write that no other write to it supersedes. These are its heads (Shapiro,
+Preguica, Baquero and Zawirski, "A comprehensive study of Convergent and Commutative Replicated Data
+Types", 2011, section 3.2.2). Causality comes from ids instead of a version vector: a write names
+the writes that its author saw, so agents that share a replica can also be concurrent. Of several
+heads, the latest (by timestamp, writer and id) is shown. Heads with different values are a
+conflict, which is shown until a write explicitly supersedes them. Clocks therefore only decide
+which of several values comes first.
 
-Invariant: `until` is the least stamp among the writes that supersede one, so a register as of a
-time t has the heads with `at <= t < until`.
+Invariant: a write's `until` is the earliest timestamp of the writes that supersede it, so the heads
+of a register at time t are the writes with `at <= t < until`.
 """
 
 from __future__ import annotations
@@ -23,49 +23,49 @@ from typing import Generic, Protocol, TypeVar
 from msgspec import Struct
 
 from waggle.base.ids import blake2b
-from waggle.view.view import Tables, json_array, number_of, with_name
+from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
 ALWAYS = 2**63 - 1
-"""The `until` of a write that nothing supersedes: a head."""
+"""The `until` of a head, which nothing supersedes."""
 _HEAD = f"until = {ALWAYS}"
-WINDOW = 200
-"""How many of the writes that came here last `latest` looks at."""
+RECENT_WRITES_MAX = 200
+"""How many of the most recently received writes `list_recent_values` considers."""
 Row = tuple[str, str, str, str | None, str | None, str, int, int]
-"""Id, subject, attribute, value, what else is said, writer, stamp, `until`."""
+"""Id, subject, attribute, value, extra data, writer, timestamp and `until`."""
 _COLUMNS = "f.id, r.subject, r.attribute, f.value, f.said, w.text, f.at, f.until"
-# Stamp, writer, id: the same order wherever the same entries are.
-_LATEST = "f.at DESC, w.text DESC, f.id DESC"
+# Timestamp, writer and id give the same order on all devices that have the same entries.
+_LATEST_FIRST = "f.at DESC, w.text DESC, f.id DESC"
 
 
 class ReadableWrite(Protocol):
-    """A write, as its readers have it."""
+    """A write, in the form that readers use."""
 
     @property
     def value(self) -> str | None:
-        """The value; None says that there is none any more."""
+        """The value, or None if the write removes it."""
 
 
 W = TypeVar("W", bound=ReadableWrite)
 
 
 class Register(Struct, Generic[W], frozen=True):
-    """The heads of one attribute of a subject, the latest first; at least one."""
+    """The heads of one attribute of a subject, latest first. There is at least one."""
 
     heads: tuple[W, ...]
 
     @property
-    def shown(self) -> W:
-        """The latest head: what counts until a conflict is settled."""
+    def latest_head(self) -> W:
+        """The latest head, which is used until a conflict is resolved."""
         return self.heads[0]
 
     @property
-    def conflict(self) -> bool:
-        """Whether the heads have differing values; none at all differs from every value."""
+    def has_conflict(self) -> bool:
+        """Whether the heads have different values. None differs from every value."""
         return len({head.value for head in self.heads}) > 1
 
 
 class RegisterWrite(Struct, frozen=True, gc=False):
-    """A write to a register, as an entry says it."""
+    """A write to a register, as given by an entry."""
 
     id: str
     subject: str
@@ -73,63 +73,66 @@ class RegisterWrite(Struct, frozen=True, gc=False):
     at: int
     writer: str
     value: str | None
-    over: tuple[str, ...]
-    """The writes that it supersedes; of other registers it supersedes none."""
-    said: str | None = None
-    """What else is to be kept of it."""
+    supersedes: tuple[str, ...]
+    """The writes that it supersedes. Ids from other registers are ignored."""
+    extra: str | None = None
+    """Additional data to store with the write."""
 
 
-Text = tuple[int, str, str, str]
-"""Number, subject, attribute and value of a head."""
+IndexedText = tuple[int, str, str, str]
+"""The row number, subject, attribute and value of a head."""
 
 
-class Index(Protocol):
-    """Holds the texts of heads, to be searched."""
+class SearchIndex(Protocol):
+    """A search index of the texts of heads."""
 
-    def leave(self, db: sqlite3.Connection, texts: Sequence[Text]) -> None:
-        """Let go of some, by their numbers."""
+    def remove_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
+        """Remove texts from the index, by row number."""
 
-    def enter(self, db: sqlite3.Connection, texts: Sequence[Text]) -> None:
-        """Take some in, by their numbers."""
+    def add_texts(self, db: sqlite3.Connection, texts: Sequence[IndexedText]) -> None:
+        """Add texts to the index, by row number."""
 
 
-def mark_of(value: str | None) -> int:
-    """A value's mark: 64 bits of its digest, signed; 0 for none.
+def hash_value(value: str | None) -> int:
+    """Return a signed 64-bit hash of a value, or 0 for None.
 
-    Two values with one mark (by chance one pair in 2**64) would be missing from the list of
-    conflicts; a read of their register compares the values themselves.
+    Two values with the same hash (one pair in 2**64) would be missing from the list of conflicts.
+    Reading their register compares the values themselves.
     """
     if value is None:
         return 0
-    raw = blake2b(value.encode(), digest_size=8).digest()
-    return int.from_bytes(raw, "big", signed=True)
+    digest = blake2b(value.encode(), digest_size=8).digest()
+    return int.from_bytes(digest, "big", signed=True)
 
 
 class Registers(Generic[W]):
-    """The registers of one sort of subject, in tables of their own whose names begin alike.
+    """The registers of one kind of subject, stored in tables with a common name prefix.
 
-    NAME_register and NAME grow; of a write only `until` moves, and only down. `mark` is a digest of
-    the value, so that an index finds heads that differ, whatever their number and length.
-    NAME_awaited holds what supersedes writes that are not here yet.
+    NAME_register and NAME only grow. The only column of a write that changes is `until`, and it
+    only decreases. `mark` is a hash of the value, so that an index finds heads that differ,
+    whatever their number and length. NAME_awaited records the superseding of writes that have not
+    arrived yet.
     """
 
-    def __init__(self, name: str, make: Callable[[Row], W], index: Index | None = None) -> None:
-        """`make` gives a write as readers want it."""
-        self._name, self._make, self._index = name, make, index
-        joined = f"JOIN {name}_register r ON r.n = f.register {with_name('w', 'f.writer')}"
-        self._all = f"SELECT {_COLUMNS} FROM {name} f {joined}"
-        # By itself SQLite would go through a register's history, which lies in the result's order.
-        self._heads = (
-            f"SELECT {_COLUMNS} FROM {name} f INDEXED BY {name}_head {joined} WHERE f.{_HEAD}"
+    def __init__(
+        self, name: str, make_write: Callable[[Row], W], index: SearchIndex | None = None
+    ) -> None:
+        """Define the tables' queries. `make_write` converts a row to the readers' type."""
+        self._name, self._make_write, self._index = name, make_write, index
+        joins = f"JOIN {name}_register r ON r.n = f.register {build_name_join_sql('w', 'f.writer')}"
+        self._select_all = f"SELECT {_COLUMNS} FROM {name} f {joins}"
+        # Without the hint, SQLite scans a register's history, because it is in result order.
+        self._select_heads = (
+            f"SELECT {_COLUMNS} FROM {name} f INDEXED BY {name}_head {joins} WHERE f.{_HEAD}"
         )
-        self._ranked = (
-            f"SELECT r.conflict, {_COLUMNS} FROM ({{}}) q JOIN {name} f ON f.n = q.n {joined}"
+        self._select_ranked = (
+            f"SELECT r.conflict, {_COLUMNS} FROM ({{}}) q JOIN {name} f ON f.n = q.n {joins}"
             " ORDER BY q.rank, f.id LIMIT ?"
         )
 
     @property
     def schema(self) -> str:
-        """SQL that makes the tables."""
+        """The SQL that creates the tables."""
         name = self._name
         return f"""
 CREATE TABLE {name}_register(n INTEGER PRIMARY KEY, subject TEXT NOT NULL, attribute TEXT NOT NULL,
@@ -146,41 +149,45 @@ CREATE TABLE {name}_awaited(register INTEGER, id TEXT, until INTEGER NOT NULL,
 
     @property
     def digests(self) -> Mapping[str, str]:
-        """For each table, a SELECT that gives its rows without numbers, in one order."""
+        """For each table, a SELECT that returns its rows in a fixed order, without row numbers."""
         name = self._name
         return {
             f"{name}_register": f"SELECT subject, attribute, conflict FROM {name}_register"
             " ORDER BY subject, attribute",
-            name: f"{self._all} ORDER BY f.id, r.subject, r.attribute",
+            name: f"{self._select_all} ORDER BY f.id, r.subject, r.attribute",
             f"{name}_awaited": f"SELECT id, subject, attribute, until FROM {name}_awaited a"
             f" JOIN {name}_register r ON r.n = register ORDER BY id, subject, attribute",
         }
 
     @property
-    def veil(self) -> str:
-        """SQL that hides from an agent in a race what its rivals wrote; see faces/guest.py."""
+    def sandbox_views_sql(self) -> str:
+        """The SQL that hides the other racing agents' writes from a sandboxed agent."""
         return f"""
 CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < began()
-  OR writer NOT IN {number_of("SELECT value FROM json_each(rivals())")};
+  OR writer NOT IN {build_name_id_sql("SELECT value FROM json_each(rivals())")};
 """
 
-    # --- folding ---------------------------------------------------------------------------
+    # --- --- Folding --- -------------------------------------------------------------------------
 
-    def fold(self, tables: Tables, writes: Sequence[RegisterWrite]) -> None:
-        """Fold a batch. What the batch itself supersedes never enters the index."""
+    def fold_writes(self, tables: Tables, writes: Sequence[RegisterWrite]) -> None:
+        """Fold a batch. A write that the same batch supersedes never enters the index."""
         db, name = tables.db, self._name
-        last = self._last(db)
-        registers = self._numbered(db, writes)
+        last_number = self._get_last_row_number(db)
+        registers = self._ensure_register_numbers(db, writes)
         edges: dict[tuple[str, int], int] = {}
-        for one in writes:
-            register = registers[one.subject, one.attribute]
-            for over in one.over:
-                edges[over, register] = min(one.at, edges.get((over, register), ALWAYS))
+        for write in writes:
+            register = registers[write.subject, write.attribute]
+            for superseded_id in write.supersedes:
+                edges[superseded_id, register] = min(
+                    write.at, edges.get((superseded_id, register), ALWAYS)
+                )
         rows = []
-        for one in writes:
-            key = one.id, registers[one.subject, one.attribute]
-            until, writer = edges.get(key, ALWAYS), tables.number(one.writer)
-            rows.append((*key, one.at, until, writer, mark_of(one.value), one.value, one.said))
+        for write in writes:
+            key = write.id, registers[write.subject, write.attribute]
+            until, writer = edges.get(key, ALWAYS), tables.intern_name(write.writer)
+            rows.append(
+                (*key, write.at, until, writer, hash_value(write.value), write.value, write.extra)
+            )
         db.executemany(
             f"""INSERT OR IGNORE INTO {name}(id, register, at, until, writer, mark, value, said)
             VALUES(?1, ?2, ?3, min(?4, coalesce((SELECT until FROM {name}_awaited
@@ -194,7 +201,7 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             )
         if self._index is not None:
             terms = {number: key for key, number in registers.items()}
-            self._index.leave(db, self._stale(db, edges, terms, last))
+            self._index.remove_texts(db, self._list_superseded_texts(db, edges, terms, last_number))
         superseded = [(*edge, until) for edge, until in edges.items()]
         db.executemany(
             f"UPDATE {name} SET until = ?3 WHERE id = ?1 AND register = ?2 AND until > ?3",
@@ -208,39 +215,39 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             superseded,
         )
         if self._index is not None:
-            self._index.enter(db, self._came(db, last))
-        # Two look-ups at the ends of an index, whatever the number of heads.
-        mark = f"SELECT mark FROM {name} WHERE register = ?1 AND {_HEAD} ORDER BY mark"
+            self._index.add_texts(db, self._list_new_head_texts(db, last_number))
+        # Two lookups at the ends of an index, however many heads there are.
+        hash_query = f"SELECT mark FROM {name} WHERE register = ?1 AND {_HEAD} ORDER BY mark"
         db.executemany(
             f"""UPDATE {name}_register SET conflict = NOT conflict WHERE n = ?1
-            AND conflict <> coalesce(({mark} LIMIT 1) <> ({mark} DESC LIMIT 1), 0)""",
+            AND conflict <> coalesce(({hash_query} LIMIT 1) <> ({hash_query} DESC LIMIT 1), 0)""",
             [(number,) for number in registers.values()],
         )
 
-    def _numbered(
+    def _ensure_register_numbers(
         self, db: sqlite3.Connection, writes: Iterable[RegisterWrite]
     ) -> dict[tuple[str, str], int]:
-        """The numbers of the registers that are written to, new ones for new registers."""
+        """Return the numbers of the registers that are written to, creating any new ones."""
         query = f"SELECT n FROM {self._name}_register WHERE subject = ? AND attribute = ?"
-        new = f"INSERT INTO {self._name}_register(subject, attribute) VALUES(?,?)"
-        found: dict[tuple[str, str], int] = {}
-        for key in dict.fromkeys((one.subject, one.attribute) for one in writes):
+        insert = f"INSERT INTO {self._name}_register(subject, attribute) VALUES(?,?)"
+        numbers: dict[tuple[str, str], int] = {}
+        for key in dict.fromkeys((write.subject, write.attribute) for write in writes):
             row = db.execute(query, key).fetchone()
-            found[key] = row[0] if row else db.execute(new, key).lastrowid or 0
-        return found
+            numbers[key] = row[0] if row else db.execute(insert, key).lastrowid or 0
+        return numbers
 
-    def _last(self, db: sqlite3.Connection) -> int:
-        (last,) = db.execute(f"SELECT coalesce(max(n), 0) FROM {self._name}").fetchone()
-        return int(last)
+    def _get_last_row_number(self, db: sqlite3.Connection) -> int:
+        (last_number,) = db.execute(f"SELECT coalesce(max(n), 0) FROM {self._name}").fetchone()
+        return int(last_number)
 
-    def _stale(
+    def _list_superseded_texts(
         self,
         db: sqlite3.Connection,
         edges: Iterable[tuple[str, int]],
         terms: Mapping[int, tuple[str, str]],
-        last: int,
-    ) -> list[Text]:
-        """Heads, up to number `last`, that are superseded now, in the order of numbers."""
+        last_number: int,
+    ) -> list[IndexedText]:
+        """Return the heads up to row `last_number` that are now superseded, in row order."""
         query = (
             f"SELECT n, value FROM {self._name} WHERE id = ? AND register = ? AND {_HEAD}"
             " AND value IS NOT NULL AND n <= ?"
@@ -248,103 +255,111 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
         return sorted(
             (n, *terms[edge[1]], value)
             for edge in edges
-            for n, value in db.execute(query, (*edge, last))
+            for n, value in db.execute(query, (*edge, last_number))
         )
 
-    def _came(self, db: sqlite3.Connection, last: int) -> list[Text]:
-        """Heads that came after number `last`."""
+    def _list_new_head_texts(self, db: sqlite3.Connection, last_number: int) -> list[IndexedText]:
+        """Return the heads that were added after row `last_number`."""
         return db.execute(
             f"SELECT f.n, subject, attribute, value FROM {self._name} f"
             f" JOIN {self._name}_register r ON r.n = register"
             f" WHERE f.n > ? AND {_HEAD} AND value IS NOT NULL ORDER BY f.n",
-            (last,),
+            (last_number,),
         ).fetchall()
 
-    # --- reading ---------------------------------------------------------------------------
-    # A read of heads costs what it gives. One as of an earlier time walks the history of the
-    # registers that it gives, up to then.
+    # --- --- Queries --- -------------------------------------------------------------------------
+    # Reading heads costs time proportional to the result. Reading as of an earlier time scans the
+    # history of the returned registers up to that time.
 
-    def of(
+    def read_registers(
         self,
         db: sqlite3.Connection,
         subject: str,
         attribute: str | None = None,
         as_of: int | None = None,
     ) -> dict[str, Register[W]]:
-        """A subject's registers, or the one of an attribute, by attribute.
+        """Return a subject's registers by attribute, or only the register of `attribute`.
 
-        With `as_of`, a stamp: as the writes up to it, and those alone, made them.
+        With the timestamp `as_of`, only the writes up to that time are considered.
         """
-        query, values = self._heads, list[str | int]()
+        query, values = self._select_heads, list[str | int]()
         if as_of is not None:
-            query, values = f"{self._all} WHERE f.at <= ? AND f.until > ?", [as_of, as_of]
+            query, values = f"{self._select_all} WHERE f.at <= ? AND f.until > ?", [as_of, as_of]
         query, values = f"{query} AND r.subject = ?", [*values, subject]
         if attribute is not None:
             query, values = f"{query} AND r.attribute = ?", [*values, attribute]
-        rows = db.execute(f"{query} ORDER BY r.attribute, {_LATEST}", values)
-        return {name: found for (_, name), found in self._grouped(rows)}
+        rows = db.execute(f"{query} ORDER BY r.attribute, {_LATEST_FIRST}", values)
+        return {name: register for (_, name), register in self._group_into_registers(rows)}
 
-    def conflicts(self, db: sqlite3.Connection, limit: int = -1) -> list[Register[W]]:
-        """Up to `limit` registers whose heads differ, by subject and attribute."""
-        those = f"SELECT n FROM {self._name}_register WHERE conflict ORDER BY subject, attribute"
+    def list_conflicts(self, db: sqlite3.Connection, limit: int = -1) -> list[Register[W]]:
+        """Return up to `limit` registers whose heads differ, by subject and attribute."""
+        conflicted = (
+            f"SELECT n FROM {self._name}_register WHERE conflict ORDER BY subject, attribute"
+        )
         rows = db.execute(
-            f"{self._heads} AND r.n IN ({those} LIMIT ?)"
-            f" ORDER BY r.subject, r.attribute, {_LATEST}",
+            f"{self._select_heads} AND r.n IN ({conflicted} LIMIT ?)"
+            f" ORDER BY r.subject, r.attribute, {_LATEST_FIRST}",
             (limit,),
         )
-        return [found for _, found in self._grouped(rows)]
+        return [register for _, register in self._group_into_registers(rows)]
 
     def count_conflicts(self, db: sqlite3.Connection) -> int:
         query = f"SELECT count(*) FROM {self._name}_register WHERE conflict"
         return int(db.execute(query).fetchone()[0])
 
-    def at_odds(self, db: sqlite3.Connection) -> tuple[int, int]:
-        """Count the writes that did not know of another value that then stood; and all writes."""
+    def count_concurrent_writes(self, db: sqlite3.Connection) -> tuple[int, int]:
+        """Return how many writes missed a different current value, and the total number."""
         rows = db.execute(
             f"SELECT register, at, until, mark FROM {self._name} ORDER BY register, at"
         )
-        odd = count = 0
+        concurrent = count = 0
         for _, writes in groupby(rows, key=itemgetter(0)):
-            last = other = (0, 0)  # what stands longest, and the same of another value
-            for _, at, until, mark in writes:
-                odd += (other if last[1] == mark else last)[0] > at
+            longest = longest_other = (
+                0,
+                0,
+            )  # the longest-lived write, and the longest-lived with another value
+            for _, at, until, value_hash in writes:
+                concurrent += (longest_other if longest[1] == value_hash else longest)[0] > at
                 count += 1
-                if until >= last[0]:
-                    last, other = (until, mark), last if last[1] != mark else other
-                elif last[1] != mark and until > other[0]:
-                    other = (until, mark)
-        return odd, count
+                if until >= longest[0]:
+                    longest, longest_other = (
+                        (until, value_hash),
+                        longest if longest[1] != value_hash else longest_other,
+                    )
+                elif longest[1] != value_hash and until > longest_other[0]:
+                    longest_other = (until, value_hash)
+        return concurrent, count
 
-    def count(self, db: sqlite3.Connection) -> int:
-        """Count the registers to which anything was ever written; nothing takes them away."""
+    def count_registers(self, db: sqlite3.Connection) -> int:
+        """Count the registers that were ever written to. Registers are never deleted."""
         query = f"SELECT coalesce(max(n), 0) FROM {self._name}_register"
         return int(db.execute(query).fetchone()[0])
 
-    def latest(self, db: sqlite3.Connection, limit: int) -> list[W]:
-        """Values that count and that none is at odds with, the latest first.
+    def list_recent_values(self, db: sqlite3.Connection, limit: int) -> list[W]:
+        """Return the current values that have no conflict, latest first.
 
-        Among the WINDOW that came here last.
+        Only the last `RECENT_WRITES_MAX` writes that arrived are considered.
         """
         rows = db.execute(
-            f"{self._all} WHERE f.n > ? AND f.{_HEAD} AND f.value IS NOT NULL AND NOT r.conflict"
-            " ORDER BY f.at DESC, f.id LIMIT ?",
-            (self._last(db) - WINDOW, limit),
+            f"{self._select_all} WHERE f.n > ? AND f.{_HEAD} AND f.value IS NOT NULL AND NOT "
+            "r.conflict ORDER BY f.at DESC, f.id LIMIT ?",
+            (self._get_last_row_number(db) - RECENT_WRITES_MAX, limit),
         )
-        return [self._make(row) for row in rows]
+        return [self._make_write(row) for row in rows]
 
-    def values(self, db: sqlite3.Connection) -> Iterator[W]:
-        """Every value that is a head: by subject and attribute, and the latest last."""
-        order = _LATEST.replace(" DESC", "")
+    def iter_head_values(self, db: sqlite3.Connection) -> Iterator[W]:
+        """Yield every head that has a value, by subject and attribute, latest last."""
+        order = _LATEST_FIRST.replace(" DESC", "")
         rows = db.execute(
-            f"{self._all} WHERE f.{_HEAD} AND f.value IS NOT NULL"
+            f"{self._select_all} WHERE f.{_HEAD} AND f.value IS NOT NULL"
             f" ORDER BY r.subject, r.attribute, {order}"
         )
-        return map(self._make, rows)
+        return map(self._make_write, rows)
 
-    def history(
+    def list_history(
         self, db: sqlite3.Connection, subject: str, attribute: str | None = None, limit: int = -1
     ) -> list[W]:
-        """Up to `limit` writes to a subject, or to one attribute of it, the latest first."""
+        """Return up to `limit` writes to a subject or one of its attributes, latest first."""
         query, values = f"SELECT n FROM {self._name}_register WHERE subject = ?", [subject]
         if attribute is not None:
             query, values = f"{query} AND attribute = ?", [subject, attribute]
@@ -352,58 +367,65 @@ CREATE TEMP VIEW {self._name} AS SELECT * FROM main.{self._name} WHERE at < bega
             row
             for register in db.execute(query, values).fetchall()
             for row in db.execute(
-                f"{self._all} WHERE f.register = ? ORDER BY {_LATEST} LIMIT ?", (*register, limit)
+                f"{self._select_all} WHERE f.register = ? ORDER BY {_LATEST_FIRST} LIMIT ?",
+                (*register, limit),
             )
         ]
         rows.sort(key=itemgetter(6, 5, 0), reverse=True)
-        return [self._make(row) for row in (rows if limit < 0 else rows[:limit])]
+        return [self._make_write(row) for row in (rows if limit < 0 else rows[:limit])]
 
-    def known(self, db: sqlite3.Connection, subject: str) -> set[str]:
-        """Ids of all writes to a subject, and of what they supersede, here or not."""
+    def read_write_ids(self, db: sqlite3.Connection, subject: str) -> set[str]:
+        """Return the ids of all writes to a subject and those they supersede, even if absent."""
         name = self._name
-        of = f"JOIN {name}_register r ON r.n = register AND subject = ?1"
+        join = f"JOIN {name}_register r ON r.n = register AND subject = ?1"
         rows = db.execute(
-            f"SELECT id FROM {name} {of} UNION SELECT id FROM {name}_awaited {of}", (subject,)
+            f"SELECT id FROM {name} {join} UNION SELECT id FROM {name}_awaited {join}", (subject,)
         )
-        return {entry for (entry,) in rows}
+        return {write_id for (write_id,) in rows}
 
-    def lacking(self, db: sqlite3.Connection, subject: str, entry: str) -> set[str]:
-        """Attributes in which a write is superseded that is not here."""
+    def find_attributes_superseding(
+        self, db: sqlite3.Connection, subject: str, write_id: str
+    ) -> set[str]:
+        """Return the attributes in which `write_id` is superseded but has no row."""
         rows = db.execute(
             f"SELECT attribute FROM {self._name}_register r JOIN {self._name}_awaited a"
             " ON a.register = r.n AND a.id = ? WHERE subject = ?",
-            (entry, subject),
+            (write_id, subject),
         )
         return {attribute for (attribute,) in rows}
 
-    def written(self, db: sqlite3.Connection, subjects: Iterable[str]) -> set[str]:
-        """Those of some subjects to which anything was written."""
+    def filter_written_subjects(self, db: sqlite3.Connection, subjects: Iterable[str]) -> set[str]:
+        """Return those of `subjects` that have been written to."""
         query = (
             f"SELECT subject FROM json_each(?) j JOIN {self._name}_register ON subject = j.value"
         )
-        return {subject for (subject,) in db.execute(query, (json_array(subjects),))}
+        return {subject for (subject,) in db.execute(query, (encode_json_array(subjects),))}
 
-    def find(self, db: sqlite3.Connection, subject: str, attribute: str, prefix: str) -> list[str]:
-        """Up to two ids of writes to a register that begin so."""
+    def find_ids_by_prefix(
+        self, db: sqlite3.Connection, subject: str, attribute: str, prefix: str
+    ) -> list[str]:
+        """Return up to two ids of writes to a register that start with `prefix`."""
         rows = db.execute(
             f"SELECT f.id FROM {self._name} f JOIN {self._name}_register r ON r.n = f.register"
             " WHERE f.id >= ? AND f.id < ? AND r.subject = ? AND r.attribute = ? LIMIT 2",
             (prefix, prefix + "g", subject, attribute),
         )
-        return [entry for (entry,) in rows]
+        return [write_id for (write_id,) in rows]
 
-    def ranked(
-        self, db: sqlite3.Connection, numbers: str, values: Sequence[str], limit: int
+    def list_ranked_writes(
+        self, db: sqlite3.Connection, ranking_sql: str, parameters: Sequence[str], limit: int
     ) -> list[tuple[W, bool]]:
-        """Writes by their numbers, and whether their registers have heads that differ.
+        """Return writes in rank order, each with whether its register has a conflict.
 
-        `numbers` is a query of the caller's own index, with `values`, that gives `n` and `rank`.
-        The lowest rank comes first, then by id.
+        `ranking_sql` is a query on the caller's own index that takes `parameters` and returns `n`
+        and `rank`. The lowest rank comes first, and ids break ties.
         """
-        rows = db.execute(self._ranked.format(numbers), (*values, limit))
-        return [(self._make(tuple(row)), bool(conflict)) for conflict, *row in rows]
+        rows = db.execute(self._select_ranked.format(ranking_sql), (*parameters, limit))
+        return [(self._make_write(tuple(row)), bool(conflict)) for conflict, *row in rows]
 
-    def _grouped(self, rows: Iterable[Row]) -> Iterator[tuple[tuple[str, str], Register[W]]]:
-        """Registers of heads that come register by register."""
+    def _group_into_registers(
+        self, rows: Iterable[Row]
+    ) -> Iterator[tuple[tuple[str, str], Register[W]]]:
+        """Group rows of heads, which must be sorted by register, into registers."""
         for key, heads in groupby(rows, key=itemgetter(1, 2)):
-            yield key, Register(tuple(self._make(row) for row in heads))
+            yield key, Register(tuple(self._make_write(row) for row in heads))

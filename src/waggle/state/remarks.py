@@ -1,4 +1,4 @@
-"""Remarks: what a person wants changed of a result, which goes back to the agent that made it."""
+"""Review comments: changes that a person requests from the agent that produced a candidate."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ LINE_MAX = 2**31
 
 
 class Remark(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """Something is to be changed of a result, or of one line of it."""
+    """A request to change a candidate, or one line of it."""
 
     KIND: ClassVar[str] = "remark.make"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
@@ -25,14 +25,14 @@ class Remark(Body, frozen=True, kw_only=True, omit_defaults=True):
     candidate: Id
     text: Annotated[str, Meta(min_length=1, max_length=TEXT_CHARS_MAX)]
     path: Annotated[str, Meta(min_length=1, max_length=1024)] | None = None
-    """The file that it is about, as the result has it; None: all of it."""
+    """The file that it refers to, as named in the candidate. None for the whole candidate."""
     line: Annotated[int, Meta(ge=1, le=LINE_MAX)] | None = None
     slot: Annotated[int, Meta(ge=1, le=9999)]
-    """The run of this device that goes on from the result with it (see runs.py)."""
+    """The run on this device that revises the candidate (see runs.py)."""
 
 
 class RemarkFold:
-    """The fold of remarks; see view/view.py for what a fold promises."""
+    """The fold of review comments. See view/view.py for the contract of a fold."""
 
     name = "remarks"
     version = 1
@@ -58,20 +58,20 @@ CREATE INDEX remark_task ON remark(task);
 REMARK_FOLD = RemarkFold()
 
 
-VEIL = """
+SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW remark AS SELECT * FROM main.remark
   WHERE candidate IN (SELECT value FROM json_each(results()));
 """
-"""An agent in a race sees what is remarked on its own results; see faces/guest.py."""
+"""An agent in a race sees only the review comments on its own candidates."""
 
 
 class StoredRemark(Struct, frozen=True):
-    """A remark as it was made."""
+    """A review comment as stored in the view."""
 
     id: str
     candidate: str
     by: str
-    """Who made it, as `replica/agent`."""
+    """Its author, as `replica/agent`."""
     slot: int
     at: int
     text: str
@@ -79,13 +79,13 @@ class StoredRemark(Struct, frozen=True):
     line: int | None
 
 
-def place_of(path: str | None, line: int | None) -> str:
-    """File and line that a remark is about, as `path:line`; nothing where it is about all."""
+def format_location(path: str | None, line: int | None) -> str:
+    """Return a comment's location as `path:line`, or an empty string if it has none."""
     return f"{path}:{line}" if path and line else path or ""
 
 
-def remarks(db: sqlite3.Connection, task: str) -> list[StoredRemark]:
-    """Remarks on a task's results, the earliest first."""
+def list_review_comments(db: sqlite3.Connection, task: str) -> list[StoredRemark]:
+    """Return the review comments on a task's candidates, oldest first."""
     rows = db.execute(
         "SELECT id, candidate, writer, slot, at, text, path, line FROM remark WHERE task=?"
         " ORDER BY at, id",
@@ -94,8 +94,12 @@ def remarks(db: sqlite3.Connection, task: str) -> list[StoredRemark]:
     return [StoredRemark(*row) for row in rows]
 
 
-def sent_back(db: sqlite3.Connection, task: str, replica: str, slot: int) -> list[StoredRemark]:
-    """The remarks with which a run began; none where it is a first try."""
+def list_comments_for_run(
+    db: sqlite3.Connection, task: str, replica: str, slot: int
+) -> list[StoredRemark]:
+    """Return the review comments that a run was started with. A first attempt has none."""
     return [
-        one for one in remarks(db, task) if one.slot == slot and one.by.startswith(f"{replica}/")
+        comment
+        for comment in list_review_comments(db, task)
+        if comment.slot == slot and comment.by.startswith(f"{replica}/")
     ]

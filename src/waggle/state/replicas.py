@@ -1,4 +1,4 @@
-"""Whose logs are known here, and how far each counts."""
+"""The replicas whose logs are known on this device, and how much of each log is accepted."""
 
 from __future__ import annotations
 
@@ -10,82 +10,91 @@ from waggle.history import proofs
 from waggle.log.chain import Head
 from waggle.space import LocalSpace
 from waggle.view import trust
-from waggle.view.trust import DecreeInForce, Scan, TrustLimits
+from waggle.view.trust import EffectiveDecision, LogScan, TrustLimits
 
-Limit = Literal["unlisted", "distrusted", "future", "forked"]
-"""What keeps entries back: nobody trusts the log, or the operator distrusts it (from there on), or
-the next entry is from the future, or there are two next entries."""
+HoldReason = Literal["unlisted", "distrusted", "future", "forked"]
+"""Why entries are not accepted: nobody trusts the log, the operator distrusts it from that point
+on, the next entry is dated in the future, or there are two next entries.
+"""
 
-_NONE = Scan(head=Head(0, "", 0), ends="", bounds=TrustLimits(0, ()), wakes=0, forked=False)
-"""Of a replica that is known by name only."""
+_EMPTY_SCAN = LogScan(
+    head=Head(0, "", 0), ends="", limits=TrustLimits(0, ()), wake_timestamp=0, forked=False
+)
+"""The scan of a replica that is known only by name."""
 
 
 class Replica(Struct, frozen=True, kw_only=True):
-    """One replica and its log, as known here."""
+    """One replica and its log, as known on this device."""
 
     replica: str
     own: bool
     entries: int
-    """Verified here; of a forked log, those of its longest history."""
+    """The number of verified entries. For a forked log, those of its longest history."""
     admitted: int
-    """How many of them count."""
+    """How many of them are accepted."""
     last: str
-    """The id of the last one, empty where there is none."""
+    """The id of the last entry, or empty if there is none."""
     at: int
-    """The stamp of the last one, 0 where there is none."""
-    held_back: Limit | None
-    """Why not all count; None where they do."""
-    standing: DecreeInForce | None
-    """The decree in force, where there is one."""
+    """The timestamp of the last entry, or 0 if there is none."""
+    held_back: HoldReason | None
+    """Why some entries are not accepted, or None if all are."""
+    decision: EffectiveDecision | None
+    """The trust decision in force, if there is one."""
     forked: Literal["no", "open", "settled", "heard"]
-    """`heard`: two histories are proved, one of which was heard live; what git brought counts."""
+    """`heard` means that a fork is proven, one side arrived live, and the git side is accepted."""
     future: int
-    """The stamp of the first entry that is from the future, 0 where none is."""
+    """The timestamp of the first entry that is dated in the future, or 0 if there is none."""
     agents: tuple[str, ...]
-    """Names in the log, sorted; those of entries that do not count, too."""
+    """The agent names in the log, sorted, including those of entries that are not accepted."""
 
 
-def members(space: LocalSpace) -> list[Replica]:
-    """Replicas that have a log here, or that a decree or a setting names, by id."""
-    db = space.fresh()
-    known = trust.decrees(db)
-    scans = trust.scanned(db)
-    agents = trust.agents(db)
-    admitted = space.view.admitted()
+def list_replicas(space: LocalSpace) -> list[Replica]:
+    """Return the replicas that have a log here or are named by a trust decision or setting, by id."""
+    db = space.refresh_view()
+    decisions = trust.load_decisions(db)
+    scans = trust.load_scans(db)
+    agents = trust.load_agent_names(db)
+    admitted = space.view.get_accepted_heads()
     own = space.journal.replica
-    proved = proofs.proved(space.journal, space.name)
-    found = []
-    named = {*known.standings, *known.admitted, *space.view.policy.trusted}
-    for replica in sorted({own, *scans, *named}):
-        scan = scans.get(replica, _NONE)
-        counted = admitted[replica].seq if replica in admitted else 0
-        standing = known.standings.get(replica)
-        reason: Limit | None = None
-        if counted < scan.head.seq:
-            limit = scan.bounds.limit
-            distrust: Limit = "distrusted" if standing else "unlisted"
-            reason = distrust if counted == limit else "future" if scan.wakes else "forked"
-        found.append(
+    proven_forks = proofs.list_proven_forks(space.journal, space.name)
+    replicas = []
+    mentioned = {*decisions.effective, *decisions.admitted, *space.view.policy.trusted}
+    for replica in sorted({own, *scans, *mentioned}):
+        scan = scans.get(replica, _EMPTY_SCAN)
+        accepted_count = admitted[replica].seq if replica in admitted else 0
+        decision = decisions.effective.get(replica)
+        reason: HoldReason | None = None
+        if accepted_count < scan.head.seq:
+            limit = scan.limits.limit
+            distrust: HoldReason = "distrusted" if decision else "unlisted"
+            reason = (
+                distrust
+                if accepted_count == limit
+                else "future"
+                if scan.wake_timestamp
+                else "forked"
+            )
+        replicas.append(
             Replica(
                 replica=replica,
                 own=replica == own,
                 entries=scan.head.seq,
-                admitted=counted,
+                admitted=accepted_count,
                 last=scan.head.id,
                 at=scan.head.at,
                 held_back=reason,
-                standing=standing,
-                forked=_forked(scan, heard=replica in proved),
-                future=scan.wakes,
+                decision=decision,
+                forked=_classify_fork(scan, is_proven=replica in proven_forks),
+                future=scan.wake_timestamp,
                 agents=tuple(agents.get(replica, ())),
             )
         )
-    return found
+    return replicas
 
 
-def _forked(scan: Scan, *, heard: bool) -> Literal["no", "open", "settled", "heard"]:
+def _classify_fork(scan: LogScan, *, is_proven: bool) -> Literal["no", "open", "settled", "heard"]:
     if scan.forked:
         return "open"
-    if scan.several:
+    if scan.has_multiple_histories:
         return "settled"
-    return "heard" if heard else "no"
+    return "heard" if is_proven else "no"

@@ -1,4 +1,4 @@
-"""Runs: one agent's attempt at a task within a race, as entries, so that a race can be resumed."""
+"""Runs: single attempts by an agent at a task, stored as entries so that a race can be resumed."""
 
 from __future__ import annotations
 
@@ -9,20 +9,24 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import stamp
+from waggle.base.clock import make_timestamp
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid
-from waggle.view.view import Tables, upsert_sql
+from waggle.view.view import Tables, build_upsert_sql
 
-Ended = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
-"""How a run ended: with a result; without any change; by a signal or an error without a result;
-past its time; with a result that breaks a limit or is held as a suspect; by the operator. Paused:
-its client could not go on (a usage limit, a login); a resumed race sends it back to work."""
-RunStatus = Literal[Ended, "unfinished"]
-"""The same, and of a run that has not ended."""
+EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
+"""How a run ended.
+
+`done`: with a candidate. `empty`: without changes. `crashed`: by a signal or an error, without a
+candidate. `timeout`: past its time limit. `limit` and `held`: with a candidate that exceeds a limit
+or is quarantined as suspect. `stopped`: by the operator. `paused`: its client could not continue (a
+usage limit or a login), and a resumed race restarts it.
+"""
+RunStatus = Literal[EndStatus, "unfinished"]
+"""An end status, or `unfinished` for a run that has not ended."""
 
 
 class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """One agent is to attempt a task: the command line it will be run with."""
+    """A planned attempt by one agent at a task, with the command line that runs it."""
 
     KIND: ClassVar[str] = "run.plan"
     TEXTS: ClassVar[tuple[str, ...]] = ("command",)
@@ -34,11 +38,11 @@ class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
     model: Name | None = None
     vendor: Name | None = None
     base: Oid | None = None
-    """The commit that it starts from, where that is not the task's."""
+    """The commit that it starts from, if that is not the task's base."""
     on: Annotated[tuple[Id, ...], Meta(max_length=64)] | None = None
-    """The results that this base has of the tasks that this one depends on; None in a race."""
+    """The candidates of this task's dependencies that the base contains. None in a race."""
     refits: Id | None = None
-    """The result that does not fit into the branch any more, and that it is to fit in."""
+    """The candidate that it is to rebase, because it conflicts with the integration branch."""
 
 
 class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -49,24 +53,24 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
     task: Id
     slot: Annotated[int, Meta(ge=1, le=9999)]
-    status: Ended
+    status: EndStatus
     exit: ExitStatus | None = None
     duration_ms: Count = 0
     candidate: Id | None = None
     note: Annotated[str, Meta(max_length=2048)] = ""
     until: Count | None = None
-    """When a paused agent can go on, in milliseconds since 1970, where its client says so."""
+    """When a paused agent can resume, in milliseconds since the epoch, if its client says."""
     tokens: Count | None = None
     cost_microusd: Count | None = None
-    """What the client says that it cost, in millionths of a dollar."""
+    """The cost that the client reports, in millionths of a dollar."""
     model: Name | None = None
     """The model that did the work, as the client names it."""
     session: Name | None = None
-    """The client's own name for the conversation."""
+    """The client's own id for the conversation."""
 
 
 class Run(Struct, frozen=True, kw_only=True):
-    """A run as the view has it; `status` is None until it ended."""
+    """A run as stored in the view. `status` is None until it has ended."""
 
     task: str
     slot: int
@@ -74,7 +78,7 @@ class Run(Struct, frozen=True, kw_only=True):
     command: str
     model: str | None
     vendor: str | None
-    status: Ended | None
+    status: EndStatus | None
     exit: int | None
     duration_ms: int
     candidate: str | None
@@ -87,23 +91,23 @@ class Run(Struct, frozen=True, kw_only=True):
     base: str | None = None
 
     @property
-    def waits(self) -> bool:
-        """Whether there is work left for its agent."""
+    def is_pending(self) -> bool:
+        """Whether its agent still has work to do."""
         return self.status in {None, "paused"}
 
     @property
-    def is_to_race(self) -> bool:
-        """Whether a race goes on with it: a run that a worker started is the worker's."""
-        return self.waits and self.base is None
+    def is_pending_in_race(self) -> bool:
+        """Whether a race resumes it. A run that a worker started is left to the worker."""
+        return self.is_pending and self.base is None
 
     @property
     def label(self) -> str:
-        """The run's name in refs and folders."""
+        """The run's name in refs and directories."""
         return f"run-{self.slot}"
 
 
 class RunFold:
-    """The fold of runs: per task and slot, the first plan and the latest end of one replica."""
+    """The fold of runs: the first plan and the latest end for each task, replica and slot."""
 
     name = "runs"
     version = 3
@@ -127,7 +131,7 @@ CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL
             body = entry.body
             if isinstance(body, RunPlan):
                 tables.db.execute(
-                    _PLAN,
+                    _UPSERT_PLAN,
                     (body.task, entry.replica, body.slot, body.name, body.command, body.model,
                      body.vendor, body.base,
                      None if body.on is None else msgspec.json.encode(body.on).decode(),
@@ -135,19 +139,19 @@ CREATE TABLE run_end(task TEXT, replica TEXT, slot INTEGER, status TEXT NOT NULL
                 )  # fmt: skip
             elif isinstance(body, RunEnd):
                 tables.db.execute(
-                    _END,
+                    _UPSERT_END,
                     (body.task, entry.replica, body.slot, body.status, body.exit,
                      body.duration_ms, body.candidate, body.note, body.until, body.tokens,
                      body.cost_microusd, body.model, body.session, entry.at),
                 )  # fmt: skip
 
 
-_PLAN = """INSERT INTO run_plan VALUES(?,?,?,?,?,?,?,?,?,?,?)
+_UPSERT_PLAN = """INSERT INTO run_plan VALUES(?,?,?,?,?,?,?,?,?,?,?)
   ON CONFLICT DO UPDATE SET name=excluded.name, command=excluded.command, model=excluded.model,
     vendor=excluded.vendor, base=excluded.base, stood_on=excluded.stood_on,
     refits=excluded.refits, at=excluded.at
   WHERE excluded.at < at"""
-_END = upsert_sql(
+_UPSERT_END = build_upsert_sql(
     "run_end",
     "task, replica, slot",
     "status, exit, duration_ms, candidate, note, until, tokens, cost_microusd, model, session, at",
@@ -155,17 +159,17 @@ _END = upsert_sql(
 RUN_FOLD = RunFold()
 
 
-VEIL = """
+SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW run_plan AS SELECT * FROM main.run_plan WHERE replica || '/' || name = viewer();
 CREATE TEMP VIEW run_end AS SELECT * FROM main.run_end
   WHERE (task, replica, slot) IN (SELECT task, replica, slot FROM temp.run_plan);
 CREATE TEMP VIEW checkpoint AS SELECT * FROM main.checkpoint WHERE writer = viewer();
 """
-"""An agent in a race sees its own runs alone; see faces/guest.py."""
+"""An agent in a race sees only its own runs."""
 
 
-def runs(db: sqlite3.Connection, task: str, replica: str | None = None) -> list[Run]:
-    """Runs of a task, of one replica or of all, in order of slots."""
+def list_runs(db: sqlite3.Connection, task: str, replica: str | None = None) -> list[Run]:
+    """Return a task's runs, on one replica or on all, ordered by slot."""
     rows = db.execute(
         """SELECT p.task, p.slot, p.name, p.command, p.model, p.vendor, e.status, e.exit,
           coalesce(e.duration_ms, 0), e.candidate, coalesce(e.note, ''), e.until, e.tokens,
@@ -174,31 +178,31 @@ def runs(db: sqlite3.Connection, task: str, replica: str | None = None) -> list[
         WHERE p.task = ?1 AND (?2 IS NULL OR p.replica = ?2) ORDER BY p.slot, p.replica""",
         (task, replica),
     )
-    names = Run.__struct_fields__
-    return [Run(**dict(zip(names, row, strict=True))) for row in rows]
+    field_names = Run.__struct_fields__
+    return [Run(**dict(zip(field_names, row, strict=True))) for row in rows]
 
 
-def agents(db: sqlite3.Connection, task: str) -> list[str]:
-    """Agents of a task's races, as `replica/agent`."""
+def list_task_agents(db: sqlite3.Connection, task: str) -> list[str]:
+    """Return the agents of a task's races, as `replica/agent`."""
     rows = db.execute("SELECT DISTINCT replica, name FROM run_plan WHERE task=?", (task,))
     return [f"{replica}/{name}" for replica, name in rows]
 
 
-def planned_at(db: sqlite3.Connection, task: str, replica: str, slot: int) -> int:
-    """Stamp since when a run is planned; 0 where it is not."""
+def get_plan_timestamp(db: sqlite3.Connection, task: str, replica: str, slot: int) -> int:
+    """Return the timestamp at which a run was planned, or 0 if it was not."""
     query = "SELECT at FROM run_plan WHERE task=? AND replica=? AND slot=?"
     row = db.execute(query, (task, replica, slot)).fetchone()
     return int(row[0]) if row else 0
 
 
-def planned(db: sqlite3.Connection, replica: str) -> list[str]:
-    """Tasks for which a replica has planned runs."""
+def list_planned_tasks(db: sqlite3.Connection, replica: str) -> list[str]:
+    """Return the tasks for which a replica has planned runs."""
     rows = db.execute("SELECT DISTINCT task FROM run_plan WHERE replica=?", (replica,))
     return [task for (task,) in rows]
 
 
-def race_of(db: sqlite3.Connection, writer: str, at: int) -> str | None:
-    """The task in whose race an agent was when it wrote something; None where in none."""
+def find_race_task(db: sqlite3.Connection, writer: str, at: int) -> str | None:
+    """Return the task that `writer` was racing on at timestamp `at`, or None if there was none."""
     row = db.execute(
         """SELECT p.task FROM run_plan p JOIN run_end e USING (task, replica, slot)
         WHERE p.replica || '/' || p.name = ?1 AND ?2 BETWEEN p.at AND e.at
@@ -209,7 +213,7 @@ def race_of(db: sqlite3.Connection, writer: str, at: int) -> str | None:
 
 
 class PlannedRun(Struct, frozen=True):
-    """A run that a worker planned (see work/), on whatever device."""
+    """A run that a worker planned on any device (see workqueue/)."""
 
     task: str
     replica: str
@@ -220,7 +224,7 @@ class PlannedRun(Struct, frozen=True):
     at: int
     stood_on: tuple[str, ...]
     refits: str | None
-    status: Ended | None
+    status: EndStatus | None
     ended_at: int
     duration_ms: int
     candidate: str | None
@@ -228,11 +232,11 @@ class PlannedRun(Struct, frozen=True):
     until: int | None
 
 
-_ids = msgspec.json.Decoder(tuple[str, ...]).decode
+_decode_ids = msgspec.json.Decoder(tuple[str, ...]).decode
 
 
-def worked(db: sqlite3.Connection) -> list[PlannedRun]:
-    """All runs that workers planned, in their order."""
+def list_worker_runs(db: sqlite3.Connection) -> list[PlannedRun]:
+    """Return all runs that workers planned, in planning order."""
     rows = db.execute(
         """SELECT p.task, p.replica, p.slot, p.name, p.command, p.vendor, p.at, p.stood_on,
           p.refits, e.status, coalesce(e.at, 0), coalesce(e.duration_ms, 0), e.candidate,
@@ -240,13 +244,15 @@ def worked(db: sqlite3.Connection) -> list[PlannedRun]:
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot)
         WHERE p.stood_on IS NOT NULL ORDER BY p.at, p.replica"""
     )
-    names = PlannedRun.__struct_fields__
-    found = (dict(zip(names, row, strict=True)) for row in rows)
-    return [PlannedRun(**{**one, "stood_on": _ids(one["stood_on"])}) for one in found]
+    field_names = PlannedRun.__struct_fields__
+    records = (dict(zip(field_names, row, strict=True)) for row in rows)
+    return [
+        PlannedRun(**{**record, "stood_on": _decode_ids(record["stood_on"])}) for record in records
+    ]
 
 
-class Bill(Struct, frozen=True):
-    """What a run took that has ended; None where its client does not say it."""
+class Usage(Struct, frozen=True):
+    """The usage of a finished run. A value is None if its client does not report it."""
 
     task: str
     replica: str
@@ -256,32 +262,34 @@ class Bill(Struct, frozen=True):
     candidate: str | None
     tokens: int | None
     cost_microusd: int | None
-    is_answer: int = 0
-    """Whether its agent was asked something, and tried no task."""
+    is_query: int = 0
+    """Whether this was a query to the agent instead of an attempt at a task."""
 
 
-def bills(db: sqlite3.Connection, since_ms: int = 0, task: str | None = None) -> list[Bill]:
-    """What runs took that have ended since, in their order.
+def list_run_usage(
+    db: sqlite3.Connection, since_ms: int = 0, task: str | None = None
+) -> list[Usage]:
+    """Return the usage of the runs that ended since `since_ms`, in order.
 
-    One that was paused and went on has one bill, of its last end, for all of it.
+    A run that was paused and resumed has one record, from its last end, which covers the whole run.
     """
     rows = db.execute(
         """SELECT task, replica, p.name, p.command, e.at, e.candidate, e.tokens, e.cost_microusd
         FROM run_end e JOIN run_plan p USING (task, replica, slot)
         WHERE e.at >= ?1 AND (?2 IS NULL OR task = ?2) ORDER BY e.at, replica, slot""",
-        (stamp(since_ms), task),
+        (make_timestamp(since_ms), task),
     )
-    return [Bill(*row) for row in rows]
+    return [Usage(*row) for row in rows]
 
 
 class EndedRun(Struct, frozen=True):
-    """When a run worked, and how that ended."""
+    """When a run ran and how it ended."""
 
     task: str
     replica: str
     name: str
     vendor: str | None
-    status: Ended
+    status: EndStatus
     ended_at: int
     duration_ms: int
     candidate: str | None
@@ -290,36 +298,36 @@ class EndedRun(Struct, frozen=True):
     cost_microusd: int | None
 
 
-def ended_since(db: sqlite3.Connection, since_ms: int) -> list[EndedRun]:
-    """Runs that have ended since, in their order."""
+def list_runs_ended_since(db: sqlite3.Connection, since_ms: int) -> list[EndedRun]:
+    """Return the runs that ended since `since_ms`, in order."""
     rows = db.execute(
         """SELECT task, replica, p.name, p.vendor, status, e.at, duration_ms, candidate, note,
           until, cost_microusd FROM run_end e JOIN run_plan p USING (task, replica, slot)
         WHERE e.at >= ? ORDER BY e.at, replica, slot""",
-        (stamp(since_ms),),
+        (make_timestamp(since_ms),),
     )
     return [EndedRun(*row) for row in rows]
 
 
-# --- checkpoints ---------------------------------------------------------------------------------
-# Saved progress from which another agent can go on. Its content is a commit on a local ref that the
-# next one replaces; the fact that it was taken is an entry. So nothing is lost when an agent dies,
-# and the log does not swell.
+# --- --- Checkpoints --- -------------------------------------------------------------------------
+# A checkpoint is saved progress from which another agent can resume. Its content is a commit on a
+# local ref, which the next checkpoint replaces, and only its metadata is an entry. No work is lost
+# when an agent dies, and the log stays small.
 
 
 class Checkpoint(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """Progress on a task: the n-th of its run, with its size and what the agent says of it."""
+    """The n-th checkpoint of a run on a task, with its size and the agent's note."""
 
     KIND: ClassVar[str] = "checkpoint.save"
     TEXTS: ClassVar[tuple[str, ...]] = ("note",)
     REFS: ClassVar[tuple[str, ...]] = ("task",)
     task: Id
     run: Annotated[str, Meta(pattern="^[a-z0-9][a-z0-9._-]{0,63}\\Z")]
-    """Which piece of work within the task: a race's slot, or the agent's own name for it."""
+    """The piece of work within the task: a race's slot, or a name that the agent chose."""
     commit: Oid
     n: Count
     size: Count
-    """Bytes that are new against the base."""
+    """The number of bytes that are new relative to the base."""
     note: Annotated[str, Meta(max_length=1024)] | None = None
 
 
@@ -336,7 +344,7 @@ class LatestCheckpoint(Struct, frozen=True):
 
 
 class CheckpointFold:
-    """The fold of checkpoints: per task, writer and run, the latest."""
+    """The fold of checkpoints: the latest for each task, writer and run."""
 
     name = "checkpoints"
     version = 1
@@ -351,21 +359,23 @@ CREATE TABLE checkpoint(task TEXT, writer TEXT, run TEXT, commit_id TEXT NOT NUL
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch; a writer's stamps are unique, so the latest is one."""
+        """Fold a batch. A writer's timestamps are unique, so there is one latest checkpoint."""
         rows = [
             (body.task, entry.writer, body.run, body.commit, body.n, body.size, entry.at, body.note)
             for entry in entries
             if isinstance(body := entry.body, Checkpoint)
         ]
-        tables.db.executemany(_SAVE, rows)
+        tables.db.executemany(_UPSERT_CHECKPOINT, rows)
 
 
-_SAVE = upsert_sql("checkpoint", "task, writer, run", "commit_id, n, size, at, note")
+_UPSERT_CHECKPOINT = build_upsert_sql(
+    "checkpoint", "task, writer, run", "commit_id, n, size, at, note"
+)
 CHECKPOINT_FOLD = CheckpointFold()
 
 
-def checkpoints(db: sqlite3.Connection, task: str) -> list[LatestCheckpoint]:
-    """The latest checkpoint of each run of a task, in order of runs."""
+def list_latest_checkpoints(db: sqlite3.Connection, task: str) -> list[LatestCheckpoint]:
+    """Return the latest checkpoint of each of a task's runs, ordered by run."""
     rows = db.execute(
         "SELECT run, writer, commit_id, n, size, at, note FROM checkpoint WHERE task=?"
         " ORDER BY run, writer",
@@ -374,8 +384,10 @@ def checkpoints(db: sqlite3.Connection, task: str) -> list[LatestCheckpoint]:
     return [LatestCheckpoint(*row) for row in rows]
 
 
-def ref_of(space: str, task: str, run: str) -> str:
-    """Local ref that holds a run's latest checkpoint."""
-    from waggle.git.private import private_ref  # here: whoever reads of runs needs nothing of git
+def get_checkpoint_ref(space: str, task: str, run: str) -> str:
+    """Return the name of the local ref that holds a run's latest checkpoint."""
+    from waggle.git.private import (
+        format_private_ref,  # lazy, so that reading runs loads no git code
+    )
 
-    return private_ref("checkpoint", space, task[:16], run)
+    return format_private_ref("checkpoint", space, task[:16], run)

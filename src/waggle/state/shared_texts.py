@@ -1,6 +1,6 @@
-"""Saves of files that several devices share: which text each writer began with, and ended with.
+"""Saves of shared files, each with the text that its writer started from and the text it wrote.
 
-The text of a file is worked out from all its saves (sharing/folded.py), and written by nobody.
+A file's text is never stored. It is computed from all its saves (shared_files/merged_text.py).
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ from waggle.log.entry import Body, Entry, Id, Oid
 from waggle.view.view import Tables
 
 PATH_CHARS_MAX = 512
-_PART = r"(?!\.)[^/\\\x00-\x1f\x7f-\x9f\u2028\u2029]{1,200}"
-PATH = rf"^(?:{_PART}/){{0,16}}{_PART}(?:(?<=\.md)|(?<=\.txt))\Z"
-"""Below the work tree, nothing hidden, and no program."""
-SharedPath = Annotated[str, Meta(max_length=PATH_CHARS_MAX, pattern=PATH)]
+_SEGMENT_PATTERN = r"(?!\.)[^/\\\x00-\x1f\x7f-\x9f\u2028\u2029]{1,200}"
+PATH_PATTERN = rf"^(?:{_SEGMENT_PATTERN}/){{0,16}}{_SEGMENT_PATTERN}(?:(?<=\.md)|(?<=\.txt))\Z"
+"""A path inside the working tree that is neither hidden nor a program."""
+SharedPath = Annotated[str, Meta(max_length=PATH_CHARS_MAX, pattern=PATH_PATTERN)]
 
 
 class FileSave(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """Somebody changed a shared file; the texts are git blobs that the entry brings along."""
+    """A change to a shared file. The texts are git blobs that are attached to the entry."""
 
     KIND: ClassVar[str] = "file.save"
     TEXTS: ClassVar[tuple[str, ...]] = ("path",)
     path: SharedPath
     base: Oid | None = None
-    """What the writer began with; None where there was no file."""
+    """The text that the writer started from, or None if the file did not exist."""
     text: Oid | None = None
-    """None where the file was deleted."""
+    """None if the file was deleted."""
 
 
 class FileOffer(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """What an agent of a race made of its copy of a shared file: it counts with its result."""
+    """A racing agent's edit to its copy of a shared file, which is applied with its candidate."""
 
     KIND: ClassVar[str] = "file.offer"
     TEXTS: ClassVar[tuple[str, ...]] = ("path",)
@@ -46,7 +46,7 @@ class FileOffer(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class FileFold:
-    """The fold of saves; see view/view.py for what a fold promises."""
+    """The fold of file saves. See view/view.py for the contract of a fold."""
 
     name = "files"
     version = 2
@@ -63,7 +63,7 @@ CREATE TABLE file_offer(candidate TEXT, path TEXT, id TEXT, replica TEXT NOT NUL
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch."""
+        """Store a batch of saves and offers."""
         rows = [
             (body.path, entry.at, entry.id, entry.replica, body.base, body.text)
             for entry in entries
@@ -82,31 +82,31 @@ FILE_FOLD = FileFold()
 
 
 class StoredSave(Struct, frozen=True):
-    """A save as it was made."""
+    """A save as stored in the view."""
 
     id: str
     at: int
-    """Its stamp."""
+    """Its timestamp."""
     replica: str
     base: str | None
     text: str | None
 
 
-def saves(db: sqlite3.Connection, path: str) -> list[StoredSave]:
-    """All saves of a file in their order, which is the same on all devices."""
+def list_file_saves(db: sqlite3.Connection, path: str) -> list[StoredSave]:
+    """Return all saves of a file, in an order that is the same on all devices."""
     rows = db.execute(
         "SELECT id, at, replica, base, text FROM file_save WHERE path=? ORDER BY at, id", (path,)
     )
     return [StoredSave(*row) for row in rows]
 
 
-def saved_paths(db: sqlite3.Connection) -> list[str]:
-    """Files of which there are saves."""
+def list_saved_paths(db: sqlite3.Connection) -> list[str]:
+    """Return the paths of the files that have saves."""
     return [path for (path,) in db.execute("SELECT DISTINCT path FROM file_save ORDER BY path")]
 
 
 class StoredOffer(Struct, frozen=True):
-    """What comes to a shared file with a result."""
+    """A shared-file edit that belongs to a candidate."""
 
     path: str
     base: str | None
@@ -118,8 +118,8 @@ def has_offers(db: sqlite3.Connection, candidate: str) -> bool:
     return rows.fetchone() is not None
 
 
-def offers(db: sqlite3.Connection, candidate: str, replica: str) -> list[StoredOffer]:
-    """What a candidate's own device said that its author wrote in shared files."""
+def list_file_offers(db: sqlite3.Connection, candidate: str, replica: str) -> list[StoredOffer]:
+    """Return a candidate's shared-file edits, as published by the device that produced it."""
     rows = db.execute(
         "SELECT path, base, text FROM file_offer WHERE candidate=? AND replica=? ORDER BY path, id",
         (candidate, replica),

@@ -1,7 +1,7 @@
-"""The task set: pieces of work, added by anyone, and how they stand.
+"""The set of tasks, which anyone can add to, and the state of each task.
 
-The kinds are in task_kinds.py, the fields as registers in fields.py, lists and counts in
-task_lists.py; here are the fold, and what is asked of single tasks.
+This module has the fold and the queries on single tasks. The entry kinds are in task_entries.py,
+the field registers in fields.py, and lists and counts in task_lists.py.
 """
 
 from __future__ import annotations
@@ -12,11 +12,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.ids import unique
+from waggle.base.ids import require_unique_match
 from waggle.log.entry import Body, Entry
 from waggle.state import fields, task_kinds
-from waggle.state.fields import Fields, among, edited, unseen
-from waggle.state.similar import stems
+from waggle.state.fields import (
+    Fields,
+    find_edits_surviving_removal,
+    query_in_chunks,
+    read_edited_fields,
+)
+from waggle.state.similar import hash_title_stems
 from waggle.state.task_kinds import (
     KINDS,
     State,
@@ -25,51 +30,60 @@ from waggle.state.task_kinds import (
     TaskEdit,
     TaskRemove,
     WorkPaths,
-    added,
+    task_add_decoder,
 )
-from waggle.view.view import Tables, json_array
+from waggle.view.view import Tables, encode_json_array
 
-__all__ = ["TASK_FOLD", "Task", "TaskAdd", "TaskFold", "WorkPaths", "find_task", "tasks"]
+__all__ = [
+    "TASK_FOLD",
+    "Task",
+    "TaskAdd",
+    "TaskFold",
+    "WorkPaths",
+    "find_task",
+    "list_visible_tasks",
+]
 
 COLUMNS = "id, by, at, seq, coalesce(now, body), state, visible, conflicts, blockers, gone"
-"""What `as_task` makes a task of."""
+"""The columns that `row_to_task` expects."""
 _Columns = tuple[str, str, int, int, str, State, int, int, int, int]
 
 
 class Task(Struct, frozen=True, kw_only=True):
-    """A task as the view has it."""
+    """A task as stored in the view."""
 
     id: str
     by: str
     """Who added it, as `replica/agent`."""
     at: int
     seq: int
-    """Where its entry stands in its writer's log: short, and not unique among replicas."""
+    """Its entry's position in the writer's log. It is short, but not unique across replicas."""
     body: TaskAdd
-    """As it was added, with the edited fields as they are shown now."""
+    """The add body, with edited fields replaced by their current values."""
     state: State
     visible: bool
-    """False where it was removed."""
+    """False if it was removed."""
     conflicts: int
-    """How many of its fields have several values at odds."""
+    """How many of its fields have conflicting values."""
     blockers: int
-    """How many tasks it waits for: all it depends on that are not done."""
+    """How many of its dependencies are not done."""
     gone: int
-    """How many of these nobody can be at work on: dropped, removed, or not known here."""
+    """How many of those nobody can work on, because they are dropped, removed or unknown."""
 
     @property
     def prompt(self) -> str:
-        """What agents are given."""
+        """The text that agents receive."""
         return self.body.prompt or self.body.title
 
 
-# --- tables --------------------------------------------------------------------------------------
-# What entries say is kept in fields.py's tables and in `task_bound`: pure functions of the set of
-# entries. The columns of `task` after `body`, and `task_dep`, `task_label` and `task_word`, are
-# worked out of these, anew for every task that a batch touches, so that a read costs what it shows.
+# --- --- Tables --- ------------------------------------------------------------------------------
+# The entries' content is stored in the tables of fields.py and in `task_bound`, which are pure
+# functions of the set of entries. The columns of `task` after `body`, and the tables `task_dep`,
+# `task_label` and `task_word`, are derived from them. They are recomputed for every task that a
+# batch touches, so that a read costs time proportional to its result.
 
 READY = "visible = 1 AND state = 'open' AND blockers = 0"
-"""The condition of a ready task; the index of the same condition serves only these very words."""
+"""The condition for a ready task. Its partial index is used only for exactly this text."""
 BLOCKED = "visible = 1 AND state = 'open' AND blockers > 0"
 STUCK = "visible = 1 AND state = 'open' AND gone > 0"
 
@@ -90,11 +104,11 @@ CREATE INDEX task_needed ON task_dep(needs);
 CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT ROWID;
 CREATE TABLE task_word(word INTEGER, n INTEGER, PRIMARY KEY(word, n)) WITHOUT ROWID;
 {task_kinds.BOUNDS_SCHEMA}{fields.SCHEMA}"""
-VEIL = """
+SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW task AS SELECT * FROM main.task
   WHERE at <= began() OR by NOT IN (SELECT value FROM json_each(rivals()));
 """
-"""An agent in a race does not see what its rivals added since; see faces/guest.py."""
+"""An agent in a race does not see the tasks that the other agents added during the race."""
 
 DIGESTS: Mapping[str, str] = {
     "task": "SELECT id, by, at, body, seq, now, priority, state, visible, conflicts, blockers, gone"
@@ -108,7 +122,7 @@ DIGESTS: Mapping[str, str] = {
 
 
 class TaskFold:
-    """The fold of the task set; see view/view.py for what a fold promises."""
+    """The fold of the set of tasks. See view/view.py for the contract of a fold."""
 
     name = "tasks"
     version = 7
@@ -117,7 +131,7 @@ class TaskFold:
     digests: Mapping[str, str] = DIGESTS
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch: first what entries say, then what follows of it for the tasks touched."""
+        """Store a batch of entries, then recompute the derived state of the affected tasks."""
         db = tables.db
         pairs = [(entry, entry.body) for entry in entries]
         adds = [(entry, body) for entry, body in pairs if isinstance(body, TaskAdd)]
@@ -128,23 +142,23 @@ class TaskFold:
         touched = fields.fold_edits(tables, edits)
         touched |= fields.fold_removals(db, removals)
         changes = TaskChanges()
-        touched |= add(db, adds, changes)
-        refresh(db, touched, changes)
-        count(db, changes)
+        touched |= insert_tasks(db, adds, changes)
+        refresh_tasks(db, touched, changes)
+        recount_blockers(db, changes)
 
 
 TASK_FOLD = TaskFold()
 
 
-def as_task(db: sqlite3.Connection, row: _Columns) -> Task:
-    """Make a task of a row of `COLUMNS`."""
-    entry, by, at, seq, body, state, visible, conflicts, blockers, gone = row
+def row_to_task(db: sqlite3.Connection, row: _Columns) -> Task:
+    """Build a task from a row of `COLUMNS`."""
+    task_id, by, at, seq, body, state, visible, conflicts, blockers, gone = row
     return Task(
-        id=entry,
+        id=task_id,
         by=by,
         at=at,
         seq=seq,
-        body=task_kinds.completed(db, entry, by, added.decode(body)),
+        body=task_kinds.fill_unset_fields(db, task_id, by, task_add_decoder.decode(body)),
         state=state,
         visible=bool(visible),
         conflicts=conflicts,
@@ -153,218 +167,237 @@ def as_task(db: sqlite3.Connection, row: _Columns) -> Task:
     )
 
 
-def tasks(db: sqlite3.Connection, limit: int = -1) -> list[Task]:
-    """Tasks that were not removed, newest first."""
+def list_visible_tasks(db: sqlite3.Connection, limit: int = -1) -> list[Task]:
+    """Return the tasks that were not removed, newest first."""
     rows = db.execute(
         f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE visible = 1"
         " ORDER BY at DESC, id DESC LIMIT ?",
         (limit,),
     )
-    return [as_task(db, row) for row in rows]
+    return [row_to_task(db, row) for row in rows]
 
 
-def removed(db: sqlite3.Connection) -> list[Task]:
-    """Tasks that were removed."""
+def list_removed_tasks(db: sqlite3.Connection) -> list[Task]:
+    """Return the tasks that were removed."""
     rows = db.execute(f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE visible = 0")
-    return [as_task(db, row) for row in rows]
+    return [row_to_task(db, row) for row in rows]
 
 
-def default_task(
-    db: sqlite3.Connection, believed: Iterable[str], fits: Callable[[str], bool] | None = None
+def find_default_task(
+    db: sqlite3.Connection, trusted: Iterable[str], accepts: Callable[[str], bool] | None = None
 ) -> Task | None:
-    """The task that is meant where none is named: the newest of these devices, else of all.
+    """Return the task to use if none is named: the newest from `trusted` devices, else of all.
 
-    With `fits`, the newest of theirs whose id does. Only what they removed themselves is none: else
-    whoever pushes a task last, or removes the last one, would have another's result applied.
+    With `accepts`, return the newest trusted task whose id it accepts. Only removals by trusted
+    devices apply. Otherwise, anyone who pushed a task last, or removed the last one, could have a
+    different candidate applied.
     """
-    ours, newest = json_array(believed), None
-    for where in ("visible = 1", f"visible = 0 AND NOT {fields.removed_by('?1')}"):
+    trusted_json, newest = encode_json_array(trusted), None
+    for condition in ("visible = 1", f"visible = 0 AND NOT {fields.build_removed_by_sql('?1')}"):
         rows = db.execute(
-            f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE {where} AND at > ?2"
+            f"SELECT {COLUMNS} FROM task INDEXED BY task_at WHERE {condition} AND at > ?2"
             " AND substr(by, 1, instr(by, '/') - 1) IN (SELECT value FROM json_each(?1))"
             " ORDER BY at DESC, id DESC",
-            (ours, newest.at if newest else -1),
+            (trusted_json, newest.at if newest else -1),
         )
-        newest = next((as_task(db, row) for row in rows if fits is None or fits(row[0])), newest)
-    return newest or (None if fits else next(iter(tasks(db, 1)), None))
+        newest = next(
+            (row_to_task(db, row) for row in rows if accepts is None or accepts(row[0])), newest
+        )
+    return newest or (None if accepts else next(iter(list_visible_tasks(db, 1)), None))
 
 
-def is_removed(db: sqlite3.Connection, task: Task, believed: Iterable[str]) -> bool:
-    """Tell whether a task is out of the set by the word of one of these devices."""
-    query = f"SELECT 1 FROM task WHERE visible = 0 AND id = ?2 AND {fields.removed_by('?1')}"
-    return db.execute(query, (json_array(believed), task.id)).fetchone() is not None
+def is_removed(db: sqlite3.Connection, task: Task, trusted: Iterable[str]) -> bool:
+    """Return whether one of the `trusted` devices removed the task."""
+    query = (
+        f"SELECT 1 FROM task WHERE visible = 0 AND id = ?2 AND {fields.build_removed_by_sql('?1')}"
+    )
+    return db.execute(query, (encode_json_array(trusted), task.id)).fetchone() is not None
 
 
-def some(db: sqlite3.Connection, ids: Iterable[str]) -> list[Task]:
-    """Tasks of whole ids, removed or not, in their order; those that are not here miss."""
+def list_tasks_by_id(db: sqlite3.Connection, ids: Iterable[str]) -> list[Task]:
+    """Return the tasks with these full ids, in order, including removed ones and skipping unknown."""
     query = f"SELECT {COLUMNS} FROM task WHERE id=?"
-    rows = (db.execute(query, (entry,)).fetchone() for entry in ids)
-    return [as_task(db, row) for row in rows if row is not None]
+    rows = (db.execute(query, (task_id,)).fetchone() for task_id in ids)
+    return [row_to_task(db, row) for row in rows if row is not None]
 
 
-def titles(db: sqlite3.Connection, task: Task) -> dict[str, str]:
-    """Every title that a task ever had, each with the entry that gave it last."""
+def read_title_history(db: sqlite3.Connection, task: Task) -> dict[str, str]:
+    """Return every title that a task has had, each with the entry that last set it."""
     (body,) = db.execute("SELECT body FROM task WHERE id=?", (task.id,)).fetchone()
-    edits = {str(one.said): one.id for one in reversed(fields.past(db, task.id, "title"))}
-    return {added.decode(body).title: task.id} | edits
+    edits = {
+        str(write.decoded_value): write.id
+        for write in reversed(fields.list_field_history(db, task.id, "title"))
+    }
+    return {task_add_decoder.decode(body).title: task.id} | edits
 
 
 def find_task(db: sqlite3.Connection, prefix: str) -> Task:
-    """The task, removed or not, of an abbreviated id; raise `not_found` or `ambiguous`."""
+    """Return the task, even if removed, for an id prefix. Raises `not_found` or `ambiguous`."""
     rows = db.execute(
         f"SELECT {COLUMNS} FROM task WHERE id >= ? AND id < ?",
         (prefix, prefix + "g"),
     ).fetchall()
-    entry = unique(prefix, [row[0] for row in rows], "task")
-    return next(as_task(db, row) for row in rows if row[0] == entry)
+    task_id = require_unique_match(prefix, [row[0] for row in rows], "task")
+    return next(row_to_task(db, row) for row in rows if row[0] == task_id)
 
 
-def fields_of(db: sqlite3.Connection, task: str) -> Fields:
-    """Fields of a task that is here, each with its heads."""
+def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
+    """Return the fields of an existing task, each with its heads."""
     by, at, body = db.execute("SELECT by, at, body FROM task WHERE id=?", (task,)).fetchone()
-    return fields.every(db, task, by, at, added.decode(body))
+    return fields.read_all_fields(db, task, by, at, task_add_decoder.decode(body))
 
 
-# --- what is work in it ---------------------------------------------------------------------------
+# --- --- Work paths --- --------------------------------------------------------------------------
 
 
-def bounds_of(db: sqlite3.Connection, task: Task) -> WorkPaths:
-    """What a task's owner says of work."""
-    body = task_kinds.last_bound(db, task.id, task.by.partition("/")[0]) or task.body
-    if isinstance(body, TaskAdd) and body.protect:  # it took the place of the default
+def read_work_paths(db: sqlite3.Connection, task: Task) -> WorkPaths:
+    """Return the globs that the task's owner opened or closed to candidates."""
+    body = task_kinds.find_latest_bound(db, task.id, task.by.partition("/")[0]) or task.body
+    if isinstance(body, TaskAdd) and body.protect:  # `protect` replaced the default
         return WorkPaths(opened=("**",), closed=body.protect)
     return WorkPaths(opened=body.work, closed=body.closed)
 
 
-# --- what a task's entries come to ---------------------------------------------------------------
-# Shown values, and whether it is ready. Every function here gives rows that depend on the other
-# tables alone, never on what the rows were: so it does not matter in which order or in how many
-# batches the entries came.
+# --- --- Derived state --- -----------------------------------------------------------------------
+# These functions compute a task's displayed values and whether it is ready. Their rows depend only
+# on the other tables, never on previous rows, so the order and batching of entries do not matter.
 
-_ASIDE = frozenset({"note", "state"})
-"""Fields that are no part of an add."""
+_FIELDS_NOT_IN_ADD = frozenset({"note", "state"})
+"""The fields that an add entry does not have."""
 
 
 class _StoredTask(Struct, frozen=True):
-    """A row of `task` without what hangs on other tasks."""
+    """A row of `task`, without the columns that depend on other tasks."""
 
     n: int
     id: str
     by: str
     at: int
     body: str
-    now: str | None
+    current_body: str | None
     state: str
     visible: int
 
     @property
-    def value(self) -> TaskAdd:
-        """The task as it is shown."""
-        return added.decode(self.now or self.body)
+    def decoded_body(self) -> TaskAdd:
+        """The task with its current field values."""
+        return task_add_decoder.decode(self.current_body or self.body)
 
 
-def _text(body: TaskAdd) -> str:
+def _encode_body(body: TaskAdd) -> str:
     return msgspec.json.encode(body).decode()
 
 
-def _shown(body: TaskAdd, edits: Fields) -> TaskAdd:
-    """A task's add with the fields that were edited since as they are shown now."""
+def _apply_edits(body: TaskAdd, edits: Fields) -> TaskAdd:
+    """Return a task's add body with the edited fields set to their current values."""
     changes: dict[str, object] = {
         field: getattr(body, field) for field in ("labels", "depends") if getattr(body, field)
     }
     changes |= {
-        field: register.shown.said for field, register in edits.items() if field not in _ASIDE
+        field: register.latest_head.decoded_value
+        for field, register in edits.items()
+        if field not in _FIELDS_NOT_IN_ADD
     }
     for field in ("labels", "depends"):
         if field in changes:
-            changes[field] = tuple(sorted({*changes[field]}))  # type: ignore[misc] # lists of texts
+            changes[field] = tuple(sorted({*changes[field]}))  # type: ignore[misc] # lists of strings
     return msgspec.structs.replace(body, **changes) if changes else body
 
 
 class TaskChanges(Struct, frozen=True):
-    """What a batch changed of tasks, as far as it concerns others."""
+    """The changes from a batch that affect other tasks."""
 
     blocking: set[str] = msgspec.field(default_factory=set)
-    """Tasks that came, or stand otherwise than before: others may wait for them."""
+    """The tasks that are new or changed state, which others may be waiting for."""
     rewired: set[str] = msgspec.field(default_factory=set)
-    """Tasks that depend on others than before."""
+    """The tasks whose dependencies changed."""
 
 
-def add(
+def insert_tasks(
     db: sqlite3.Connection, entries: Sequence[tuple[Entry, TaskAdd]], changes: TaskChanges
 ) -> set[str]:
-    """Insert the tasks that are not here yet, as they were added.
+    """Insert the tasks that are not stored yet, with their initial values.
 
-    Gives those of them of which edits or removals came first.
+    Returns those of them whose edits or removals arrived before the add.
     """
-    unique = {entry.id: (entry, body) for entry, body in entries}
-    known = set(among(db, "SELECT id FROM task WHERE id IN", unique))
-    fresh = [pair for pair in unique.values() if pair[0].id not in known]
-    (last,) = db.execute("SELECT coalesce(max(n), 0) FROM task").fetchone()
-    rows, deps, labels, stemmed = [], [], [], []
-    for n, (entry, body) in enumerate(fresh, last + 1):
-        shown = _shown(body, {})
-        now = None if shown == body else _text(shown)
+    by_id = {entry.id: (entry, body) for entry, body in entries}
+    existing_ids = set(query_in_chunks(db, "SELECT id FROM task WHERE id IN", by_id))
+    new_entries = [pair for pair in by_id.values() if pair[0].id not in existing_ids]
+    (last_number,) = db.execute("SELECT coalesce(max(n), 0) FROM task").fetchone()
+    rows, deps, labels, stem_rows = [], [], [], []
+    for n, (entry, body) in enumerate(new_entries, last_number + 1):
+        current = _apply_edits(body, {})
+        current_json = None if current == body else _encode_body(current)
         rows.append(
-            (n, entry.id, entry.writer, entry.at, _text(body), entry.seq, now, body.priority)
+            (
+                n,
+                entry.id,
+                entry.writer,
+                entry.at,
+                _encode_body(body),
+                entry.seq,
+                current_json,
+                body.priority,
+            )
         )
-        deps += [(entry.id, one) for one in body.depends]
+        deps += [(entry.id, dependency) for dependency in body.depends]
         labels += [(label, n) for label in body.labels]
-        stemmed += [(stem, n) for stem in stems(body.title)]
+        stem_rows += [(stem, n) for stem in hash_title_stems(body.title)]
     db.executemany(
         "INSERT INTO task(n, id, by, at, body, seq, now, priority) VALUES(?,?,?,?,?,?,?,?)", rows
     )
     db.executemany("INSERT OR IGNORE INTO task_dep VALUES(?,?)", deps)
     db.executemany("INSERT OR IGNORE INTO task_label VALUES(?,?)", labels)
-    db.executemany("INSERT OR IGNORE INTO task_word VALUES(?,?)", sorted(stemmed))
-    ids = [entry.id for entry, _ in fresh]
+    db.executemany("INSERT OR IGNORE INTO task_word VALUES(?,?)", sorted(stem_rows))
+    ids = [entry.id for entry, _ in new_entries]
     changes.rewired.update(task for task, _ in deps)
     changes.blocking.update(ids)
-    return fields.touched(db, ids)
+    return fields.filter_modified_tasks(db, ids)
 
 
-def refresh(db: sqlite3.Connection, tasks: Iterable[str], changes: TaskChanges) -> None:
-    """Work out anew what tasks show; those that are not here yet wait for their adds."""
+def refresh_tasks(db: sqlite3.Connection, tasks: Iterable[str], changes: TaskChanges) -> None:
+    """Recompute the derived state of `tasks`, skipping those whose add has not arrived."""
     for task in tasks:
         row = db.execute(
             "SELECT n, id, by, at, body, now, state, visible FROM task WHERE id=?", (task,)
         ).fetchone()
         if row is not None:
-            _refresh(db, _StoredTask(*row), changes)
+            _refresh_task(db, _StoredTask(*row), changes)
 
 
-def _refresh(db: sqlite3.Connection, old: _StoredTask, changes: TaskChanges) -> None:
-    """Bring one task's row and what hangs on it up to date."""
-    body = added.decode(old.body)
-    edits = edited(db, old.id, old.by, old.at, body)
-    before, after = old.value, _shown(body, edits)
-    state = msgspec.json.decode(edits["state"].shown.value)[0] if "state" in edits else "open"
-    visible = int(unseen(db, old.id, edits) != [])
-    conflicts = sum(register.conflict for register in edits.values())
-    now = None if after == body else _text(after)
+def _refresh_task(db: sqlite3.Connection, old: _StoredTask, changes: TaskChanges) -> None:
+    """Update one task's row and its index tables."""
+    body = task_add_decoder.decode(old.body)
+    edits = read_edited_fields(db, old.id, old.by, old.at, body)
+    before, after = old.decoded_body, _apply_edits(body, edits)
+    state = msgspec.json.decode(edits["state"].latest_head.value)[0] if "state" in edits else "open"
+    visible = int(find_edits_surviving_removal(db, old.id, edits) != [])
+    conflicts = sum(register.has_conflict for register in edits.values())
+    current_json = None if after == body else _encode_body(after)
     db.execute(
         "UPDATE task SET now=?, priority=?, state=?, visible=?, conflicts=? WHERE n=?",
-        (now, after.priority, state, visible, conflicts, old.n),
+        (current_json, after.priority, state, visible, conflicts, old.n),
     )
     was_open, is_open = old.visible and old.state == "open", visible and state == "open"
     if (was_open, before.title) != (is_open, after.title):
-        # Only open tasks are pointed out as similar.
-        words = (
-            stems(one.title) if yes else () for one, yes in ((before, was_open), (after, is_open))
+        # Only open tasks are reported as similar.
+        stem_sets = (
+            hash_title_stems(item.title) if is_indexed else ()
+            for item, is_indexed in ((before, was_open), (after, is_open))
         )
-        _replace(db, "task_word", "word", old.n, *words)
+        _replace_index_rows(db, "task_word", "word", old.n, *stem_sets)
     if before.labels != after.labels:
-        _replace(db, "task_label", "label", old.n, before.labels, after.labels)
+        _replace_index_rows(db, "task_label", "label", old.n, before.labels, after.labels)
     if before.depends != after.depends:
         changes.rewired.add(old.id)
         db.execute("DELETE FROM task_dep WHERE task=?", (old.id,))
-        rows = [(old.id, one) for one in after.depends]
+        rows = [(old.id, item) for item in after.depends]
         db.executemany("INSERT INTO task_dep VALUES(?,?)", rows)
     if (old.state, old.visible) != (state, visible):
         changes.blocking.add(old.id)
 
 
-def _replace(
+def _replace_index_rows(
     db: sqlite3.Connection,
     table: str,
     column: str,
@@ -372,20 +405,26 @@ def _replace(
     old: Iterable[object],
     new: Iterable[object],
 ) -> None:
-    """Make a task's rows in a table of (column, n) those of `new`."""
-    was, now = set(old), set(new)
-    gone, come = [(one, n) for one in was - now], [(one, n) for one in now - was]
-    db.executemany(f"DELETE FROM {table} WHERE {column}=? AND n=?", gone)
-    db.executemany(f"INSERT OR IGNORE INTO {table} VALUES(?,?)", come)
+    """Replace a task's rows in a (column, n) table with those for `new`."""
+    old_values, new_values = set(old), set(new)
+    removed_rows, added_rows = (
+        [(value, n) for value in old_values - new_values],
+        [(value, n) for value in new_values - old_values],
+    )
+    db.executemany(f"DELETE FROM {table} WHERE {column}=? AND n=?", removed_rows)
+    db.executemany(f"INSERT OR IGNORE INTO {table} VALUES(?,?)", added_rows)
 
 
-def count(db: sqlite3.Connection, changes: TaskChanges) -> None:
-    """Count again what tasks wait for, where that may have changed.
+def recount_blockers(db: sqlite3.Connection, changes: TaskChanges) -> None:
+    """Recount the blockers of the tasks whose dependencies may have changed.
 
-    Only what is done is waited for no longer. What was dropped, was removed before it was done, or
-    is not known here is counted as gone, too: without a word of somebody that wait has no end.
+    A dependency stops blocking only when it is done. One that was dropped, was removed before it
+    was done, or is unknown is also counted as `gone`, because that wait never ends unless someone
+    intervenes.
     """
-    waiting = set(among(db, "SELECT DISTINCT task FROM task_dep WHERE needs IN", changes.blocking))
+    waiting = set(
+        query_in_chunks(db, "SELECT DISTINCT task FROM task_dep WHERE needs IN", changes.blocking)
+    )
     db.executemany(
         """UPDATE task SET (blockers, gone) = (
           SELECT count(*) FILTER (WHERE o.state IS NOT 'done'),

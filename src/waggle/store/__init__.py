@@ -1,11 +1,12 @@
-"""What is this replica's own, on this disk.
+"""The local state that belongs to this replica.
 
-journal    its entries, durable before an append returns; bell: an append wakes the node
-identity   its key, bound to the journal; a new one for a copied store; who acts
-operator   the key of the person whose word counts
-secrets    what looks like one (assigned_secrets), or is one of this device (own_values);
-           held_drafts: drafts that do, until the operator has looked at them
-unpushed   results that wait for the user to push what they stand on
-beats      signs of life, which leave no history
-config     a few settings; page_link: where the operator's page is, while one runs
+journal       the replica's entries, durable before an append returns
+wakeup        lets an append wake the sync daemon
+identity      the replica's key, renewed if the store is copied; the acting agent
+operator_key  the key with which the operator signs decisions
+quarantine    entries with suspected secrets, held until the operator reviews them
+unpushed      candidates that wait for the user to push their base commits
+heartbeats    agents' heartbeats, which leave no history
+config        the store's settings
+web_url       the URL of the running web UI
 """

@@ -1,14 +1,14 @@
-"""Beats on disk: this replica's, and what was heard of others. No history, and none of it precious.
+"""Storage for local and received heartbeats. It keeps no history and is safe to lose.
 
-One small SQLite file a space, `beats/<space>.db`, written by every process that beats and by
-whoever hears or syncs. It is not synced to the disk, because what a power cut takes is beaten
-again; a damaged file is made anew. Counters survive even that: a replica's next counter is never
-below the wall clock's milliseconds, nor below what a remote shows of its own.
+Each space has one small SQLite file, `beats/<space>.db`, written by every process that sends,
+receives or syncs heartbeats. It is not fsynced, because heartbeats lost in a power failure are sent
+again, and a corrupt file is recreated. Counters survive even that: a replica's next counter is
+never below the wall clock in milliseconds, nor below its own record on a remote.
 
-    record   a replica's record: its counter and, once it was signed, its bytes
-    beat     the beats in it, one row an agent, and when each was heard here
-    watch    what the node's failure detector thinks, for other processes to read
-    carried  when beats were last exchanged with a git remote
+    record   each replica's record: its counter and, once signed, its bytes
+    beat     one row per agent, with the time its heartbeat was received
+    watch    the state of the sync daemon's failure detector, for other processes
+    carried  when heartbeats were last exchanged with each git remote
 """
 
 from __future__ import annotations
@@ -22,13 +22,19 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.files import BUSY_MS, Disposable, made_of
-from waggle.log.beat import BEATS_MAX, Beat, BeatRecord, SignedBeats, read
+from waggle.base.files import BUSY_TIMEOUT_MS, DisposableDatabase, make_schema_initializer
+from waggle.log.beat import (
+    HEARTBEATS_MAX,
+    Heartbeat,
+    HeartbeatRecord,
+    SignedHeartbeats,
+    verify_record,
+)
 
-BEATS_DIR = "beats"
-FORMAT = 1
+HEARTBEATS_DIR = "beats"
+SCHEMA_VERSION = 1
 RECORDS_MAX = 1024
-"""Replicas whose records are kept. Strangers' go first, and those not heard for longest."""
+"""The most records kept. Unknown replicas are evicted first, then the least recently received."""
 SCHEMA = (
     """CREATE TABLE record(replica TEXT PRIMARY KEY, counter INTEGER NOT NULL, body BLOB, key BLOB,
     signature BLOB, heard INTEGER NOT NULL, stranger INTEGER NOT NULL) WITHOUT ROWID""",
@@ -40,63 +46,72 @@ SCHEMA = (
     PRIMARY KEY(replica, name)) WITHOUT ROWID""",
     "CREATE TABLE carried(place TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID",
 )
-_SELECT = "SELECT replica, name, counter, at, since, lease, note, doing, heard, live FROM beat"
-_SIGNED = "SELECT body, key, signature FROM record WHERE replica=? AND signature IS NOT NULL"
+_SELECT_HEARTBEATS = (
+    "SELECT replica, name, counter, at, since, lease, note, doing, heard, live FROM beat"
+)
+_SELECT_SIGNED_RECORD = (
+    "SELECT body, key, signature FROM record WHERE replica=? AND signature IS NOT NULL"
+)
 
 
-class HeardBeat(Struct, frozen=True, kw_only=True):
-    """An agent's last beat, and when it came."""
+class ReceivedHeartbeat(Struct, frozen=True, kw_only=True):
+    """An agent's latest heartbeat and when it was received."""
 
     replica: str
-    beat: Beat
+    beat: Heartbeat
     heard: int
-    """When it was new here, in milliseconds since 1970; of this replica's own: when it was made."""
+    """When it was first received (or created, if local), in milliseconds since 1970."""
     live: bool
-    """Whether it came by the live path, or is this replica's own."""
+    """Whether it was received live or created locally, rather than fetched through git."""
 
 
 class DetectorState(Struct, frozen=True, kw_only=True):
-    """What the node's failure detector thinks of an agent."""
+    """The failure detector's assessment of an agent."""
 
     replica: str
     name: str
     level: int
     phi_milli: int
     heard_ms: int
-    """When it was heard last, by this machine's wall clock."""
+    """When its last heartbeat was received, by the local wall clock."""
     intervals_ms: tuple[int, ...]
 
 
 class RenewalResult(Struct, frozen=True, kw_only=True):
-    """What a renewal came to."""
+    """The result of renewing a membership."""
 
-    beat: Beat
-    back: bool
-    """Whether the membership had lapsed before."""
+    heartbeat: Heartbeat
+    had_expired: bool
+    """Whether the membership had expired before this renewal."""
 
 
-class AdoptionResult(Struct, frozen=True, kw_only=True):
-    """What became of a record that came."""
+class MergeResult(Struct, frozen=True, kw_only=True):
+    """The result of merging a received record."""
 
-    how: Literal["new", "known", "older", "refused"]
+    status: Literal["new", "known", "older", "refused"]
     reason: str = ""
-    """Why it was refused."""
-    fresh: tuple[Beat, ...] = ()
-    """The beats that are new here: arrivals, to a failure detector."""
+    """Why the record was refused."""
+    new_heartbeats: tuple[Heartbeat, ...] = ()
+    """The heartbeats that are new, which a failure detector treats as arrivals."""
 
 
-class Beats:
-    """The beats of one space, as this store knows them. Each call opens the file and closes it."""
+class HeartbeatStore:
+    """The heartbeats of one space. Each call opens and closes the database."""
 
-    def __init__(self, store_dir: str, space: str, wait_ms: int = BUSY_MS) -> None:
-        """`wait_ms`: how long a call waits for other processes until it is `busy`."""
+    def __init__(self, store_dir: str, space: str, wait_ms: int = BUSY_TIMEOUT_MS) -> None:
+        """Set up the store. Calls raise `busy` after waiting `wait_ms` for other processes."""
         self.space = space
-        path = os.path.join(store_dir, BEATS_DIR, f"{space}.db")
-        self.file = Disposable(path, made_of(SCHEMA, FORMAT), "synchronous=OFF", wait_ms=wait_ms)
+        path = os.path.join(store_dir, HEARTBEATS_DIR, f"{space}.db")
+        self.database = DisposableDatabase(
+            path,
+            make_schema_initializer(SCHEMA, SCHEMA_VERSION),
+            "synchronous=OFF",
+            wait_ms=wait_ms,
+        )
 
-    # --- this replica's own ----------------------------------------------------------------
+    # --- local heartbeats ------------------------------------------------------------------------
 
-    def renew(
+    def renew_membership(
         self,
         replica: str,
         name: str,
@@ -106,253 +121,281 @@ class Beats:
         note: str | None = None,
         doing: str | None = None,
     ) -> RenewalResult | None:
-        """Beat for an agent of this replica; None, and nothing done, where it has not joined.
+        """Record a heartbeat for a local agent. Return None, changing nothing, if it never joined.
 
-        With `lease` (seconds) it joins. A `note` or `doing` of None leaves what was said; an empty
-        one takes it back. Raises `environment`, `busy`.
+        Passing `lease` (in seconds) joins the agent. For `note` and `doing`, None keeps the
+        previous value and "" clears it. May raise `environment` or `busy`.
         """
 
-        def work(db: sqlite3.Connection) -> RenewalResult | None:
-            was = _beat_of(db, replica, name)
-            if was is None and lease is None:
+        def transaction(db: sqlite3.Connection) -> RenewalResult | None:
+            previous = _load_agent_heartbeat(db, replica, name)
+            if previous is None and lease is None:
                 return None
-            unbroken = was is not None and now_ms <= was.at + was.lease * 1000
-            beat = Beat(
+            unbroken = previous is not None and now_ms <= previous.at + previous.lease * 1000
+            heartbeat = Heartbeat(
                 name=name,
-                counter=_take_counter(db, replica, now_ms, now_ms),
+                counter=_advance_counter(db, replica, now_ms, now_ms),
                 at=now_ms,
-                since=min(was.since, now_ms) if was and unbroken else now_ms,
-                lease=lease or (was.lease if was else 0),
-                note=(was.note if was else "") if note is None else note,
-                doing=(was.doing if was else None) if doing is None else doing or None,
+                since=min(previous.since, now_ms) if previous and unbroken else now_ms,
+                lease=lease or (previous.lease if previous else 0),
+                note=(previous.note if previous else "") if note is None else note,
+                doing=(previous.doing if previous else None) if doing is None else doing or None,
             )
-            _put(db, HeardBeat(replica=replica, beat=beat, heard=now_ms, live=True))
-            _bound_own(db, replica)
-            return RenewalResult(beat=beat, back=was is not None and not unbroken)
+            _save_heartbeat(
+                db, ReceivedHeartbeat(replica=replica, beat=heartbeat, heard=now_ms, live=True)
+            )
+            _evict_excess_agents(db, replica)
+            return RenewalResult(
+                heartbeat=heartbeat, had_expired=previous is not None and not unbroken
+            )
 
-        return self.file.do(work)
+        return self.database.write(transaction)
 
-    def drop(self, replica: str, name: str, now_ms: int) -> bool:
-        """Take an agent of this replica out: it left. Tell whether it was there."""
+    def remove_agent(self, replica: str, name: str, now_ms: int) -> bool:
+        """Remove a local agent that has left, and return whether it was present."""
 
-        def work(db: sqlite3.Connection) -> bool:
-            gone = db.execute("DELETE FROM beat WHERE replica=? AND name=?", (replica, name))
-            if gone.rowcount:
-                _take_counter(db, replica, now_ms, now_ms)
-            return gone.rowcount > 0
+        def transaction(db: sqlite3.Connection) -> bool:
+            deleted = db.execute("DELETE FROM beat WHERE replica=? AND name=?", (replica, name))
+            if deleted.rowcount:
+                _advance_counter(db, replica, now_ms, now_ms)
+            return deleted.rowcount > 0
 
-        return self.file.do(work)
+        return self.database.write(transaction)
 
-    def unsigned(self, replica: str) -> tuple[int, list[Beat]] | None:
-        """This replica's record, counter and beats; None where there is none to be signed."""
+    def get_unsigned_record(self, replica: str) -> tuple[int, list[Heartbeat]] | None:
+        """Return this replica's counter and heartbeats if they need signing, or else None."""
 
-        def work(db: sqlite3.Connection) -> tuple[int, list[Beat]] | None:
+        def transaction(db: sqlite3.Connection) -> tuple[int, list[Heartbeat]] | None:
             query = "SELECT counter FROM record WHERE replica=? AND signature IS NULL"
             row = db.execute(query, (replica,)).fetchone()
             if row is None:
                 return None
-            return row[0], [one.beat for one in _beats_of(db, replica).values()]
+            return row[0], [
+                received.beat for received in _load_replica_heartbeats(db, replica).values()
+            ]
 
-        return self.file.look(work, None)
+        return self.database.read(transaction, None)
 
-    def keep(self, signed: SignedBeats, counter: int) -> None:
-        """Keep this replica's record as it was signed, unless it has changed meanwhile."""
+    def save_signed_record(self, signed: SignedHeartbeats, counter: int) -> None:
+        """Store this replica's signed record, unless it has changed since it was signed."""
 
-        def work(db: sqlite3.Connection) -> None:
+        def transaction(db: sqlite3.Connection) -> None:
             db.execute(
                 "UPDATE record SET body=?, key=?, signature=? WHERE replica=? AND counter=?",
                 (signed.body, signed.key, signed.signature, signed.replica, counter),
             )
 
-        self.file.do(work)
+        self.database.write(transaction)
 
-    # --- other replicas' -------------------------------------------------------------------
+    # --- received heartbeats ---------------------------------------------------------------------
 
-    def signed(self, replica: str) -> SignedBeats | None:
-        """A replica's record as it was signed, None where there is none."""
+    def get_signed_record(self, replica: str) -> SignedHeartbeats | None:
+        """Return a replica's signed record, or None."""
 
-        def work(db: sqlite3.Connection) -> SignedBeats | None:
-            row = db.execute(_SIGNED, (replica,)).fetchone()
+        def transaction(db: sqlite3.Connection) -> SignedHeartbeats | None:
+            row = db.execute(_SELECT_SIGNED_RECORD, (replica,)).fetchone()
             if row is None:
                 return None
             body, key, signature = row
-            return SignedBeats(
+            return SignedHeartbeats(
                 space=self.space, replica=replica, body=body, key=key, signature=signature
             )
 
-        return self.file.look(work, None)
+        return self.database.read(transaction, None)
 
-    def adopt(
-        self, signed: SignedBeats, now_ms: int, *, live: bool, own: str, stranger: bool = False
-    ) -> AdoptionResult:
-        """Take a record that came from anywhere, if it verifies and is newer than what is held.
+    def merge_record(
+        self,
+        signed: SignedHeartbeats,
+        now_ms: int,
+        *,
+        live: bool,
+        own_replica: str,
+        is_unknown: bool = False,
+    ) -> MergeResult:
+        """Store a record from any source if it is valid and newer than the stored one.
 
-        `own` is this replica: of itself it learns only which counters are taken. A `stranger` is a
-        replica without a log here; anybody can make any number of these. Nothing that comes raises;
-        `environment` and `busy` are this store's own troubles.
+        A record of `own_replica` only advances the counter. `is_unknown` marks a replica that has
+        no local log; anyone can create any number of those. Invalid input never raises.
+        `environment` and `busy` indicate local problems.
         """
-        held = self.signed(signed.replica)
-        if held is not None and held.body == signed.body:
-            # Most of what comes by git; its signature was verified.
-            return AdoptionResult(how="known")
+        stored = self.get_signed_record(signed.replica)
+        if stored is not None and stored.body == signed.body:
+            # The common case for records from git. The signature has already been verified.
+            return MergeResult(status="known")
         try:
-            record = read(signed, self.space, now_ms)
+            record = verify_record(signed, self.space, now_ms)
         except ValueError as error:
-            return AdoptionResult(how="refused", reason=str(error))
+            return MergeResult(status="refused", reason=str(error))
 
-        def work(db: sqlite3.Connection) -> AdoptionResult:
+        def transaction(db: sqlite3.Connection) -> MergeResult:
             query = "SELECT counter, coalesce(body, x'') FROM record WHERE replica=?"
-            held = db.execute(query, (signed.replica,)).fetchone() or (0, b"")
-            if (record.counter, signed.body) <= held:
-                return AdoptionResult(how="known" if signed.body == held[1] else "older")
-            if signed.replica == own:
-                _take_counter(db, own, record.counter + 1, now_ms)
-                return AdoptionResult(how="older", reason="this store said more than it knows of")
-            fresh = _replace(db, signed.replica, record, now_ms, live=live)
+            stored = db.execute(query, (signed.replica,)).fetchone() or (0, b"")
+            if (record.counter, signed.body) <= stored:
+                return MergeResult(status="known" if signed.body == stored[1] else "older")
+            if signed.replica == own_replica:
+                _advance_counter(db, own_replica, record.counter + 1, now_ms)
+                return MergeResult(
+                    status="older", reason="this store once signed a newer record than it now has"
+                )
+            new_heartbeats = _replace_heartbeats(db, signed.replica, record, now_ms, live=live)
             db.execute(
                 "INSERT OR REPLACE INTO record VALUES(?,?,?,?,?,?,?)",
                 (signed.replica, record.counter, signed.body, signed.key, signed.signature,
-                 now_ms, stranger),
+                 now_ms, is_unknown),
             )  # fmt: skip
-            _bound_records(db, own)
-            return AdoptionResult(how="new", fresh=fresh)
+            _evict_excess_records(db, own_replica)
+            return MergeResult(status="new", new_heartbeats=new_heartbeats)
 
-        return self.file.do(work)
+        return self.database.write(transaction)
 
-    def heard(self) -> list[HeardBeat]:
-        """The last beat of every agent, own ones too, by replica and name."""
+    def list_heartbeats(self) -> list[ReceivedHeartbeat]:
+        """Return the latest heartbeat of every agent, local ones too, by replica and name."""
 
-        def work(db: sqlite3.Connection) -> list[HeardBeat]:
-            return [_heard(row) for row in db.execute(f"{_SELECT} ORDER BY replica, name")]
+        def transaction(db: sqlite3.Connection) -> list[ReceivedHeartbeat]:
+            return [
+                _decode_heartbeat_row(row)
+                for row in db.execute(f"{_SELECT_HEARTBEATS} ORDER BY replica, name")
+            ]
 
-        return self.file.look(work, [])
+        return self.database.read(transaction, [])
 
-    # --- carrying them by git -------------------------------------------------------------
+    # --- exchange through git --------------------------------------------------------------------
 
-    def due(self, place: str, now_ms: int, every_ms: int) -> bool:
-        """Tell whether beats were not exchanged with a remote for so long."""
+    def is_exchange_due(self, remote_key: str, now_ms: int, interval_ms: int) -> bool:
+        """Return whether heartbeats were last exchanged with a remote `interval_ms` or more ago."""
 
-        def work(db: sqlite3.Connection) -> bool:
-            row = db.execute("SELECT at FROM carried WHERE place=?", (place,)).fetchone()
-            # A time that lies ahead was told by a clock that was set right since.
-            return row is None or not row[0] <= now_ms < row[0] + every_ms
+        def transaction(db: sqlite3.Connection) -> bool:
+            row = db.execute("SELECT at FROM carried WHERE place=?", (remote_key,)).fetchone()
+            # A time in the future comes from a clock that has since been corrected.
+            return row is None or not row[0] <= now_ms < row[0] + interval_ms
 
-        return self.file.look(work, nothing=True)
+        return self.database.read(transaction, default=True)
 
-    def carried(self, place: str, now_ms: int) -> None:
-        """Note that beats were exchanged with a remote just now."""
+    def record_exchange(self, remote_key: str, now_ms: int) -> None:
+        """Record that heartbeats were just exchanged with a remote."""
 
-        def work(db: sqlite3.Connection) -> None:
-            db.execute("INSERT OR REPLACE INTO carried VALUES(?,?)", (place, now_ms))
+        def transaction(db: sqlite3.Connection) -> None:
+            db.execute("INSERT OR REPLACE INTO carried VALUES(?,?)", (remote_key, now_ms))
 
-        self.file.do(work)
+        self.database.write(transaction)
 
-    # --- what the failure detector thinks ---------------------------------------------------
+    # --- failure detector state ------------------------------------------------------------------
 
-    def watch(self, watched: Iterable[DetectorState]) -> None:
-        """Write down what the node's failure detector thinks now, of all that it watches."""
+    def save_detector_states(self, states: Iterable[DetectorState]) -> None:
+        """Replace the stored states of the sync daemon's failure detector."""
         rows = [
-            (one.replica, one.name, one.level, one.phi_milli, one.heard_ms,
-             msgspec.json.encode(one.intervals_ms).decode())
-            for one in watched
+            (state.replica, state.name, state.level, state.phi_milli, state.heard_ms,
+             msgspec.json.encode(state.intervals_ms).decode())
+            for state in states
         ]  # fmt: skip
 
-        def work(db: sqlite3.Connection) -> None:
+        def transaction(db: sqlite3.Connection) -> None:
             db.execute("DELETE FROM watch")
             db.executemany("INSERT INTO watch VALUES(?,?,?,?,?,?)", rows)
 
-        self.file.do(work)
+        self.database.write(transaction)
 
-    def watched(self) -> list[DetectorState]:
-        """What the node's failure detector thought last; it is of use while a node runs."""
+    def load_detector_states(self) -> list[DetectorState]:
+        """Return the last stored detector states, which are meaningful only while a daemon runs."""
 
-        def work(db: sqlite3.Connection) -> list[DetectorState]:
+        def transaction(db: sqlite3.Connection) -> list[DetectorState]:
             names = DetectorState.__struct_fields__
-            found = db.execute("SELECT * FROM watch ORDER BY replica, name").fetchall()
-            whole = ((*row[:-1], msgspec.json.decode(row[-1])) for row in found)
+            rows = db.execute("SELECT * FROM watch ORDER BY replica, name").fetchall()
+            decoded_rows = ((*row[:-1], msgspec.json.decode(row[-1])) for row in rows)
             return [
-                msgspec.convert(dict(zip(names, row, strict=True)), DetectorState) for row in whole
+                msgspec.convert(dict(zip(names, row, strict=True)), DetectorState)
+                for row in decoded_rows
             ]
 
-        return self.file.look(work, [])
+        return self.database.read(transaction, [])
 
 
-def _replace(
-    db: sqlite3.Connection, replica: str, record: BeatRecord, now_ms: int, *, live: bool
-) -> tuple[Beat, ...]:
-    """Put a record's beats in the place of those before; give the ones that are new here.
+def _replace_heartbeats(
+    db: sqlite3.Connection, replica: str, record: HeartbeatRecord, now_ms: int, *, live: bool
+) -> tuple[Heartbeat, ...]:
+    """Replace a replica's heartbeats with those in `record` and return the new ones.
 
-    What is not new keeps the time when it came first.
+    An unchanged heartbeat keeps its original arrival time.
     """
-    known = _beats_of(db, replica)
+    stored = _load_replica_heartbeats(db, replica)
     db.execute("DELETE FROM beat WHERE replica=?", (replica,))
-    fresh = []
-    for beat in record.beats:
-        was = known.get(beat.name)
-        new = HeardBeat(replica=replica, beat=beat, heard=now_ms, live=live)
-        if was is not None and beat.counter <= was.beat.counter:
-            new = replace(new, heard=was.heard, live=was.live)
+    new_heartbeats = []
+    for heartbeat in record.beats:
+        previous = stored.get(heartbeat.name)
+        received = ReceivedHeartbeat(replica=replica, beat=heartbeat, heard=now_ms, live=live)
+        if previous is not None and heartbeat.counter <= previous.beat.counter:
+            received = replace(received, heard=previous.heard, live=previous.live)
         else:
-            fresh.append(beat)
-        _put(db, new)
-    return tuple(fresh)
+            new_heartbeats.append(heartbeat)
+        _save_heartbeat(db, received)
+    return tuple(new_heartbeats)
 
 
-def _beats_of(db: sqlite3.Connection, replica: str) -> dict[str, HeardBeat]:
-    """A replica's beats, by name, in its order."""
-    found = db.execute(f"{_SELECT} WHERE replica=? ORDER BY name", (replica,))
-    return {row[1]: _heard(row) for row in found}
+def _load_replica_heartbeats(db: sqlite3.Connection, replica: str) -> dict[str, ReceivedHeartbeat]:
+    """Return a replica's heartbeats, keyed and sorted by agent name."""
+    rows = db.execute(f"{_SELECT_HEARTBEATS} WHERE replica=? ORDER BY name", (replica,))
+    return {row[1]: _decode_heartbeat_row(row) for row in rows}
 
 
-def _beat_of(db: sqlite3.Connection, replica: str, name: str) -> Beat | None:
-    """One agent's beat, None where there is none."""
-    query = f"{_SELECT} WHERE replica=? AND name=?"
+def _load_agent_heartbeat(db: sqlite3.Connection, replica: str, name: str) -> Heartbeat | None:
+    """Return one agent's heartbeat, or None."""
+    query = f"{_SELECT_HEARTBEATS} WHERE replica=? AND name=?"
     row = db.execute(query, (replica, name)).fetchone()
-    return None if row is None else _heard(row).beat
+    return None if row is None else _decode_heartbeat_row(row).beat
 
 
-def _heard(row: tuple[Any, ...]) -> HeardBeat:
+def _decode_heartbeat_row(row: tuple[Any, ...]) -> ReceivedHeartbeat:
     names = ("name", "counter", "at", "since", "lease", "note", "doing")
-    beat = dict(zip(names, row[1:8], strict=True))
-    whole = {"replica": row[0], "beat": beat, "heard": row[8], "live": bool(row[9])}
-    return msgspec.convert(whole, HeardBeat)
+    heartbeat = dict(zip(names, row[1:8], strict=True))
+    fields = {"replica": row[0], "beat": heartbeat, "heard": row[8], "live": bool(row[9])}
+    return msgspec.convert(fields, ReceivedHeartbeat)
 
 
-def _put(db: sqlite3.Connection, one: HeardBeat) -> None:
-    """Write an agent's beat in the place of the one before."""
-    beat = one.beat
+def _save_heartbeat(db: sqlite3.Connection, received: ReceivedHeartbeat) -> None:
+    """Insert or replace an agent's heartbeat."""
+    heartbeat = received.beat
     db.execute(
         "INSERT OR REPLACE INTO beat VALUES(?,?,?,?,?,?,?,?,?,?)",
-        (one.replica, beat.name, beat.counter, beat.at, beat.since, beat.lease, beat.note,
-         beat.doing, one.heard, one.live),
-    )  # fmt: skip
+        (
+            received.replica,
+            heartbeat.name,
+            heartbeat.counter,
+            heartbeat.at,
+            heartbeat.since,
+            heartbeat.lease,
+            heartbeat.note,
+            heartbeat.doing,
+            received.heard,
+            received.live,
+        ),
+    )
 
 
-def _take_counter(db: sqlite3.Connection, replica: str, least: int, now_ms: int) -> int:
-    """This replica's next counter, at least `least`; its record has to be signed anew."""
+def _advance_counter(db: sqlite3.Connection, replica: str, minimum: int, now_ms: int) -> int:
+    """Advance this replica's counter to at least `minimum` and mark its record as unsigned."""
     row = db.execute("SELECT counter FROM record WHERE replica=?", (replica,)).fetchone()
-    counter = max(least, row[0] + 1 if row else 1)
+    counter = max(minimum, row[0] + 1 if row else 1)
     db.execute(
         "INSERT OR REPLACE INTO record VALUES(?,?,NULL,NULL,NULL,?,0)", (replica, counter, now_ms)
     )
     return counter
 
 
-def _bound_own(db: sqlite3.Connection, replica: str) -> None:
-    """Let the agents go that were silent for longest, where there are too many for a record."""
+def _evict_excess_agents(db: sqlite3.Connection, replica: str) -> None:
+    """Remove the agents with the oldest heartbeats if there are too many for one record."""
     db.execute(
         "DELETE FROM beat WHERE replica=?1 AND name NOT IN (SELECT name FROM beat WHERE replica=?1"
         " ORDER BY counter DESC LIMIT ?2)",
-        (replica, BEATS_MAX),
+        (replica, HEARTBEATS_MAX),
     )
 
 
-def _bound_records(db: sqlite3.Connection, own: str) -> None:
-    """Let go of records beyond RECORDS_MAX, this replica's own apart."""
-    gone = db.execute(
+def _evict_excess_records(db: sqlite3.Connection, own_replica: str) -> None:
+    """Remove the records beyond RECORDS_MAX, except this replica's own."""
+    evicted = db.execute(
         "SELECT replica FROM record WHERE replica<>? ORDER BY stranger, heard DESC, replica"
         " LIMIT -1 OFFSET ?",
-        (own, RECORDS_MAX),
+        (own_replica, RECORDS_MAX),
     ).fetchall()
-    db.executemany("DELETE FROM beat WHERE replica=?", gone)
-    db.executemany("DELETE FROM record WHERE replica=?", gone)
+    db.executemany("DELETE FROM beat WHERE replica=?", evicted)
+    db.executemany("DELETE FROM record WHERE replica=?", evicted)

@@ -1,13 +1,12 @@
-"""The bell: an append in any process wakes the node of its store, and nobody polls the disk.
+"""Wake the store's sync daemon after an append in any process, so that it need not poll the disk.
 
-The node listens on a UDP socket on loopback and writes its port and a random token to a file in
-the store. Whoever appends sends one datagram there, after the append is durable, and goes on: it
-waits for nothing and cannot fail. A datagram says only "look"; what there is to see stands in the
-journal.
+The daemon listens on a loopback UDP socket and writes its port and a random token to a file in the
+store. After an append is durable, the writer sends one datagram to that port. Sending never blocks
+or fails. The datagram has no content; the daemon reads the journal.
 
-No wake-up is lost as long as the node drains the bell first and looks then, and looks once after
-it has made its bell. Only where processes share a store but no loopback (containers with networks
-of their own) is nothing heard; so a node also looks now and then by itself.
+No wake-up is lost as long as the daemon drains the socket before reading the journal, and reads it
+once after creating the socket. Processes that share a store but not a loopback interface, such as
+containers, cannot wake the daemon, so it also polls occasionally.
 """
 
 from __future__ import annotations
@@ -16,46 +15,46 @@ import os
 from contextlib import ExitStack, contextmanager
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked, write_private
+from waggle.base.files import hold_lock, write_private_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Iterator
 
-BELL_FILE = "bell"
+WAKEUP_FILE = "bell"
 PID_FILE = "node.pid"
 TOKEN_BYTES = 16
 DRAIN_MAX = 1024
-"""Datagrams that one `drain` takes; if more wait, the socket stays readable."""
-CLAIM_MS = 500
-"""How long a node waits for its claim: whoever only looks (`is_claimed`) holds it for a moment."""
+"""The most datagrams that one `drain` reads. If more are queued, the socket stays readable."""
+DAEMON_LOCK_WAIT_MS = 500
+"""How long a daemon waits for its lock, which `is_daemon_running` holds briefly."""
 _LOOPBACK = "127.0.0.1"
 _FILE_BYTES_MAX = 64
 _READ_ONLY = os.O_RDONLY | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_BINARY", 0)
 
 
-def ring(store_dir: str) -> None:
-    """Wake the node of a store if there is one. Never waits, never raises."""
+def wake_daemon(store_dir: str) -> None:
+    """Wake the store's sync daemon if there is one. This never blocks or raises."""
     try:
-        handle = os.open(os.path.join(store_dir, BELL_FILE), _READ_ONLY)
+        fd = os.open(os.path.join(store_dir, WAKEUP_FILE), _READ_ONLY)
     except OSError:
-        return  # no node, or none that this process can reach: it looks by itself sooner or later
+        return  # no reachable daemon; any that exists will poll eventually
     try:
         try:
-            says = os.read(handle, _FILE_BYTES_MAX)
+            address_line = os.read(fd, _FILE_BYTES_MAX)
         finally:
-            os.close(handle)
-        _send(says)
+            os.close(fd)
+        _send_wakeup(address_line)
     except (OSError, ValueError, OverflowError):
-        return  # what was appended is durable: a bell that stays silent is no trouble of that
+        return  # the append is already durable, so a lost wake-up is harmless
 
 
-def _send(says: bytes) -> None:
+def _send_wakeup(address_line: bytes) -> None:
     # The `socket` module takes longer to import than everything else that a vote does.
     import _socket
 
-    port, _, token = says.partition(b" ")
+    port, _, token = address_line.partition(b" ")
     sender = _socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM)
     try:
         sender.settimeout(0)
@@ -64,102 +63,103 @@ def _send(says: bytes) -> None:
         sender.close()
 
 
-class Bell:
-    """The node's end. Make it once this process holds the claim, and close it before that ends."""
+class WakeupListener:
+    """The daemon's wake-up socket. Create and close it while holding the daemon lock."""
 
     def __init__(self, store_dir: str, entropy: Callable[[int], bytes]) -> None:
-        """Listen, and say where; raise OSError where no port can be had, `environment` no file."""
+        """Bind a port and publish it. Raise OSError if binding fails, `environment` if writing."""
         import socket
 
-        self._path = os.path.join(store_dir, BELL_FILE)
+        self._path = os.path.join(store_dir, WAKEUP_FILE)
         self._token = entropy(TOKEN_BYTES).hex().encode()
         self.socket: socket.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         try:
             self.socket.settimeout(0)
             self.socket.bind((_LOOPBACK, 0))
-            self._says = b"%d %s" % (self.socket.getsockname()[1], self._token)
-            write_private(self._path, self._says.decode())
+            self._address_line = b"%d %s" % (self.socket.getsockname()[1], self._token)
+            write_private_file(self._path, self._address_line.decode())
         except BaseException:
             self.socket.close()
             raise
 
     def fileno(self) -> int:
-        """What selectors and event loops wait for: readable means that somebody rang."""
+        """Return the socket's descriptor, which becomes readable on a wake-up."""
         return self.socket.fileno()
 
     def drain(self) -> bool:
-        """Take what waits; tell whether somebody rang who can read the store. Never waits."""
-        rang = False
+        """Read queued datagrams without blocking and return whether any had the right token."""
+        was_woken = False
         for _ in range(DRAIN_MAX):
             try:
-                rang = self.socket.recv(_FILE_BYTES_MAX) == self._token or rang
+                was_woken = self.socket.recv(_FILE_BYTES_MAX) == self._token or was_woken
             except BlockingIOError:
-                break  # nothing waits any more
+                break  # the queue is empty
             except OSError:
-                # Windows reports an oversized datagram so; it is a stranger's.
+                # Windows reports an oversized datagram this way. It did not come from waggle.
                 continue
-        return rang
+        return was_woken
 
     def close(self) -> None:
-        """Stop listening, and take the file away unless it is another node's by now."""
+        """Close the socket and delete the wake-up file unless another daemon has replaced it."""
         self.socket.close()
         try:
-            if _read(self._path) == self._says:
+            if _read_small_file(self._path) == self._address_line:
                 os.remove(self._path)
         except OSError:
-            return  # a file that stays behind names a port on which nobody listens: harmless
+            return  # a leftover file only names a port that nobody listens on
 
 
 @contextmanager
-def claim(store_dir: str) -> Iterator[None]:
-    """Be the one node of a store for as long as the context lasts; a dead process holds nothing.
+def hold_daemon_lock(store_dir: str) -> Iterator[None]:
+    """Hold the lock that makes this process the store's only sync daemon.
 
-    Raises `busy`, after CLAIM_MS, while another process is; `environment` where the store cannot be
-    written.
+    The lock is released if the process dies. Raise `busy` after DAEMON_LOCK_WAIT_MS if another
+    process holds it, and `environment` if the store is not writable.
     """
     path = os.path.join(store_dir, PID_FILE)
-    with ExitStack() as held:
+    with ExitStack() as stack:
         try:
-            held.enter_context(locked(store_dir, "node", CLAIM_MS))
+            stack.enter_context(hold_lock(store_dir, "node", DAEMON_LOCK_WAIT_MS))
         except WaggleError as error:
             if error.code != "busy":
                 raise
-            raise _taken(store_dir, path) from error
-        write_private(path, str(os.getpid()))
+            raise _make_daemon_running_error(store_dir, path) from error
+        write_private_file(path, str(os.getpid()))
         try:
             yield
         finally:
-            _remove(path)
+            _remove_pid_file(path)
 
 
-def _taken(store_dir: str, path: str) -> WaggleError:
+def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
     try:
-        who = f"process {int(_read(path))}"
+        holder = f"process {int(_read_small_file(path))}"
     except (OSError, ValueError):
-        who = "another process"  # it has just begun and has not said yet who it is
+        holder = "another process"  # it has just started and has not written its pid yet
     return WaggleError(
         "busy",
-        f"{who} runs the node of {store_dir} already",
-        "Use that one: every command works beside it. To run the node here, stop that one first.",
+        f"{holder} is already running the sync daemon for {store_dir}",
+        "All commands work while it is running. To run the daemon here instead, stop that "
+        "process first.",
     )
 
 
-def _remove(path: str) -> None:
+def _remove_pid_file(path: str) -> None:
     try:
         os.remove(path)
     except OSError:
-        return  # it says who the node was to those who cannot become it, and nobody else reads it
+        return  # harmless: the file is read only while the lock is held
 
 
-def _read(path: str) -> bytes:
+def _read_small_file(path: str) -> bytes:
     with open(path, "rb") as file:
         return file.read(_FILE_BYTES_MAX)
 
 
-def is_claimed(store_dir: str) -> bool:
-    """Tell whether a node of this store runs now."""
+def is_daemon_running(store_dir: str) -> bool:
+    """Return whether the store's sync daemon is running."""
     try:
-        with locked(store_dir, "node", wait_ms=0):
+        with hold_lock(store_dir, "node", wait_ms=0):
             return False
     except WaggleError as error:
-        return error.code == "busy"  # a full disk has no room to take it, but nobody has it then
+        return error.code == "busy"  # on a full disk locking fails, but no daemon holds the lock

@@ -1,4 +1,4 @@
-"""config.toml of a store: a few settings, each with a default, read when the store is opened."""
+"""The store's config.toml: a few settings with defaults, read when the store is opened."""
 
 from __future__ import annotations
 
@@ -14,247 +14,258 @@ from msgspec import Struct
 
 from waggle.base.clock import CONTENT_BYTES_HARD_MAX, CONTENT_BYTES_MAX
 from waggle.base.errors import WaggleError
-from waggle.base.files import decoded, write_private
-from waggle.base.ids import check_space, is_replica
-from waggle.git.locate import PREFIX
+from waggle.base.files import decode_text, write_private_file
+from waggle.base.ids import is_replica_id, validate_space_name
+from waggle.git.locate import LOG_REF_PREFIX
 
 S = TypeVar("S", bound=Struct)
 CONFIG_FILE = "config.toml"
-PARSED_FILE = "config.json"
-"""The same as JSON, which commands read in no time; made anew whenever the text has changed."""
-# Texts, which `re` compiles where they are used: every command reads this, few stores set either.
-_KEY = r"(ssh-ed25519 [A-Za-z0-9+/]{68})(?:\s|$)"
-_PREFIX = r"refs(/[A-Za-z0-9_][A-Za-z0-9_-]*)+"
+CONFIG_CACHE_FILE = "config.json"
+"""A JSON cache of the parsed settings, which is faster to read and rebuilt when the text changes.
+"""
+# Compiled only when needed: every command imports this module, and few stores use these settings.
+_PUBLIC_KEY_PATTERN = r"(ssh-ed25519 [A-Za-z0-9+/]{68})(?:\s|$)"
+_REF_PREFIX_PATTERN = r"refs(/[A-Za-z0-9_][A-Za-z0-9_-]*)+"
 
 
 class Config(Struct, frozen=True, kw_only=True):
     """The settings of one store."""
 
     operators: tuple[str, ...] = ()
-    """Public keys (`ssh-ed25519 AAAA...`) whose rulings count here."""
+    """The public keys (`ssh-ed25519 AAAA...`) of the operators whose decisions are accepted."""
     content_bytes_max: int = CONTENT_BYTES_MAX
-    """The largest file of a candidate, in bytes."""
+    """The maximum size of a file in a candidate."""
     remotes: tuple[str, ...] = ()
-    """Git remotes, by name or URL, that `waggle sync` uses; where none is named, `origin`."""
+    """The names or URLs of the git remotes that `waggle sync` uses. The default is `origin`."""
     spaces: tuple[str, ...] = ()
-    """Spaces that `waggle sync` and `waggle up` carry; where none is named, all that are here."""
-    prefix: str = PREFIX
-    """Where a remote keeps the logs; `refs/heads/waggle` for hosts that take branches only."""
+    """The spaces that `waggle sync` and `waggle up` sync. The default is all local spaces."""
+    prefix: str = LOG_REF_PREFIX
+    """The ref prefix for logs on remotes. Use `refs/heads/waggle` if a host allows only branches.
+    """
     unpushed: Literal["hold", "publish"] = "hold"
-    """Whether results that stand on commits which no remote has take these along."""
+    """Whether candidates based on unpushed commits are held back or published with them."""
     trust: Literal["first_use", "listed"] = "first_use"
-    """Whose logs count: everybody's that verify, or only those trusted by name."""
+    """Whether all valid logs are accepted, or only those of explicitly trusted replicas."""
     trusted: tuple[str, ...] = ()
-    """Replicas that count besides those that an operator's entry trusts, if trust is `listed`."""
+    """With `listed`, the replicas that are trusted in addition to the operator's decisions."""
     project: str = ""
-    """What all clones share on the live path, in hex; empty: it is made of the first commits."""
+    """The project id for live sync, in hex. If empty, it is derived from the root commit."""
     mcp_commands: bool = False
-    """Whether agents over MCP may have `check` run other commands than a task's own tests."""
+    """Whether MCP clients may have `check` run commands other than the task's tests."""
     live: Mapping[str, object] = {}
-    """The live path's own settings (sync/zenoh.py), as the table `[live]`."""
+    """The `[live]` table, with the settings for live sync (sync/zenoh.py)."""
     ledger: Mapping[str, str] = {}
-    """Where the ledger is, `at`, if not with the logs; and what etcd asks for (on_etcd.py)."""
+    """The ledger's location `at`, if separate from the logs, and etcd options (etcd_backend.py)."""
     unknown: tuple[str, ...] = ()
-    """No setting: the names of those that are set, and have no effect in this version."""
+    """Not a setting: the names in the file that this version does not recognize."""
 
 
-class _ParsedConfig(Struct):
-    """A text and what it says."""
+class _ConfigCache(Struct):
+    """The text of the config file and its parsed settings."""
 
     text: str
     settings: dict[str, Any]
 
 
-def operator(text: str) -> str:
-    """An operator's public key without its comment; raise ValueError on anything else."""
-    found = re.match(_KEY, text.strip())
-    if not found:
-        raise ValueError(f"{text!r} is no public key of the form `ssh-ed25519 AAAA...`")
-    return found[1]
+def parse_operator_key(text: str) -> str:
+    """Return an operator's public key without its comment, or raise ValueError."""
+    match = re.match(_PUBLIC_KEY_PATTERN, text.strip())
+    if not match:
+        raise ValueError(f"{text!r} is not a public key of the form `ssh-ed25519 AAAA...`")
+    return match[1]
 
 
-def load(store_dir: str) -> Config:
-    """Read the settings; raise `invalid` naming what is wrong in the file."""
+def load_config(store_dir: str) -> Config:
+    """Read the store's settings. Raise `invalid`, describing the problem, if they are wrong."""
     path = os.path.join(store_dir, CONFIG_FILE)
     try:
         with open(path, "rb") as file:
-            text = decoded(file.read())
-        return _read(_parsed(store_dir, text))
+            text = decode_text(file.read())
+        return _build_config(_parse_toml_cached(store_dir, text))
     except FileNotFoundError:
         return Config()
     except OSError as error:
         raise WaggleError(
             "environment",
-            f"{path} cannot be read: {error.strerror}",
-            "Run waggle as the user who ran `waggle init`, or in a clone of your own.",
+            f"cannot read {path}: {error.strerror}",
+            "Run waggle as the user who ran `waggle init`, or use your own clone.",
         ) from error
-    except ValueError as error:  # not TOML, not UTF-8, or not these settings
+    except ValueError as error:  # invalid TOML, UTF-8 or settings
         raise WaggleError("invalid", f"{path}: {error}", "Correct that line.") from error
 
 
-def _parsed(store_dir: str, text: str) -> dict[str, Any]:
-    """What TOML says, from what it said last time if the text is the same."""
-    path = os.path.join(store_dir, PARSED_FILE)
-    # Where it is not there yet, or torn, it is made anew.
+def _parse_toml_cached(store_dir: str, text: str) -> dict[str, Any]:
+    """Parse `text` as TOML, reusing the cached result if the text has not changed."""
+    path = os.path.join(store_dir, CONFIG_CACHE_FILE)
+    # A missing or corrupt cache is rebuilt.
     with suppress(OSError, msgspec.DecodeError), open(path, "rb") as file:
-        known = msgspec.json.decode(file.read(), type=_ParsedConfig)
-        if known.text == text:
-            return known.settings
+        cached = msgspec.json.decode(file.read(), type=_ConfigCache)
+        if cached.text == text:
+            return cached.settings
     import tomllib
 
-    found = _ParsedConfig(text, tomllib.loads(text))
-    written = msgspec.json.encode(found)
-    if msgspec.json.decode(written, type=_ParsedConfig) == found:  # JSON has no times
-        with suppress(WaggleError):  # it can be parsed once more
-            write_private(path, written.decode())
-    return found.settings
+    parsed = _ConfigCache(text, tomllib.loads(text))
+    encoded = msgspec.json.encode(parsed)
+    if msgspec.json.decode(encoded, type=_ConfigCache) == parsed:  # JSON cannot represent dates
+        with suppress(WaggleError):  # the cache is optional
+            write_private_file(path, encoded.decode())
+    return parsed.settings
 
 
-def _read(settings: Mapping[str, object]) -> Config:
-    """Settings that a file's table makes; raise ValueError on a bad value."""
-    odd = unknown(settings, Config)
-    return _checked(converted({**settings, "unknown": odd}, Config))
+def _build_config(settings: Mapping[str, object]) -> Config:
+    """Build a validated Config from a parsed table, or raise ValueError."""
+    unknown_names = find_unknown_settings(settings, Config)
+    return _validate_config(convert_settings({**settings, "unknown": unknown_names}, Config))
 
 
-def unknown(settings: Mapping[str, object], kind: type[Struct]) -> tuple[str, ...]:
-    """Names that are set and mean nothing here: misspelt, or a newer version's."""
-    return tuple(sorted(settings.keys() - ({*kind.__struct_fields__} - {"unknown"})))
+def find_unknown_settings(
+    settings: Mapping[str, object], struct_type: type[Struct]
+) -> tuple[str, ...]:
+    """Return the unrecognized names in `settings`, which are misspelled or from a newer version."""
+    return tuple(sorted(settings.keys() - ({*struct_type.__struct_fields__} - {"unknown"})))
 
 
-def no_effect(names: Sequence[str]) -> str:
-    """Say that some settings have no effect."""
-    return f"this version knows no {', '.join(map(repr, names))}, which has no effect"
+def format_unknown_settings(names: Sequence[str]) -> str:
+    """Return a warning that the settings in `names` are ignored."""
+    return f"this version does not recognize {', '.join(map(repr, names))}, which has no effect"
 
 
-def converted(settings: Mapping[str, object], kind: type[S]) -> S:
-    """Table as settings; raise ValueError that says what a setting can be."""
+def convert_settings(settings: Mapping[str, object], struct_type: type[S]) -> S:
+    """Convert a table to `struct_type`, or raise ValueError that describes the allowed values."""
     try:
-        return msgspec.convert(settings, kind)
+        return msgspec.convert(settings, struct_type)
     except msgspec.ValidationError as error:
-        from typing import get_type_hints  # here: settings are rarely wrong
+        from typing import get_type_hints  # imported lazily: settings are rarely wrong
 
-        hints = get_type_hints(kind)
+        hints = get_type_hints(struct_type)
         for name in settings.keys() & hints.keys():
             try:
                 msgspec.convert(settings[name], hints[name])
             except msgspec.ValidationError:
-                said = json.dumps(settings[name], default=str, ensure_ascii=False)
-                what = f"{name} is {said}; it has to be {_possible(hints[name])}"
-                raise ValueError(what) from error
+                value_text = json.dumps(settings[name], default=str, ensure_ascii=False)
+                message = (
+                    f"{name} is {value_text}, but must be {_describe_allowed_values(hints[name])}"
+                )
+                raise ValueError(message) from error
         raise
 
 
-_KINDS = {
+_TYPE_DESCRIPTIONS = {
     bool: "true or false",
-    int: "a whole number",
-    str: "a text in quotes",
-    tuple: 'a list of texts, such as ["one", "two"]',
+    int: "an integer",
+    str: "a quoted string",
+    tuple: 'a list of strings, such as ["one", "two"]',
 }
 
 
-def _possible(hint: Any) -> str:  # noqa: ANN401 - a type
-    """Say in words what a setting of a type can be."""
+def _describe_allowed_values(hint: Any) -> str:  # noqa: ANN401 - any type annotation
+    """Describe the values that a setting of type `hint` can have."""
     if get_origin(hint) is Literal:
-        return " or ".join(json.dumps(one) for one in get_args(hint))
-    kind = get_args(hint)[0] if type(None) in get_args(hint) else get_origin(hint) or hint
-    return _KINDS.get(kind, "a table of its own")
+        return " or ".join(json.dumps(choice) for choice in get_args(hint))
+    base_type = get_args(hint)[0] if type(None) in get_args(hint) else get_origin(hint) or hint
+    return _TYPE_DESCRIPTIONS.get(base_type, "a table")
 
 
-def _checked(config: Config) -> Config:
-    """Settings with keys in their short form; raise ValueError on a bad value."""
+def _validate_config(config: Config) -> Config:
+    """Return `config` with comments stripped from its keys, or raise ValueError."""
     if not 0 < config.content_bytes_max <= CONTENT_BYTES_HARD_MAX:
         raise ValueError(
-            f"content_bytes_max must lie between 1 and {CONTENT_BYTES_HARD_MAX};"
-            " hosts refuse files of 100 MB"
+            f"content_bytes_max must be between 1 and {CONTENT_BYTES_HARD_MAX}; git hosts reject "
+            "files of 100 MB"
         )
-    if config.prefix != PREFIX and not re.fullmatch(_PREFIX, config.prefix):
+    if config.prefix != LOG_REF_PREFIX and not re.fullmatch(_REF_PREFIX_PATTERN, config.prefix):
         raise ValueError(
-            f"prefix {config.prefix!r} is no place for refs, such as refs/heads/waggle"
+            f"prefix {config.prefix!r} is not a valid ref prefix, such as refs/heads/waggle"
         )
     for table, names in (("live", config.live), ("ledger", config.ledger)):
-        for name in names.keys() & set(Config.__struct_fields__):  # added at the end of the file
-            raise ValueError(f"{name} stands in the table [{table}]; it belongs above all tables")
+        for name in names.keys() & set(Config.__struct_fields__):  # appended to the file
+            raise ValueError(f"{name} is inside the table [{table}]; move it above all tables")
     for space in config.spaces:
         try:
-            check_space(space)
+            validate_space_name(space)
         except WaggleError as error:
             raise ValueError(f"spaces: {error.message}") from error
     for replica in config.trusted:
-        if not is_replica(replica):
-            raise ValueError(f"trusted: {replica!r} is no device's id (32 hex digits)")
-    return msgspec.structs.replace(config, operators=tuple(map(operator, config.operators)))
+        if not is_replica_id(replica):
+            raise ValueError(f"trusted: {replica!r} is not a device id (32 hex digits)")
+    return msgspec.structs.replace(
+        config, operators=tuple(map(parse_operator_key, config.operators))
+    )
 
 
-def change(store_dir: str, **changed: Any) -> None:  # noqa: ANN401 - settings have many types
-    """Change settings in the file; whatever else stands there stays, the user's comments too.
+def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - settings have various types
+    """Change settings in the file, preserving everything else, including comments.
 
-    Raises `invalid` where one could not be read again.
+    Raise `invalid` if the result would not be a valid configuration.
     """
     path = os.path.join(store_dir, CONFIG_FILE)
     if not os.path.exists(path):
-        save(store_dir, msgspec.structs.replace(Config(), **changed))
+        save_config(store_dir, msgspec.structs.replace(Config(), **changes))
         return
     import tomlkit
 
     with open(path, "rb") as file:
-        text = tomlkit.parse(decoded(file.read()))
+        document = tomlkit.parse(decode_text(file.read()))
     try:
-        _read({**text.unwrap(), **changed})
+        _build_config({**document.unwrap(), **changes})
     except ValueError as error:
-        raise WaggleError("invalid", str(error), "Give another value.") from error
-    for name, value in changed.items():
-        text[name] = value if isinstance(value, dict) else list(value)
-    write_private(path, tomlkit.dumps(text))
+        raise WaggleError("invalid", str(error), "Use a different value.") from error
+    for name, value in changes.items():
+        document[name] = value if isinstance(value, dict) else list(value)
+    write_private_file(path, tomlkit.dumps(document))
 
 
-def save(store_dir: str, config: Config) -> None:
-    """Write new settings; raise `invalid` where one could not be read again."""
+def save_config(store_dir: str, config: Config) -> None:
+    """Write a new config file, or raise `invalid` if `config` is not valid."""
     try:
-        _checked(config)
+        _validate_config(config)
     except ValueError as error:
-        raise WaggleError("invalid", str(error), "Give another value.") from error
-    text = f"""# Settings of this waggle store.
+        raise WaggleError("invalid", str(error), "Use a different value.") from error
+    text = f"""\
+# Settings for this waggle store.
 
-# Whose rulings count: public keys, one operator each.
-operators = {_toml(config.operators)}
+# The public keys of the operators whose decisions are accepted.
+operators = {_format_toml_value(config.operators)}
 
-# The largest file of a candidate, in bytes.
+# The maximum size of a file in a candidate, in bytes.
 content_bytes_max = {config.content_bytes_max}
 
-# What `waggle sync` exchanges logs with: names of git remotes, or URLs. None named: origin.
-remotes = {_toml(config.remotes)}
+# The names or URLs of the git remotes that `waggle sync` uses. Default: origin.
+remotes = {_format_toml_value(config.remotes)}
 
-# The spaces that `waggle sync` and `waggle up` carry. None named: all that this store holds.
-spaces = {_toml(config.spaces)}
+# The spaces that `waggle sync` and `waggle up` sync. Default: all spaces in this store.
+spaces = {_format_toml_value(config.spaces)}
 
-# Where remotes keep the logs; refs/heads/waggle for hosts that take branches only.
-prefix = {_toml(config.prefix)}
+# The ref prefix for logs on remotes. Use refs/heads/waggle if the host allows only branches.
+prefix = {_format_toml_value(config.prefix)}
 
-# What becomes of results that stand on commits which you have never pushed: "hold" keeps their
-# files here until you push those, "publish" lets `waggle sync` bring all of it to the remotes.
-unpushed = {_toml(config.unpushed)}
+# What to do with candidates that are based on commits you have not pushed. "hold" keeps their files
+# on this device until you push those commits. "publish" lets `waggle sync` push all of them.
+unpushed = {_format_toml_value(config.unpushed)}
 
-# Whose logs count: "first_use" (all that verify), or "listed" (those that `waggle members trust`
-# or the list below names).
-trust = {_toml(config.trust)}
-trusted = {_toml(config.trusted)}
+# Which logs are accepted: "first_use" (every valid log) or "listed" (only devices that are in the
+# list below or were added with `waggle members trust`).
+trust = {_format_toml_value(config.trust)}
+trusted = {_format_toml_value(config.trusted)}
 
-# What tells this project from others on the live path, in hex; empty: its first commits do.
-project = {_toml(config.project)}
+# The id of this project for live sync, in hex. Default: derived from the root commit.
+project = {_format_toml_value(config.project)}
 
-# Whether agents over MCP may have `check` run other commands than a task's own tests.
-mcp_commands = {_toml(config.mcp_commands)}
+# Whether MCP clients may have `check` run commands other than the task's tests.
+mcp_commands = {_format_toml_value(config.mcp_commands)}
 
-# The live path (`waggle up`). Without settings it reaches this user's clones on this machine only.
-# For others on the network: discover = true, or listen = ["tls/0.0.0.0:7447"] and
-# connect = ["tls/HOST:7447"], with ca, certificate and key (paths). Without certificates, by tcp,
-# whoever reaches a node writes and votes here: that takes open = true.
+# Live sync (`waggle up`). By default it reaches only this user's clones on this machine.
+# To reach other machines, set discover = true, or listen = ["tls/0.0.0.0:7447"] and
+# connect = ["tls/HOST:7447"], with the paths ca, certificate and key. Over tcp without
+# certificates, anyone who can reach a sync daemon can write and vote, so that needs open = true.
 [live]
 """
-    text += "".join(f"{name} = {_toml(value)}\n" for name, value in config.live.items())
-    write_private(os.path.join(store_dir, CONFIG_FILE), text)
+    text += "".join(
+        f"{name} = {_format_toml_value(value)}\n" for name, value in config.live.items()
+    )
+    write_private_file(os.path.join(store_dir, CONFIG_FILE), text)
 
 
-def _toml(value: object) -> str:
-    """A text, number, switch or list of them as TOML: it is JSON but for DEL."""
+def _format_toml_value(value: object) -> str:
+    """Format a string, number, boolean or list as TOML, which matches JSON except for DEL."""
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

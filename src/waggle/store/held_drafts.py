@@ -1,6 +1,6 @@
-"""Drafts that look like secrets: kept out of the log until the operator has looked at them.
+"""Quarantine for entries with suspected secrets, which stay out of the log until reviewed.
 
-Each is a commit under a local ref, with what was found. That is never pushed.
+Each entry is stored with its findings as a commit under a private ref, which is never pushed.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import unique
-from waggle.git.private import drop_private, private_ref, private_refs
-from waggle.log.frame import CONTENT_DIR, commit_bytes, identity
+from waggle.base.ids import require_unique_match
+from waggle.git.private import delete_private_ref, format_private_ref, list_private_refs
+from waggle.log.frame import CONTENT_DIR, encode_commit, format_commit_identity
 from waggle.store.journal import PendingLine
 from waggle.store.secrets import SecretFinding
 
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 _DRAFT_FILE = "draft.json"
 
 
-class DraftContent(Struct, frozen=True, kw_only=True):
-    """A held draft: the line without its clock, its key, what it carries, what was found."""
+class QuarantinedContent(Struct, frozen=True, kw_only=True):
+    """A quarantined line without its timestamp, with its key, attachments and findings."""
 
     encoded: str
     key: str | None
@@ -34,14 +34,14 @@ class DraftContent(Struct, frozen=True, kw_only=True):
     findings: list[SecretFinding]
 
 
-class HeldDraft(Struct, frozen=True, kw_only=True):
-    """A draft with the commit that keeps it."""
+class QuarantinedEntry(Struct, frozen=True, kw_only=True):
+    """A quarantined entry and the id of the commit that stores it."""
 
     id: str
-    draft: DraftContent
+    draft: QuarantinedContent
 
 
-def hold(
+def quarantine_entry(
     objects: Repo,
     space: str,
     pending: PendingLine,
@@ -49,8 +49,8 @@ def hold(
     replica: str,
     wall_ms: int,
 ) -> str:
-    """Keep a draft under a local ref and give its id (a commit)."""
-    draft = DraftContent(
+    """Store an entry under a private ref and return the id of its commit."""
+    draft = QuarantinedContent(
         encoded=pending.encoded.decode(),
         key=pending.key,
         paths=[*pending.content],
@@ -59,39 +59,42 @@ def hold(
     )
     files = {f"{CONTENT_DIR}/{path}": data for path, data in pending.content.items()}
     files[_DRAFT_FILE] = msgspec.json.encode(draft)
-    commit = commit_bytes(
-        tree=objects.tree(files),
+    commit = encode_commit(
+        tree=objects.write_tree(files),
         parents=pending.commits,
-        who=identity(replica, wall_ms // 1000),
-        text="waggle: held, it looks like a secret\n",
+        author=format_commit_identity(replica, wall_ms // 1000),
+        text="waggle: quarantined entry with a suspected secret\n",
     )
-    oid = objects.commit(commit)
-    objects.sync()
-    objects.refs.point(private_ref("held", space, oid), oid)
+    oid = objects.write_commit(commit)
+    objects.fsync_objects()
+    objects.refs.set_ref(format_private_ref("held", space, oid), oid)
     return oid
 
 
-def listing(objects: Repo, space: str) -> list[HeldDraft]:
-    """What is held, in the order of ids."""
-    found = private_refs(objects.refs, "held", space).values()
+def list_quarantined(objects: Repo, space: str) -> list[QuarantinedEntry]:
+    """Return the quarantined entries, sorted by id."""
+    oids = list_private_refs(objects.refs, "held", space).values()
     return [
-        HeldDraft(
-            id=oid, draft=msgspec.json.decode(objects.file(oid, _DRAFT_FILE), type=DraftContent)
+        QuarantinedEntry(
+            id=oid,
+            draft=msgspec.json.decode(objects.read_file(oid, _DRAFT_FILE), type=QuarantinedContent),
         )
-        for oid in sorted(found)
+        for oid in sorted(oids)
     ]
 
 
-_HELD = "See `waggle held`. A task that you took is given back by `waggle task release`."
+_LISTING_HINT = (
+    "Run `waggle held` to list them. To release a claimed task, use `waggle task release`."
+)
 
 
-def take(objects: Repo, space: str, prefix: str) -> tuple[str, PendingLine]:
-    """Held draft as it would have been appended; raise `not_found` or `ambiguous`."""
-    drafts = {held.id: held.draft for held in listing(objects, space)}
+def load_quarantined(objects: Repo, space: str, prefix: str) -> tuple[str, PendingLine]:
+    """Return a quarantined entry's id and line, or raise `not_found` or `ambiguous`."""
+    drafts = {entry.id: entry.draft for entry in list_quarantined(objects, space)}
     matches = [oid for oid in drafts if oid.startswith(prefix)]
-    oid = unique(prefix, matches, "held draft", _HELD)
+    oid = require_unique_match(prefix, matches, "quarantined entry", _LISTING_HINT)
     draft = drafts[oid]
-    content = {path: objects.file(oid, f"{CONTENT_DIR}/{path}") for path in draft.paths}
+    content = {path: objects.read_file(oid, f"{CONTENT_DIR}/{path}") for path in draft.paths}
     pending = PendingLine(
         draft.encoded.encode(),
         key=draft.key or f"released/{oid}",
@@ -101,18 +104,20 @@ def take(objects: Repo, space: str, prefix: str) -> tuple[str, PendingLine]:
     return oid, pending
 
 
-def drop(objects: Repo, space: str, oid: str) -> None:
-    """Let go of a draft that was released; its commit stays until git's own garbage collection."""
-    drop_private(objects.refs, private_ref("held", space, oid))
+def delete_quarantined(objects: Repo, space: str, oid: str) -> None:
+    """Remove a released entry from quarantine. Its commit remains until git prunes it."""
+    delete_private_ref(objects.refs, format_private_ref("held", space, oid))
 
 
-def error(oid: str, findings: Sequence[SecretFinding]) -> WaggleError:
-    """Error that tells where the suspects are, never what they are."""
-    places = "; ".join(f"{f.place}:{f.line} looks like {f.rule}" for f in findings[:5])
+def make_quarantine_error(oid: str, findings: Sequence[SecretFinding]) -> WaggleError:
+    """Return the error that reports where suspected secrets are, without revealing them."""
+    locations = "; ".join(
+        f"{finding.place}:{finding.line} looks like {finding.rule}" for finding in findings[:5]
+    )
     more = f" and {len(findings) - 5} more" if len(findings) > 5 else ""
     return WaggleError(
         "held",
-        f"{places}{more}; kept locally as {oid[:12]}, not in the log",
-        "Take the secret out and repeat; if it is none, the operator runs "
-        f"`waggle release {oid[:12]}`.",
+        f"{locations}{more}; quarantined locally as {oid[:12]} and not added to the log",
+        "Remove the secret and try again. If it is not a secret, the operator can run `waggle "
+        f"release {oid[:12]}`.",
     )

@@ -1,9 +1,9 @@
-"""The replica's identity: an Ed25519 key that is bound to the journal it was made for.
+"""The replica's identity: an Ed25519 key that is bound to the journal file it was created for.
 
-A copied or restored store must not write as its original: two writers of one log would equivocate.
-So the key file names the inode and the birth time of journal.db. A copy has others; a reboot, a
-remount or a new container on the same volume has not. Only the check is on the hot path; making
-and using keys imports `cryptography`.
+A copied or restored store must not write as the original, because two writers would fork the log.
+The key file therefore records the inode and birth time of journal.db. These change when the file is
+copied, but not after a reboot, a remount or a new container on the same volume. Only the check is
+on the hot path; creating and using keys imports `cryptography`.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ import os
 import sys
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import sync_folder, write_private
-from waggle.base.ids import extend, is_hex, is_replica, replica_of
-from waggle.log.line import body, check_name
+from waggle.base.files import fsync_directory, write_private_file
+from waggle.base.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
+from waggle.log.line import encode_body, validate_name
 from waggle.store.journal import Journal, PendingLine
 
 TYPE_CHECKING = False
@@ -30,8 +30,8 @@ _STATX_BTIME = 0x800
 _AT_FDCWD = -100
 
 
-def birth_ns(path: str) -> int:
-    """A file's birth time in nanoseconds since 1970, or 0 where the system has none."""
+def get_birth_time_ns(path: str) -> int:
+    """Return a file's creation time in nanoseconds since 1970, or 0 if it is unavailable."""
     status = os.stat(path)
     if sys.platform != "linux":
         return int(getattr(status, "st_birthtime", 0) * 1_000_000_000)
@@ -49,208 +49,213 @@ def birth_ns(path: str) -> int:
 
 
 class Identity:
-    """A replica id with its secret seed (32 bytes) and what its key file is bound to."""
+    """A replica id, its secret 32-byte seed, and the journal file that it is bound to."""
 
-    __slots__ = ("born", "inode", "replica", "seed")
+    __slots__ = ("birth_time_ns", "inode", "replica", "seed")
 
-    def __init__(self, *, replica: str, seed: bytes, inode: int, born: int) -> None:
+    def __init__(self, *, replica: str, seed: bytes, inode: int, birth_time_ns: int) -> None:
         self.replica = replica
         self.seed = seed
         self.inode = inode
-        self.born = born
+        self.birth_time_ns = birth_time_ns
 
-    def fits(self, journal_path: str) -> bool:
-        """Tell whether this key was made for that very journal file."""
+    def matches_journal(self, journal_path: str) -> bool:
+        """Return whether this key was created for this particular journal file."""
         if os.stat(journal_path).st_ino != self.inode:
             return False
-        born = birth_ns(journal_path)
-        return 0 in (born, self.born) or born == self.born
+        actual_birth_ns = get_birth_time_ns(journal_path)
+        return 0 in (actual_birth_ns, self.birth_time_ns) or actual_birth_ns == self.birth_time_ns
 
-    def private_key(self) -> Ed25519PrivateKey:
-        """Key that signs frames."""
-        return key_of(self.seed)
+    def get_private_key(self) -> Ed25519PrivateKey:
+        """Return the key that signs log segments."""
+        return derive_private_key(self.seed)
 
 
-def key_of(seed: bytes) -> Ed25519PrivateKey:
-    """Private key that a seed of 32 bytes makes."""
+def derive_private_key(seed: bytes) -> Ed25519PrivateKey:
+    """Return the private key for a 32-byte seed."""
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
     return Ed25519PrivateKey.from_private_bytes(seed)
 
 
-def make(seed: bytes, journal_path: str) -> Identity:
-    """Identity of a fresh random seed, bound to the journal."""
-    public = key_of(seed).public_key().public_bytes_raw()
+def create_identity(seed: bytes, journal_path: str) -> Identity:
+    """Create an identity from a new random seed and bind it to the journal."""
+    public_key = derive_private_key(seed).public_key().public_bytes_raw()
     return Identity(
-        replica=replica_of(public),
+        replica=derive_replica_id(public_key),
         seed=seed,
         inode=os.stat(journal_path).st_ino,
-        born=birth_ns(journal_path),
+        birth_time_ns=get_birth_time_ns(journal_path),
     )
 
 
-def save(store_dir: str, identity: Identity, name: str = KEY_FILE) -> None:
-    """Write the key file, or one that waits under another name."""
+def save_identity(store_dir: str, identity: Identity, name: str = KEY_FILE) -> None:
+    """Write the key file, or a pending one under another `name`."""
     fields = {
         "replica": identity.replica,
         "seed": identity.seed.hex(),
         "inode": identity.inode,
-        "born": identity.born,
+        "born": identity.birth_time_ns,
     }
-    write_private(os.path.join(store_dir, name), json.dumps(fields, indent=1) + "\n")
+    write_private_file(os.path.join(store_dir, name), json.dumps(fields, indent=1) + "\n")
 
 
-def load(store_dir: str) -> Identity | None:
-    """Identity in the key file, None where there is no file; raise `damaged`."""
+def load_identity(store_dir: str) -> Identity | None:
+    """Read the key file. Return None if it is missing, and raise `damaged` if it is invalid."""
     path = os.path.join(store_dir, KEY_FILE)
     try:
         with open(path, encoding="utf-8") as file:
             fields = json.load(file)
         seed = fields["seed"]
-        if not (is_replica(fields["replica"]) and is_hex(seed, 64)):
+        if not (is_replica_id(fields["replica"]) and is_hex(seed, 64)):
             raise ValueError("not a key")
         return Identity(
             replica=fields["replica"],
             seed=bytes.fromhex(seed),
             inode=int(fields["inode"]),
-            born=int(fields["born"]),
+            birth_time_ns=int(fields["born"]),
         )
     except FileNotFoundError:
         return None
     except PermissionError as error:
         raise WaggleError(
             "environment",
-            f"the key file {path} cannot be read: {error.strerror}",
-            "Run waggle as the user who ran `waggle init`, or in a clone of your own.",
+            f"cannot read the key file {path}: {error.strerror}",
+            "Run waggle as the user who ran `waggle init`, or use your own clone.",
         ) from error
     except (ValueError, KeyError, TypeError) as error:
         raise WaggleError(
             "damaged",
-            f"the key file {path} is not readable as a key",
-            "Move it aside and run `waggle init`: the store goes on as a new device.",
+            f"the key file {path} does not contain a valid key",
+            "Move it aside and run `waggle init`; the store will continue as a new device.",
         ) from error
 
 
-# --- a new replica for an old store --------------------------------------------------------------
-# Two writers of one log would equivocate, so a copy never writes under the key it was copied with.
-# Nor does a log go on whose clock ran ahead, or of which the disk has damaged a line that others
-# have not got: no next entry could be verified. What is in no frame yet is appended again under the
-# new replica with `was: <old id>`; references follow `was` (view/folding.py).
+# --- switching a store to a new replica ----------------------------------------------------------
+# Two writers would fork a log, so a copied store never writes with the original key. A log is also
+# abandoned if its clock ran ahead or if the disk corrupted a line that no other device has, because
+# no later entry could be verified. Uncommitted entries are appended again under the new replica
+# with `was: <old id>`, and references are resolved through `was` (view/updater.py).
 
-NEXT_KEY = "key.next"
+NEXT_KEY_FILE = "key.next"
 DAMAGED_DIR = "damaged"
-"""What is left of lines that the disk damaged, a file each."""
+"""The directory for the remains of corrupt lines, one file each."""
 
 
-def current(store_dir: str, journal: Journal) -> Identity | None:
-    """Identity that may write to this journal; None where a new one has to be minted."""
-    _finish(store_dir, journal)
-    owner = load(store_dir)
-    if owner is None or owner.replica != journal.replica or not owner.fits(journal.path):
+def load_current_identity(store_dir: str, journal: Journal) -> Identity | None:
+    """Return the identity that may write to `journal`, or None if a new one is needed."""
+    _finish_key_rotation(store_dir, journal)
+    owner = load_identity(store_dir)
+    if owner is None or owner.replica != journal.replica or not owner.matches_journal(journal.path):
         return None
-    return None if journal.overtaken() else owner
+    return None if journal.is_rolled_back() else owner
 
 
-def _finish(store_dir: str, journal: Journal) -> None:
-    """Complete a minting that a crash cut off after the journal had taken the new replica."""
-    waiting = os.path.join(store_dir, NEXT_KEY)
+def _finish_key_rotation(store_dir: str, journal: Journal) -> None:
+    """Install the pending key if the journal has already switched to its replica."""
+    pending_path = os.path.join(store_dir, NEXT_KEY_FILE)
     try:
-        with open(waiting, encoding="utf-8") as file:
+        with open(pending_path, encoding="utf-8") as file:
             replica = json.load(file)["replica"]
         if replica == journal.replica:
-            os.replace(waiting, os.path.join(store_dir, KEY_FILE))
-            sync_folder(store_dir)
+            os.replace(pending_path, os.path.join(store_dir, KEY_FILE))
+            fsync_directory(store_dir)
     except FileNotFoundError:
-        # Nothing waits; or another process, which holds the lock that readers of the key do not
-        # take, has completed it just now.
+        # There is no pending key, or another process has just installed it. Readers of the key do
+        # not take the lock.
         return
 
 
-def mint(
+def rotate_identity(
     store_dir: str,
     journal: Journal,
     entropy: Callable[[int], bytes],
     wall_ms: int,
     reclaimed: Mapping[str, Sequence[PendingLine]] | None = None,
 ) -> Identity:
-    """Make a new replica and let it write here; the caller holds the sealing lock.
+    """Create a new replica and make it the store's writer. The caller must hold the commit lock.
 
-    `reclaimed`, by space, is what only frames of this store hold (history/frames.py).
-    Crash-safe: the new key waits under another name until the journal has taken the replica.
+    `reclaimed` has, by space, the entries that exist only in this store's segments
+    (logstore/segments.py). This is crash-safe: the new key is stored under another name until the
+    journal has switched.
     """
-    fresh = make(entropy(32), journal.path)
-    save(store_dir, fresh, NEXT_KEY)
-    sealed = reclaimed or {}
+    new_identity = create_identity(entropy(32), journal.path)
+    save_identity(store_dir, new_identity, NEXT_KEY_FILE)
+    committed = reclaimed or {}
     with journal.transaction():
-        left = {
-            space: [*sealed.get(space, ()), *_unsealed(store_dir, journal, space)]
-            for space in journal.spaces()
+        pending_by_space = {
+            space: [*committed.get(space, ()), *_collect_uncommitted(store_dir, journal, space)]
+            for space in journal.list_spaces()
         }
-        journal.begin_logs(fresh.replica, left, wall_ms)
-    journal.refresh()
-    _finish(store_dir, journal)
-    return fresh
+        journal.switch_replica(new_identity.replica, pending_by_space, wall_ms)
+    journal.reload_replica()
+    _finish_key_rotation(store_dir, journal)
+    return new_identity
 
 
-def _unsealed(store_dir: str, journal: Journal, space: str) -> list[PendingLine]:
-    """What is in no frame yet, as lines that say what they were; keep damaged ones aside."""
+def _collect_uncommitted(store_dir: str, journal: Journal, space: str) -> list[PendingLine]:
+    """Return the uncommitted entries, ready to be appended again, and set corrupt ones aside."""
     pending = []
-    rows = journal.read(space, journal.framed(space))
-    before = journal.id_before(space, rows[0][0]) if rows else None
-    for n, (seq, stated, line) in enumerate(rows):
-        entry = extend(before, line) if before else stated
-        if entry != stated and not _leads_to(entry, rows[n + 1 : n + 2]):
-            _keep_aside(store_dir, f"{space}-{journal.replica}-{seq}", line)
-            journal.forget_key(space, stated)
-            before = stated
+    rows = journal.read_entries(space, journal.get_own_committed_seq(space))
+    previous_id = journal.get_previous_id(space, rows[0][0]) if rows else None
+    for index, (seq, stored_id, line) in enumerate(rows):
+        entry_id = compute_next_hash(previous_id, line) if previous_id else stored_id
+        if entry_id != stored_id and not _is_confirmed_by_next(
+            entry_id, rows[index + 1 : index + 2]
+        ):
+            _save_damaged_line(store_dir, f"{space}-{journal.replica}-{seq}", line)
+            journal.delete_key(space, stored_id)
+            previous_id = stored_id
             continue
-        before = entry
-        files = {path: data for _, path, data in journal.content(space, seq, seq)}
-        commits = journal.carried(space, seq, seq)
-        pending.append(PendingLine(again(entry, line), content=files, commits=commits))
+        previous_id = entry_id
+        files = {path: data for _, path, data in journal.get_attached_files(space, seq, seq)}
+        commits = journal.get_attached_commits(space, seq, seq)
+        pending.append(
+            PendingLine(encode_reappended_body(entry_id, line), content=files, commits=commits)
+        )
     return pending
 
 
-def _leads_to(entry: str, following: Sequence[tuple[int, str, bytes]]) -> bool:
-    """Tell whether the next line was written after this id: then only the id's copy is damaged."""
-    return any(extend(entry, line) == stated for _, stated, line in following)
+def _is_confirmed_by_next(entry_id: str, following: Sequence[tuple[int, str, bytes]]) -> bool:
+    """Return whether the next line builds on `entry_id`, so that only the stored id is corrupt."""
+    return any(compute_next_hash(entry_id, line) == stored_id for _, stored_id, line in following)
 
 
-def _keep_aside(store_dir: str, name: str, line: bytes) -> None:
-    folder = os.path.join(store_dir, DAMAGED_DIR)
-    os.makedirs(folder, exist_ok=True)
-    write_private(os.path.join(folder, name), line.decode(errors="backslashreplace") + "\n")
+def _save_damaged_line(store_dir: str, name: str, line: bytes) -> None:
+    directory = os.path.join(store_dir, DAMAGED_DIR)
+    os.makedirs(directory, exist_ok=True)
+    write_private_file(os.path.join(directory, name), line.decode(errors="backslashreplace") + "\n")
 
 
-def damaged(store_dir: str) -> list[str]:
-    """Files of what is left of damaged lines, until somebody moves them away."""
-    folder = os.path.join(store_dir, DAMAGED_DIR)
-    names = sorted(os.listdir(folder)) if os.path.isdir(folder) else []
-    return [os.path.join(folder, name) for name in names]
+def list_damaged_files(store_dir: str) -> list[str]:
+    """Return the files with remains of corrupt lines. They stay until the user removes them."""
+    directory = os.path.join(store_dir, DAMAGED_DIR)
+    names = sorted(os.listdir(directory)) if os.path.isdir(directory) else []
+    return [os.path.join(directory, name) for name in names]
 
 
-def again(entry: str, line: bytes) -> bytes:
-    """An entry's line as it is appended once more: it says what it was."""
+def encode_reappended_body(entry_id: str, line: bytes) -> bytes:
+    """Return the body for appending an entry again, with `was` set to its original id."""
     fields = json.loads(line)
-    was = fields.pop("was", entry)
-    fields.pop("key", None)  # the key still names the first entry in `keyed`
+    was = fields.pop("was", entry_id)
+    fields.pop("key", None)  # in `keyed`, the key still refers to the original entry
     fields.pop("at")
-    return body(fields.pop("kind"), fields.pop("by"), fields, was=was)
+    return encode_body(fields.pop("kind"), fields.pop("by"), fields, was=was)
 
 
-# --- who acts: given on the command line, in the environment, or the user ------------------------
+# --- the acting agent: from the command line, the environment or the user name -------------------
 
-TAKEN = "waggle-race"
-"""What a race tests is recorded under this name (exam/exam.py): nobody else's."""
+RACE_AGENT_NAME = "waggle-race"
+"""The reserved name under which races record test results (testrunner/runner.py)."""
 
 
-def is_agent(environ: Mapping[str, str]) -> bool:
-    """Tell whether this process runs for an agent of a race."""
+def is_race_agent(environ: Mapping[str, str]) -> bool:
+    """Return whether this process is running on behalf of an agent in a race."""
     return "WAGGLE_RUN" in environ
 
 
-def user_name(environ: Mapping[str, str]) -> str:
-    """Name of whoever acts when none is given."""
+def get_default_agent_name(environ: Mapping[str, str]) -> str:
+    """Return the name to act under when none is given."""
     for name in ("WAGGLE_AGENT", "USER", "USERNAME", "LOGNAME"):
         if environ.get(name):
             return environ[name]
@@ -259,24 +264,32 @@ def user_name(environ: Mapping[str, str]) -> str:
 
         return pwd.getpwuid(os.getuid()).pw_name
     except (ImportError, KeyError):
-        return "someone"  # a user id without a name, as containers have; or Windows
+        return "someone"  # a user id without a name, as in containers, or Windows
 
 
-def acting(
+def resolve_agent_fields(
     environ: Mapping[str, str],
     name: str | None = None,
     model: str | None = None,
     vendor: str | None = None,
     session: str | None = None,
 ) -> dict[str, str]:
-    """Fields of the agent who acts; raise `invalid` on a name that is none, or taken."""
-    given = {
-        "name": ("agent's name", name or user_name(environ)),
+    """Return the acting agent's fields. Raise `invalid` if a name is malformed or reserved."""
+    labeled_values = {
+        "name": ("agent name", name or get_default_agent_name(environ)),
         "session": ("session", session or environ.get("WAGGLE_SESSION")),
         "model": ("model", model or environ.get("WAGGLE_MODEL")),
         "vendor": ("vendor", vendor or environ.get("WAGGLE_VENDOR")),
     }
-    found = {field: check_name(what, value) for field, (what, value) in given.items() if value}
-    if found["name"] == TAKEN:
-        raise WaggleError("invalid", f"{TAKEN!r} is the name of races", "Take another one.")
-    return found
+    fields = {
+        field: validate_name(label, value)
+        for field, (label, value) in labeled_values.items()
+        if value
+    }
+    if fields["name"] == RACE_AGENT_NAME:
+        raise WaggleError(
+            "invalid",
+            f"the name {RACE_AGENT_NAME!r} is reserved for races",
+            "Choose a different name.",
+        )
+    return fields

@@ -1,17 +1,21 @@
-"""The journal: the replica's own entries, durable before an append returns.
+"""The journal: this replica's own entries, which are durable before an append returns.
 
-One SQLite file (WAL, synchronous=FULL). Its write lock is the only lock of an append, so many
-processes of one replica append at once without gaps. Entries stay until their git frame is known
-to be durable (history/seal.py); the last one always stays, because the next one builds on it.
+It is one SQLite file (WAL, synchronous=FULL). An append takes only SQLite's write lock, so any
+number of processes can append concurrently without gaps. Entries stay until their log segment is
+known to be durable (logstore/commit.py). The last entry always stays, because the next one builds
+on it.
 
-    entry      own lines that are still needed here    frame   own frames: begun, and carried out
-    keyed      what each key wrote (see log/line.py)   tip     up to where logs in git are verified
-    content    files that lines carry into git         meta    who writes here, and a clock
-    carried    commits that lines carry into git
+    entry    lines that are still needed
+    keyed    the entry that each idempotency key wrote (see log/line.py)
+    content  files attached to lines
+    carried  commits attached to lines
+    frame    this replica's segments, planned and committed
+    tip      how far each log in git is verified
+    meta     the current replica and a clock value
 
-Only this file queries these tables. Others may keep tables of their own beside them (`beside`).
+Only this module queries these tables. Other modules may add their own; see `query_extra_table`.
 
-Invariant: for each space, `entry` holds a contiguous run of seqs that ends at the log's head.
+Invariant: for each space, `entry` has a contiguous range of seqs that ends at the log's head.
 """
 
 from __future__ import annotations
@@ -21,13 +25,24 @@ import sqlite3
 import sys
 from contextlib import contextmanager
 
-from waggle.base.clock import DRIFT_MS_MAX, from_the_future, observe, stamp, tick
+from waggle.base.clock import (
+    DRIFT_MS_MAX,
+    advance_clock,
+    is_in_future,
+    make_timestamp,
+    next_timestamp,
+)
 from waggle.base.errors import WaggleError
-from waggle.base.files import connect, copied, explain, leave_open
-from waggle.base.ids import digest, genesis
-from waggle.log.line import key_used
-from waggle.log.line import line as make_line
-from waggle.store.bell import ring
+from waggle.base.files import (
+    connect_database,
+    defer_close,
+    load_in_memory_copy,
+    translate_sqlite_error,
+)
+from waggle.base.ids import compute_genesis_hash, compute_next_digest
+from waggle.log.line import make_key_reused_error
+from waggle.log.line import prepend_timestamp as make_line
+from waggle.store.bell import wake_daemon
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,12 +50,12 @@ if TYPE_CHECKING:
     from typing import Any
 
     Tip = tuple[str, int, str]
-    """The end of a chain that was verified: newest frame, last seq, its id."""
-    Frame = tuple[int, int, str | None, str | None]
-    """An own frame: first and last seq, parent, and its commit once that is in git."""
+    """The end of a verified chain: its newest segment, last seq and last entry id."""
+    SegmentRow = tuple[int, int, str | None, str | None]
+    """A local segment: its first and last seq, its parent, and its commit once it is in git."""
 
 JOURNAL_FILE = "journal.db"
-FORMAT = 1
+SCHEMA_VERSION = 1
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE entry(space TEXT, seq INTEGER, id TEXT NOT NULL, at INTEGER NOT NULL,
@@ -56,11 +71,11 @@ CREATE TABLE frame(space TEXT, first INTEGER, last INTEGER NOT NULL, parent TEXT
 CREATE TABLE tip(space TEXT, replica TEXT, oid TEXT NOT NULL, seq INTEGER NOT NULL,
   id TEXT NOT NULL, PRIMARY KEY(space, replica, oid)) WITHOUT ROWID;
 """
-_HEAD = "SELECT seq, id, at FROM entry WHERE space=? ORDER BY seq DESC LIMIT 1"
+_SELECT_HEAD = "SELECT seq, id, at FROM entry WHERE space=? ORDER BY seq DESC LIMIT 1"
 
 
 class PendingLine:
-    """A line without its clock, its idempotency key, and what it carries into git."""
+    """An encoded line without its timestamp, with its idempotency key and attachments."""
 
     __slots__ = ("commits", "content", "encoded", "key")
 
@@ -78,7 +93,7 @@ class PendingLine:
 
 
 class Written:
-    """Where an entry stands in the log; `fresh` is False where its key had been seen before."""
+    """The position of an entry in the log. `fresh` is False if its key had already been used."""
 
     __slots__ = ("at", "fresh", "id", "seq")
 
@@ -90,63 +105,64 @@ class Written:
 
 
 class ClockAheadError(Exception):
-    """What was last written here lies further ahead of the wall clock than clocks may drift."""
+    """The last local entry is ahead of the wall clock by more than the allowed drift."""
 
 
 class Journal:
-    """The open journal of a store. Use from one thread at a time."""
+    """A store's open journal. Use from one thread at a time."""
 
     __slots__ = ("db", "path", "replica")
 
     def __init__(self, store_dir: str, *, copy: bool = False) -> None:
-        """`copy`: read a copy in memory, to which nothing can be appended."""
+        """Open the journal. With `copy`, open a read-only copy in memory."""
         self.path = os.path.join(store_dir, JOURNAL_FILE)
-        self.db = copied(self.path) if copy else connect(self.path)
+        self.db = load_in_memory_copy(self.path) if copy else connect_database(self.path)
         self.replica = ""
         try:
             self.db.execute("PRAGMA synchronous=FULL")
             if sys.platform == "darwin":
                 self.db.execute("PRAGMA fullfsync=1")
                 self.db.execute("PRAGMA checkpoint_fullfsync=1")
-            self._ready()
-            self.refresh()
+            self._initialize_schema()
+            self.reload_replica()
             if copy:
                 self.db.execute("PRAGMA query_only=1")
         except sqlite3.Error as error:
             self.close()
-            raise explain(error, self.path) from error
+            raise translate_sqlite_error(error, self.path) from error
 
-    def _ready(self) -> None:
+    def _initialize_schema(self) -> None:
         (version,) = self.db.execute("PRAGMA user_version").fetchone()
         if version == 0:
             self.db.execute("BEGIN IMMEDIATE")
             if self.db.execute("PRAGMA user_version").fetchone()[0] == 0:
                 for statement in _SCHEMA.split(";"):
                     self.db.execute(statement)
-                self.db.execute(f"PRAGMA user_version={FORMAT}")
+                self.db.execute(f"PRAGMA user_version={SCHEMA_VERSION}")
             self.db.execute("COMMIT")
-        elif version != FORMAT:
+        elif version != SCHEMA_VERSION:
             raise WaggleError(
                 "damaged",
-                f"{self.path} has format {version}; this waggle knows format {FORMAT}",
-                "Use a newer waggle.",
+                f"{self.path} has format {version}, but this version of waggle supports format "
+                f"{SCHEMA_VERSION}",
+                "Upgrade waggle.",
             )
 
-    def refresh(self) -> None:
-        """Read again which replica writes here: another process may have minted a new one."""
-        self.replica = self.noted("replica") or ""
+    def reload_replica(self) -> None:
+        """Reread the current replica, in case another process has created a new one."""
+        self.replica = self.get_meta("replica") or ""
 
     def close(self) -> None:
-        """Close the file; what was acknowledged is durable already."""
+        """Close the file. Every acknowledged write is already durable."""
         self.db.close()
 
-    def leave_open(self) -> None:
-        """Leave the file to the end of this process."""
-        leave_open(self.db, self.path)
+    def defer_close(self) -> None:
+        """Leave the file open until the process exits."""
+        defer_close(self.db, self.path)
 
     @contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:
-        """Run a durable transaction; any error rolls it back."""
+        """Yield a connection in a durable transaction that is rolled back on any error."""
         committing = False
         try:
             self.db.execute("BEGIN IMMEDIATE")
@@ -159,145 +175,146 @@ class Journal:
                     self.db.execute("ROLLBACK")
                 raise
         except sqlite3.Error as error:
-            raise explain(error, self.path, committing=committing) from error
+            raise translate_sqlite_error(error, self.path, committing=committing) from error
 
-    def state(self) -> tuple[int, int]:
-        """What changes whenever anybody writes here: another process, and this one.
+    def get_version(self) -> tuple[int, int]:
+        """Return a value that changes whenever any process, including this one, writes.
 
-        SQLite's data_version moves when another connection commits, total_changes with our own.
+        SQLite's data_version counts other connections' commits, and total_changes this
+        connection's.
         """
-        (theirs,) = self.db.execute("PRAGMA data_version").fetchone()
-        return theirs, self.db.total_changes
+        (data_version,) = self.db.execute("PRAGMA data_version").fetchone()
+        return data_version, self.db.total_changes
 
-    def damage(self) -> str | None:
-        """Read the whole file and give what is wrong with its form; None where it is well."""
-        (answer,) = self.db.execute("PRAGMA quick_check(1)").fetchone()
-        return None if answer == "ok" else str(answer)
+    def check_integrity(self) -> str | None:
+        """Check the whole file's structure. Return the first problem, or None if it is intact."""
+        (report,) = self.db.execute("PRAGMA quick_check(1)").fetchone()
+        return None if report == "ok" else str(report)
 
-    def beside(self, table: str, query: str, values: Sequence[object]) -> list[Any]:
-        """Rows of a table that another part keeps here; none where it was never needed."""
-        known = "SELECT 1 FROM sqlite_master WHERE name=?"
-        if self.db.execute(known, (table,)).fetchone() is None:
+    def query_extra_table(self, table: str, query: str, values: Sequence[object]) -> list[Any]:
+        """Query a table that another module keeps here. Return no rows if it does not exist yet."""
+        exists_query = "SELECT 1 FROM sqlite_master WHERE name=?"
+        if self.db.execute(exists_query, (table,)).fetchone() is None:
             return []
         return self.db.execute(query, values).fetchall()
 
-    def noted(self, name: str) -> str | None:
+    def get_meta(self, name: str) -> str | None:
         row = self.db.execute("SELECT value FROM meta WHERE name=?", (name,)).fetchone()
         return row[0] if row else None
 
-    def note(self, name: str, value: str) -> None:
-        """Note something durably, in place of what stood under that name."""
+    def set_meta(self, name: str, value: str) -> None:
+        """Durably set a value in the `meta` table."""
         with self.transaction() as db:
             db.execute("INSERT OR REPLACE INTO meta VALUES(?,?)", (name, value))
 
     # --- entries ---------------------------------------------------------------------------
 
-    def spaces(self) -> list[str]:
-        """Spaces of which this store holds anything, written here or fetched."""
+    def list_spaces(self) -> list[str]:
+        """Return the spaces for which this store has any entries, local or fetched."""
         rows = self.db.execute("SELECT space FROM entry UNION SELECT space FROM tip ORDER BY 1")
         return [space for (space,) in rows]
 
-    def head(self, space: str) -> tuple[int, str, int]:
-        """(seq, id, at) of the log's last entry; (0, h(0), 0) for an empty log."""
-        row: tuple[int, str, int] | None = self.db.execute(_HEAD, (space,)).fetchone()
-        return row or (0, genesis(space, self.replica), 0)
+    def get_head(self, space: str) -> tuple[int, str, int]:
+        """Return the last entry's `(seq, id, timestamp)`, or `(0, h(0), 0)` for an empty log."""
+        row: tuple[int, str, int] | None = self.db.execute(_SELECT_HEAD, (space,)).fetchone()
+        return row or (0, compute_genesis_hash(space, self.replica), 0)
 
     def append(
         self, space: str, pending: Sequence[PendingLine], wall_ms: int, seen_at: int = 0
     ) -> list[Written]:
-        """Append entries in one durable transaction; all of them or none.
+        """Durably append entries in one transaction, so that either all or none are written.
 
-        `seen_at` is the latest stamp that the writer could see; theirs come after it. Raises
-        ClockAheadError where the log is ahead of the wall clock, `environment` and `busy` where
-        nothing was appended, `in_doubt` where the disk failed in the middle.
+        Their timestamps follow `seen_at`, the latest one that the writer could see. Raise
+        ClockAheadError if the log is ahead of the wall clock, `environment` or `busy` if nothing
+        was appended, and `list_effects_in_doubt` if the disk failed during the commit.
         """
         with self.transaction() as db:
-            written = write(db, space, pending, wall_ms, seen_at)
-        ring(os.path.dirname(self.path))
+            written = insert_entries(db, space, pending, wall_ms, seen_at)
+        wake_daemon(os.path.dirname(self.path))
         return written
 
-    def written(self, space: str, key: str) -> Written | None:
-        """What an idempotency key wrote; None where it is new.
+    def find_by_key(self, space: str, key: str) -> Written | None:
+        """Return the entry that an idempotency key wrote, or None if the key is new.
 
-        Raises `invalid` where its caller gave it for something else.
+        Raise `invalid` if the caller used the key for a different request.
         """
-        return _written(self.db, space, key)
+        return _find_by_key(self.db, space, key)
 
-    def note_key(self, space: str, key: str, written: Written) -> None:
-        """Let a key stand for an entry that was written without it."""
+    def record_key(self, space: str, key: str, written: Written) -> None:
+        """Associate `key` with an entry that was written without it."""
         with self.transaction() as db:
             row = (space, key, written.id, written.seq, written.at)
             db.execute("INSERT OR IGNORE INTO keyed VALUES(?,?,?,?,?)", row)
 
-    def forget_key(self, space: str, entry: str) -> None:
-        """Let the key of a lost entry write anew, within a transaction."""
-        self.db.execute("DELETE FROM keyed WHERE space=? AND id=?", (space, entry))
+    def delete_key(self, space: str, entry_id: str) -> None:
+        """Free the key of a lost entry for reuse. Call this within a transaction."""
+        self.db.execute("DELETE FROM keyed WHERE space=? AND id=?", (space, entry_id))
 
-    def read(self, space: str, after: int, limit: int = -1) -> list[tuple[int, str, bytes]]:
-        """Up to `limit` entries (seq, id, line) with seq > `after` that are still here."""
+    def read_entries(self, space: str, after: int, limit: int = -1) -> list[tuple[int, str, bytes]]:
+        """Return up to `limit` untrimmed entries after the seq `after`, as `(seq, id, line)`."""
         return self.db.execute(
             "SELECT seq, id, line FROM entry WHERE space=? AND seq>? ORDER BY seq LIMIT ?",
             (space, after, limit),
         ).fetchall()
 
-    def id_at(self, space: str, seq: int) -> str | None:
-        """Id of an own entry that is still here."""
+    def get_id_at(self, space: str, seq: int) -> str | None:
+        """Return the id of the entry at `seq`, or None if it is not in the journal."""
         row = self.db.execute(
             "SELECT id FROM entry WHERE space=? AND seq=?", (space, seq)
         ).fetchone()
         return row[0] if row else None
 
-    def id_before(self, space: str, seq: int) -> str | None:
-        """Id that an own entry builds on; None where it left the journal."""
+    def get_previous_id(self, space: str, seq: int) -> str | None:
+        """Return the id that the entry at `seq` builds on, or None if it has been trimmed."""
         if seq == 1:
-            return genesis(space, self.replica)
-        tips = {last: entry for _, last, entry in self.tips_of(space, self.replica)}
-        return self.id_at(space, seq - 1) or tips.get(seq - 1)
+            return compute_genesis_hash(space, self.replica)
+        tips = {last: entry_id for _, last, entry_id in self.get_tips(space, self.replica)}
+        return self.get_id_at(space, seq - 1) or tips.get(seq - 1)
 
-    def unsealed(self, space: str) -> tuple[int, int]:
-        """How many entries stand in no frame yet, and the first one's stamp, else 0."""
+    def count_uncommitted(self, space: str) -> tuple[int, int]:
+        """Return the number of uncommitted entries and the oldest one's timestamp, or 0."""
         count, since = self.db.execute(
             "SELECT count(*), min(at) FROM entry WHERE space=? AND seq>?",
-            (space, self.sealed(space)),
+            (space, self.get_committed_seq(space)),
         ).fetchone()
         return count, since or 0
 
-    def content(self, space: str, first: int, last: int) -> list[tuple[int, str, bytes]]:
-        """Files (seq, path, data) that own entries carry into git."""
+    def get_attached_files(self, space: str, first: int, last: int) -> list[tuple[int, str, bytes]]:
+        """Return the files attached to a range of entries, as `(seq, path, data)`."""
         return self.db.execute(
             "SELECT seq, path, data FROM content WHERE space=? AND seq BETWEEN ? AND ?",
             (space, first, last),
         ).fetchall()
 
-    def carried(self, space: str, first: int, last: int) -> list[str]:
-        """Commits that own entries carry into git, each once, in their order."""
+    def get_attached_commits(self, space: str, first: int, last: int) -> list[str]:
+        """Return the commits attached to a range of entries, in order and without duplicates."""
         rows = self.db.execute(
             "SELECT oid FROM carried WHERE space=? AND seq BETWEEN ? AND ? ORDER BY seq, oid",
             (space, first, last),
         )
         return list(dict.fromkeys(oid for (oid,) in rows))
 
-    def mend(self, space: str, first: int, lines: Sequence[bytes]) -> None:
-        """Write own lines again as their frame has them; they were damaged here."""
+    def restore_lines(self, space: str, first: int, lines: Sequence[bytes]) -> None:
+        """Overwrite corrupt lines with the intact `lines` from their segment."""
         rows = [(bytearray(line), space, seq) for seq, line in enumerate(lines, first)]
         with self.transaction() as db:
             db.executemany("UPDATE entry SET line=? WHERE space=? AND seq=?", rows)
 
-    # --- own frames ------------------------------------------------------------------------
+    # --- local segments --------------------------------------------------------------------------
 
-    def frames(self, space: str) -> list[Frame]:
-        """The own frames whose entries are still here, oldest first.
+    def list_segments(self, space: str) -> list[SegmentRow]:
+        """Return the segments whose entries are still in the journal, oldest first.
 
-        The last one may be begun only: then it has no commit yet.
+        The last one has no commit id if it is only planned.
         """
         return self.db.execute(
             "SELECT first, last, parent, oid FROM frame WHERE space=? ORDER BY first", (space,)
         ).fetchall()
 
-    def begin_frame(
+    def begin_segment(
         self, space: str, first: int, last: int, parent: str | None, missing: Sequence[str]
     ) -> None:
-        """Note a frame's boundary and parent durably; it carries no commits that are missing."""
+        """Durably record a segment's range and parent, and detach the `missing` commits."""
         with self.transaction() as db:
             db.execute("INSERT INTO frame VALUES(?,?,?,?,NULL)", (space, first, last, parent))
             for commit in missing:
@@ -306,19 +323,19 @@ class Journal:
                     (space, first, last, commit),
                 )
 
-    def end_frame(self, space: str, first: int, last: int, oid: str) -> None:
-        """Note that a frame is in git: the own log is verified up to there."""
-        own = (space, self.replica)
+    def finish_segment(self, space: str, first: int, last: int, oid: str) -> None:
+        """Record that a segment is in git, and move this replica's tip to it."""
+        log_key = (space, self.replica)
         with self.transaction() as db:
             db.execute("UPDATE frame SET oid=? WHERE space=? AND first=?", (oid, space, first))
-            db.execute("DELETE FROM tip WHERE space=? AND replica=?", own)
+            db.execute("DELETE FROM tip WHERE space=? AND replica=?", log_key)
             db.execute(
                 "INSERT INTO tip SELECT ?1, ?2, ?3, seq, id FROM entry WHERE space=?1 AND seq=?4",
-                (*own, oid, last),
+                (*log_key, oid, last),
             )
 
-    def trim(self, space: str, last: int) -> None:
-        """Let go of the entries up to a seq, but for the log's last: their frames are safe."""
+    def trim_entries(self, space: str, last: int) -> None:
+        """Delete the committed entries up to the seq `last`, except the log's final entry."""
         span = (space, last)
         with self.transaction() as db:
             db.execute(
@@ -332,40 +349,41 @@ class Journal:
 
     # --- tips ------------------------------------------------------------------------------
 
-    def tips(self, space: str) -> dict[str, list[Tip]]:
-        """Ends of each log that was verified in git; more than one where it is forked."""
-        found: dict[str, list[Tip]] = {}
+    def get_all_tips(self, space: str) -> dict[str, list[Tip]]:
+        """Return the verified tips of each log, by replica. A forked log has several."""
+        tips_by_replica: dict[str, list[Tip]] = {}
         for replica, *tip in self.db.execute(
             "SELECT replica, oid, seq, id FROM tip WHERE space=? ORDER BY replica, oid", (space,)
         ):
-            found.setdefault(replica, []).append((tip[0], tip[1], tip[2]))
-        return found
+            tips_by_replica.setdefault(replica, []).append((tip[0], tip[1], tip[2]))
+        return tips_by_replica
 
-    def tips_of(self, space: str, replica: str) -> list[Tip]:
+    def get_tips(self, space: str, replica: str) -> list[Tip]:
         return self.db.execute(
             "SELECT oid, seq, id FROM tip WHERE space=? AND replica=? ORDER BY oid",
             (space, replica),
         ).fetchall()
 
     def move_tips(self, moves: Iterable[tuple[str, str, Sequence[str], Tip]]) -> None:
-        """Put new ends of logs (space, replica, passed, end) in the place of those they passed."""
+        """Replace tips with new ones. Each move is `(space, replica, superseded, new tip)`."""
         with self.transaction() as db:
-            for space, replica, passed, end in moves:
-                gone = [(space, replica, oid) for oid in passed]
-                db.executemany("DELETE FROM tip WHERE space=? AND replica=? AND oid=?", gone)
+            for space, replica, superseded, end in moves:
+                old_rows = [(space, replica, oid) for oid in superseded]
+                db.executemany("DELETE FROM tip WHERE space=? AND replica=? AND oid=?", old_rows)
                 db.execute("INSERT INTO tip VALUES(?,?,?,?,?)", (space, replica, *end))
 
-    def sealed(self, space: str) -> int:
-        """The last seq that stands in a frame whose ref was moved."""
-        return max((seq for _, seq, _ in self.tips_of(space, self.replica)), default=0)
+    def get_committed_seq(self, space: str) -> int:
+        """Return the last seq in a segment whose ref has been updated."""
+        return max((seq for _, seq, _ in self.get_tips(space, self.replica)), default=0)
 
-    # --- another replica -------------------------------------------------------------------
+    # --- switching replicas ----------------------------------------------------------------------
 
-    def overtaken(self) -> bool:
-        """Tell whether a frame of ours holds entries that this journal never held.
+    def is_rolled_back(self) -> bool:
+        """Return whether one of this replica's segments has entries that the journal never had.
 
-        Then the store went back (a restored disk, a cloned machine) and git brought what its other
-        self wrote since. Invariant: the last entry of our newest frame stays in the journal.
+        That means the store was rolled back (a restored disk, a cloned machine) and git has
+        delivered what its other copy wrote since. This relies on the invariant that the last entry
+        of the newest segment stays in the journal.
         """
         row = self.db.execute(
             "SELECT 1 FROM tip WHERE replica=? AND NOT EXISTS (SELECT 1 FROM entry"
@@ -374,40 +392,46 @@ class Journal:
         ).fetchone()
         return row is not None
 
-    def framed(self, space: str) -> int:
-        """The last seq of this journal that stands in a frame.
+    def get_own_committed_seq(self, space: str) -> int:
+        """Return the last seq of this journal's own history that is in a segment.
 
-        It does by a plan that was carried out, or by a tip whose last entry is this journal's and
-        not its other self's (see `overtaken`).
+        That is the end of a finished segment, or of a tip whose last entry was written by this
+        journal and not by another copy (see `is_rolled_back`).
         """
-        done = [last for _, last, _, oid in self.frames(space) if oid]
-        tips = self.tips_of(space, self.replica)
-        return max((0, *done, *(seq for _, seq, id_ in tips if self.id_at(space, seq) == id_)))
+        committed_ends = [last for _, last, _, oid in self.list_segments(space) if oid]
+        tips = self.get_tips(space, self.replica)
+        return max(
+            (
+                0,
+                *committed_ends,
+                *(seq for _, seq, id_ in tips if self.get_id_at(space, seq) == id_),
+            )
+        )
 
-    def former(self) -> list[str]:
-        """Replicas that wrote here before, the earliest first."""
-        return (self.noted("former") or "").split()
+    def list_former_replicas(self) -> list[str]:
+        """Return the replicas that previously wrote to this store, oldest first."""
+        return (self.get_meta("former") or "").split()
 
-    def begin_logs(
+    def switch_replica(
         self, replica: str, pending: Mapping[str, Sequence[PendingLine]], wall_ms: int
     ) -> None:
-        """Let a new replica write here, within a transaction; its logs begin with `pending`."""
+        """Make `replica` the writer and start its logs with `pending`. Call within a transaction."""
         db = self.db
         (latest,) = db.execute("SELECT max(at) FROM entry").fetchone()
         for table in ("entry", "frame", "content", "carried"):
-            db.execute(f"DELETE FROM {table}")  # noqa: S608 - the names above
-        # The new logs' clock starts after the old ones', unless that ran ahead itself.
-        clock = max(latest or 0, int(self.noted("clock") or 0))
-        if from_the_future(clock, wall_ms):
+            db.execute(f"DELETE FROM {table}")  # noqa: S608 - constant table names
+        # The new logs' clock continues from the old ones', unless that is in the future.
+        clock = max(latest or 0, int(self.get_meta("clock") or 0))
+        if is_in_future(clock, wall_ms):
             clock = 0
-        former = " ".join([*self.former(), self.replica]).strip()
+        former = " ".join([*self.list_former_replicas(), self.replica]).strip()
         meta = [("replica", replica), ("clock", str(clock)), ("former", former)]
         db.executemany("INSERT OR REPLACE INTO meta VALUES(?,?)", meta)
         for space, items in pending.items():
-            write(db, space, items, wall_ms)
+            insert_entries(db, space, items, wall_ms)
 
 
-def write(
+def insert_entries(
     db: sqlite3.Connection,
     space: str,
     pending: Sequence[PendingLine],
@@ -415,28 +439,32 @@ def write(
     seen_at: int = 0,
 ) -> list[Written]:
     """Append entries within an open transaction; see `Journal.append`."""
-    seq, last, at = db.execute(_HEAD, (space,)).fetchone() or _beginning(db, space)
-    if from_the_future(at, wall_ms):
+    seq, last_id, timestamp = db.execute(_SELECT_HEAD, (space,)).fetchone() or _get_initial_head(
+        db, space
+    )
+    if is_in_future(timestamp, wall_ms):
         raise ClockAheadError(f"the log is more than {DRIFT_MS_MAX // 60_000} minutes ahead")
-    at = observe(at, seen_at, wall_ms)
-    now, raw = stamp(wall_ms), bytes.fromhex(last)
+    timestamp = advance_clock(timestamp, seen_at, wall_ms)
+    now, chain_digest = make_timestamp(wall_ms), bytes.fromhex(last_id)
     written: list[Written] = []
     rows: list[tuple[str, int, str, int, bytearray]] = []
     for item in pending:
         if item.key is not None:
-            seen = _written(db, space, item.key)
-            if seen is not None:
-                written.append(seen)
+            existing = _find_by_key(db, space, item.key)
+            if existing is not None:
+                written.append(existing)
                 continue
-        seq, at = seq + 1, tick(at, now)
-        line = make_line(at, item.encoded)
-        raw = digest(raw, line)
-        last = raw.hex()
-        # sqlite3 asks its adapters about bytes, which takes longer than copying them.
-        rows.append((space, seq, last, at, bytearray(line)))
-        written.append(Written(seq, last, at))
+        seq, timestamp = seq + 1, next_timestamp(timestamp, now)
+        line = make_line(timestamp, item.encoded)
+        chain_digest = compute_next_digest(chain_digest, line)
+        last_id = chain_digest.hex()
+        # sqlite3 looks up adapters for bytes, which takes longer than copying to a bytearray.
+        rows.append((space, seq, last_id, timestamp, bytearray(line)))
+        written.append(Written(seq, last_id, timestamp))
         if item.key is not None:
-            db.execute("INSERT INTO keyed VALUES(?,?,?,?,?)", (space, item.key, last, seq, at))
+            db.execute(
+                "INSERT INTO keyed VALUES(?,?,?,?,?)", (space, item.key, last_id, seq, timestamp)
+            )
         if item.content:
             files = [(space, seq, path, data) for path, data in item.content.items()]
             db.executemany("INSERT INTO content VALUES(?,?,?,?)", files)
@@ -447,26 +475,26 @@ def write(
     return written
 
 
-def _written(db: sqlite3.Connection, space: str, key: str) -> Written | None:
-    """What a key wrote, as `Journal.written` does."""
+def _find_by_key(db: sqlite3.Connection, space: str, key: str) -> Written | None:
+    """Return the entry that `key` wrote, like `Journal.find_by_key`."""
     row = db.execute(
         "SELECT seq, id, at FROM keyed WHERE space=? AND key=?", (space, key)
     ).fetchone()
     if row:
         return Written(*row, fresh=False)
-    agent, *callers = key.split("\n")
-    if callers:  # all that it wrote for this agent was asked for in the same words
-        own = f"{agent}\n{callers[0]}"
+    agent, *key_parts = key.split("\n")
+    if key_parts:  # all entries under a caller's key must come from the same request
+        key_prefix = f"{agent}\n{key_parts[0]}"
         other = db.execute(
             "SELECT key, id FROM keyed WHERE space=? AND key>? AND key<? LIMIT 1",
-            (space, f"{own}\n", f"{own}\v"),  # the character after a newline
+            (space, f"{key_prefix}\n", f"{key_prefix}\v"),  # \v sorts directly after \n
         ).fetchone()
-        if other and other[0].split("\n")[2] != callers[1]:
-            raise key_used(callers[0], other[1])
+        if other and other[0].split("\n")[2] != key_parts[1]:
+            raise make_key_reused_error(key_parts[0], other[1])
     return None
 
 
-def _beginning(db: sqlite3.Connection, space: str) -> tuple[int, str, int]:
-    """What a log's first entry follows; its clock goes on from the replica's before."""
+def _get_initial_head(db: sqlite3.Connection, space: str) -> tuple[int, str, int]:
+    """Return the head of an empty log, whose clock continues from the previous replica's."""
     meta: dict[str, str] = dict(db.execute("SELECT name, value FROM meta").fetchall())
-    return 0, genesis(space, meta.get("replica", "")), int(meta.get("clock", 0))
+    return 0, compute_genesis_hash(space, meta.get("replica", "")), int(meta.get("clock", 0))

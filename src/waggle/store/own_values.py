@@ -1,12 +1,12 @@
-"""The secrets that this device itself uses: values of its environment and of its `.env` files.
+"""The secrets that this device uses: values in its environment and its `.env` files.
 
-No pattern knows a password. But where one is about to leave with an entry, it mostly is one that
-the program, or the project, was given here; so whatever is appended is held against the values.
-A variable counts by its name (`DB_PASSWORD`, `apiKey`) or as a URL with a password, and only if
-its value is no ordinary word.
+No pattern can recognize a password. But a password that is about to leak in an entry is usually one
+that was given to the program or the project on this device, so everything appended is checked
+against these values. A variable is considered secret because of its name (`DB_PASSWORD`, `apiKey`)
+or because it is a URL with a password, and only if its value is not an ordinary word.
 
-A vote is held against them, too: this loads neither msgspec nor patterns, lists a folder again only
-when it has changed, and reads a file again only when its size or time has.
+Votes are checked too, so this module must be fast. It imports neither msgspec nor regular
+expressions, and it rereads a directory or file only if it has changed.
 """
 
 from __future__ import annotations
@@ -17,47 +17,55 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-CHARS_MIN = 8
-"""A shorter value may stand in any text by chance."""
+SECRET_CHARS_MIN = 8
+"""A shorter value could appear in any text by chance."""
 WORD_CHARS_MAX = 16
-"""Letters alone are no secret if they are fewer."""
+"""A purely alphabetic word shorter than this is not a secret."""
 FILE_BYTES_MAX = 64 * 1024
-"""What stands further down in a `.env` file is not read."""
+"""Only this much of a `.env` file is read."""
 FILES_MAX = 32
-"""So many `.env` files of a work tree are read, those at its top first."""
+"""The most `.env` files that are read, starting with those at the root of the working tree."""
 
-_SECRET = (
+_SECRET_SUFFIXES = (
     "KEY", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "PASSPHRASE", "PASS", "PWD", "CREDENTIAL",
     "AUTH", "COOKIE", "DSN",
 )  # fmt: skip
-"""How words of a variable's name end that tell of a secret."""
-_HARMLESS = (
+"""A word in a variable's name that ends with one of these indicates a secret."""
+_HARMLESS_SUFFIXES = (
     "ALGORITHM", "DIR", "DOMAIN", "EMAIL", "FILE", "HOST", "ISSUER", "LENGTH", "LIMIT", "METHOD",
     "MODE", "MODEL", "NAME", "PATH", "PORT", "PREFIX", "PROVIDER", "REGION", "SOCK", "TTL", "TYPE",
     "USER", "USERNAME", "VERSION",
 )  # fmt: skip
-"""Last words of a name that tell of something else beside it."""
-_SAMPLES = (".example", ".sample", ".template", ".dist", ".defaults")
-"""How `.env` files end that are published to show what belongs into one."""
-_MADE_UP = ("example", "changeme", "change-me", "change_me", "your", "dummy", "placeholder")
+"""A name that ends with one of these describes something other than the secret."""
+_SAMPLE_FILE_SUFFIXES = (".example", ".sample", ".template", ".dist", ".defaults")
+"""The suffixes of `.env` files that are published as templates."""
+_PLACEHOLDERS = ("example", "changeme", "change-me", "change_me", "your", "dummy", "placeholder")
 
 
-def sounds_secret(name: str) -> bool:
-    """Tell whether a variable's name says that its value is a secret."""
-    words = name.upper().replace("-", "_").replace(".", "_").strip("_").split("_")
-    if words[-1] in _HARMLESS or "PUBLIC" in words:
+def is_secret_name(name: str) -> bool:
+    """Return whether a variable's name indicates that its value is a secret."""
+    name_parts = name.upper().replace("-", "_").replace(".", "_").strip("_").split("_")
+    if name_parts[-1] in _HARMLESS_SUFFIXES or "PUBLIC" in name_parts:
         return False
-    bare = (word.rstrip("0123456789") for word in words)
-    return any(word.endswith(_SECRET) or word.removesuffix("S").endswith(_SECRET) for word in bare)
+    stems = (word.rstrip("0123456789") for word in name_parts)
+    return any(
+        word.endswith(_SECRET_SUFFIXES) or word.removesuffix("S").endswith(_SECRET_SUFFIXES)
+        for word in stems
+    )
 
 
 def looks_random(value: str) -> bool:
-    """Tell whether a value is long and mixed enough not to be a word, a path or a placeholder."""
-    if len(value) < CHARS_MIN or len(set(value)) < 5 or value[0] in "/.~$<{%" or "://" in value:
+    """Return whether a value is too long and varied to be a word, path or placeholder."""
+    if (
+        len(value) < SECRET_CHARS_MIN
+        or len(set(value)) < 5
+        or value[0] in "/.~$<{%"
+        or "://" in value
+    ):
         return False
     if any(map(str.isspace, value)) or not any(map(str.isalpha, value)):
         return False
-    if len(value) < 32 and any(word in value.lower() for word in _MADE_UP):
+    if len(value) < 32 and any(word in value.lower() for word in _PLACEHOLDERS):
         return False
     is_address = value.count("@") == 1 and "." in value.partition("@")[2]
     mixed = any(map(str.isdigit, value)) or (
@@ -66,99 +74,111 @@ def looks_random(value: str) -> bool:
     return mixed and not is_address
 
 
-def is_plain(text: str) -> bool:
-    """Tell whether a text is one line of ordinary words, in which no rule finds a secret.
+def is_plain_text(text: str) -> bool:
+    """Return whether `text` is one line of ordinary words, in which no rule can find a secret.
 
-    Most titles and reasons are: patterns need not even be loaded for them.
+    This is true for most titles and reasons, so the patterns need not be loaded for them.
     """
     return (
         text.isascii()
         and text.isprintable()
         and not any(mark in text for mark in "=:@")
-        and all(map(_is_ordinary, text.split()))
+        and all(map(_is_ordinary_word, text.split()))
     )
 
 
-def _is_ordinary(word: str) -> bool:
-    return len(word) < CHARS_MIN or (len(word) < WORD_CHARS_MAX and word.strip(".,;!?").isalpha())
+def _is_ordinary_word(word: str) -> bool:
+    return len(word) < SECRET_CHARS_MIN or (
+        len(word) < WORD_CHARS_MAX and word.strip(".,;!?").isalpha()
+    )
 
 
-class OwnValues:
-    """What is secret on this device, looked up again whenever it may have changed."""
+class LocalSecrets:
+    """This device's secret values, reloaded whenever they may have changed."""
 
-    __slots__ = ("_environ", "_files", "_listed", "_top")
+    __slots__ = ("_environ_secrets", "_cached_files", "_cached_listing", "_work_tree")
 
-    def __init__(self, top: str | None, environ: Mapping[str, str]) -> None:
-        """`top` is the work tree's; None where there is none."""
-        self._top = top
-        self._environ = dict(_secrets(environ.items()))
-        self._listed: tuple[int, list[str]] = (-1, [])
-        self._files: dict[str, tuple[int, int, dict[str, str]]] = {}
+    def __init__(self, work_tree: str | None, environ: Mapping[str, str]) -> None:
+        """Collect the secrets in `environ`. `work_tree` is None for a bare repository."""
+        self._work_tree = work_tree
+        self._environ_secrets = dict(_select_secrets(environ.items()))
+        self._cached_listing: tuple[int, list[str]] = (-1, [])
+        self._cached_files: dict[str, tuple[int, int, dict[str, str]]] = {}
 
-    def now(self) -> dict[str, str]:
-        """Each secret value with the name of its variable."""
-        found = dict(self._environ)
-        for path in self._paths():
-            found.update(self._read(path))
-        return found
+    def get_values(self) -> dict[str, str]:
+        """Return each secret value, mapped to the name of its variable."""
+        secrets = dict(self._environ_secrets)
+        for path in self._list_env_paths():
+            secrets.update(self._read_env_file(path))
+        return secrets
 
-    def within(self, text: str) -> bool:
-        """Tell whether a text of one line holds any of them."""
-        return any(value in text for value in self.now())
+    def has_secret_in(self, text: str) -> bool:
+        """Return whether a single line of text contains any of the secrets."""
+        return any(value in text for value in self.get_values())
 
-    def _paths(self) -> list[str]:
-        """`.env` files at the top of the work tree and in its folders."""
+    def _list_env_paths(self) -> list[str]:
+        """Return the `.env` files in the root of the working tree and its direct subdirectories."""
         try:
-            changed = os.stat(self._top or "").st_mtime_ns
-            if changed != self._listed[0]:
-                self._listed = changed, list(_env_files(self._top or ""))[:FILES_MAX]
-        except OSError:  # a work tree that is gone, or closed to us, gives no program a secret
+            mtime_ns = os.stat(self._work_tree or "").st_mtime_ns
+            if mtime_ns != self._cached_listing[0]:
+                self._cached_listing = (
+                    mtime_ns,
+                    list(_find_env_files(self._work_tree or ""))[:FILES_MAX],
+                )
+        except OSError:  # no program can get secrets from a missing or unreadable working tree
             return []
-        return self._listed[1]
+        return self._cached_listing[1]
 
-    def _read(self, path: str) -> dict[str, str]:
+    def _read_env_file(self, path: str) -> dict[str, str]:
         try:
-            now = os.stat(path)
-            size, changed, known = self._files.get(path, (-1, -1, {}))
-            if (size, changed) != (now.st_size, now.st_mtime_ns):
+            file_stat = os.stat(path)
+            size, mtime_ns, secrets = self._cached_files.get(path, (-1, -1, {}))
+            if (size, mtime_ns) != (file_stat.st_size, file_stat.st_mtime_ns):
                 with open(path, encoding="utf-8", errors="replace") as file:
-                    known = dict(_secrets(_variables(file.read(FILE_BYTES_MAX))))
-                self._files[path] = now.st_size, now.st_mtime_ns, known
-        except OSError:  # the same
+                    secrets = dict(_select_secrets(_parse_env_file(file.read(FILE_BYTES_MAX))))
+                self._cached_files[path] = file_stat.st_size, file_stat.st_mtime_ns, secrets
+        except OSError:  # likewise for a missing or unreadable file
             return {}
-        return known
+        return secrets
 
 
-def _env_files(top: str) -> Iterator[str]:
-    folders = []
-    for entry in os.scandir(top):
-        if entry.name.startswith(".env") and not entry.name.endswith(_SAMPLES) and entry.is_file():
+def _find_env_files(work_tree: str) -> Iterator[str]:
+    subdirs = []
+    for entry in os.scandir(work_tree):
+        if (
+            entry.name.startswith(".env")
+            and not entry.name.endswith(_SAMPLE_FILE_SUFFIXES)
+            and entry.is_file()
+        ):
             yield entry.path
         elif not entry.name.startswith(".") and entry.is_dir(follow_symlinks=False):
-            folders.append(entry.path)
-    for folder in folders:
+            subdirs.append(entry.path)
+    for directory in subdirs:
         for name in (".env", ".env.local"):
-            path = os.path.join(folder, name)
+            path = os.path.join(directory, name)
             if os.path.isfile(path):
                 yield path
 
 
-def _variables(text: str) -> Iterator[tuple[str, str]]:
-    """What a `.env` file sets."""
+def _parse_env_file(text: str) -> Iterator[tuple[str, str]]:
+    """Yield the `(name, value)` pairs in the text of a `.env` file."""
     for line in text.splitlines():
-        name, mark, value = line.strip().removeprefix("export ").partition("=")
-        if mark and not name.startswith("#"):
+        name, separator, value = line.strip().removeprefix("export ").partition("=")
+        if separator and not name.startswith("#"):
             value = value.strip()
-            quoted = value[:1] in {'"', "'"} and value.find(value[0], 1)
-            yield name.strip(), value[1:quoted] if quoted else value.partition(" #")[0].strip()
+            closing_quote = value[:1] in {'"', "'"} and value.find(value[0], 1)
+            yield (
+                name.strip(),
+                value[1:closing_quote] if closing_quote else value.partition(" #")[0].strip(),
+            )
 
 
-def _secrets(variables: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
-    """Secret values among variables, each with its variable's name."""
+def _select_secrets(variables: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+    """Yield `(value, name)` for each variable that holds a secret."""
     for name, value in variables:
         if "://" in value:
             _, _, password = value.partition("://")[2].rpartition("@")[0].partition(":")
             if looks_random(password):
                 yield password, name
-        elif sounds_secret(name) and looks_random(value):
+        elif is_secret_name(name) and looks_random(value):
             yield value, name

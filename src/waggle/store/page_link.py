@@ -1,4 +1,4 @@
-"""The link of the operator's page, for other commands to show while one runs."""
+"""The URL of the running web UI, so that other commands can print it."""
 
 from __future__ import annotations
 
@@ -7,40 +7,40 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked, write_private
+from waggle.base.files import hold_lock, write_private_file
 
 _LOCK = "page"
 _FILE = "page.link"
 
 
 @contextmanager
-def shown(store_dir: str, link: str) -> Iterator[None]:
-    """Let others find a page as long as it runs; of several pages they find the first."""
-    with ExitStack() as held:
+def publish_web_url(store_dir: str, url: str) -> Iterator[None]:
+    """Publish `url` for the duration of the context. If several web UIs run, the first one wins."""
+    with ExitStack() as stack:
         try:
-            held.enter_context(locked(store_dir, _LOCK, wait_ms=0))
-        except WaggleError:  # another page has it, or the disk is full: nobody needs the note
+            stack.enter_context(hold_lock(store_dir, _LOCK, wait_ms=0))
+        except WaggleError:  # another web UI has the lock, or the disk is full; the URL is optional
             yield
             return
         path = os.path.join(store_dir, _FILE)
-        write_private(path, link)
-        held.callback(_remove, path)
+        write_private_file(path, url)
+        stack.callback(_remove_url_file, path)
         yield
 
 
-def _remove(path: str) -> None:
-    with suppress(OSError):  # without its lock it means nothing
+def _remove_url_file(path: str) -> None:
+    with suppress(OSError):  # the file is ignored without its lock
         os.remove(path)
 
 
-def running(store_dir: str) -> str | None:
-    """The link of a page that runs now. A note that was left behind is none."""
+def get_running_web_url(store_dir: str) -> str | None:
+    """Return the URL of the running web UI, or None. A leftover file is ignored."""
     try:
         with open(os.path.join(store_dir, _FILE), encoding="ascii") as file:
-            link = file.read()
-        with locked(store_dir, _LOCK, wait_ms=0):
+            url = file.read()
+        with hold_lock(store_dir, _LOCK, wait_ms=0):
             return None
     except FileNotFoundError:
         return None
     except WaggleError as error:
-        return link if error.code == "busy" else None
+        return url if error.code == "busy" else None

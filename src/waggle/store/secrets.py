@@ -1,13 +1,13 @@
-"""Secrets are looked for before anything enters a log, from which nothing can be taken back.
+"""Scan text for secrets before it enters a log, from which nothing can be removed.
 
-Tokens have a mark of their own, a prefix or a header, by which the table below knows them. For
-others see assigned_secrets.py. Whatever no pattern knows is held against the secrets that this
-device uses (own_values.py). Left out are entropy alone, since a log is full of ids, hashes and
-signatures, and IP addresses.
+Tokens with a recognizable prefix or header are matched by the table below. Secrets that follow a
+keyword are handled in assignments.py, and the secrets that this device uses in local_values.py.
+Entropy alone is not a signal, because logs are full of ids, hashes and signatures, and IP addresses
+are not reported.
 
-Nothing is verified over the network, and no comment can switch a rule off: agents write what is
-scanned. Each pattern begins with what is written out and reads on from there so far and no
-further, so a text takes time by its length, whatever it holds.
+Nothing is verified over the network, and no comment can disable a rule, because agents write the
+scanned text. Each pattern starts with a literal and reads a bounded distance from there, so
+scanning takes linear time on any input.
 """
 
 from __future__ import annotations
@@ -27,38 +27,38 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 FINDINGS_MAX = 1_000
-"""A scan stops at this many findings: the answer is clear."""
+"""The most findings that one scan reports."""
 
-MENDED_MAX = 1_000
-"""So many tokens that reach the end of their line are put together with what follows."""
+WRAPPED_TOKENS_MAX = 1_000
+"""The most tokens at the end of a line that are joined with the following lines."""
 
-UNSCANNED = "Too Costly To Scan"
-"""The rule of a finding for a line that was given up: not seen to be clean, so not let in."""
+UNSCANNED_RULE = "Too Costly To Scan"
+"""The rule reported for a line that was too costly to scan. It is not known to be clean."""
 
 
 class SecretFinding(Struct, frozen=True, kw_only=True):
-    """Where a secret stands and what kind it is; never the secret itself."""
+    """The location and type of a suspected secret, never the secret itself."""
 
     place: str
-    """The file's path or the field's name."""
+    """The file path or field name."""
     line: int
-    """Counted from 1."""
+    """The line number, starting at 1."""
     rule: str
-    """What it looks like, e.g. "AWS Access Key"."""
+    """The name of the matching rule, such as "AWS Access Key"."""
 
 
 class DiffFormatError(ValueError):
-    """The text is no complete unified diff of git, so that it cannot be said to be clean."""
+    """The text is not a complete unified git diff, so it cannot be confirmed to be clean."""
 
 
 @cache
-def _compiled(pattern: str) -> re.Pattern[str]:
-    """Compile a pattern when it is first used: every command loads this table."""
+def _compile_pattern(pattern: str) -> re.Pattern[str]:
+    """Compile a pattern on first use, because every command imports this table."""
     return re.compile(pattern, re.ASCII)
 
 
 _URL_PART = r"[^\s:/?#\[\]@!$&'()*+,;=]"
-_TOKENS = (
+_TOKEN_RULES = (
     ("AWS Access Key", "A", r"A(?:3T[A-Z\d]|BIA|CCA|KIA|SIA)[\dA-Z]{16}(?<!EXAMPLE)"),
     ("Anthropic API Key", "sk-ant-", r"sk-ant-[a-z]{3,10}\d\d-[\w-]{80}"),
     ("Artifactory Credentials", "AKC", r"AKC(?<![^\s=:\"]AKC)[A-Za-z\d]{10,99}+(?![^\s\"])"),
@@ -87,7 +87,7 @@ _TOKENS = (
         r"BEGIN (?:(?:DSA|EC|OPENSSH|PGP|RSA|SSH2 ENCRYPTED) )?PRIVATE[ ]KEY",
     ),
     ("Private Key", "PuTTY-User-Key-File-", r"PuTTY-User-Key-File-\d"),
-    # Keys in base64, by how it begins: their PEM text, and what stands within that.
+    # Base64-encoded keys, by their prefix: an encoded PEM text, and the body of one.
     (
         "Private Key", "LS0tLS1CRUdJTi",
         r"LS0tLS1CRUdJTi[\w+/]{0,15}(?:UFJJVkFUR|BSSVZBVE|QUklWQVRF)",
@@ -108,15 +108,15 @@ _TOKENS = (
     ("Twilio API Key", "AC", r"AC[a-z\d]{32}"),
     ("Twilio API Key", "SK", r"SK[a-z\d]{32}"),
 )  # fmt: skip
-"""What it is called, what always stands in it, and how all of it looks."""
+"""`(rule name, literal that every match contains, pattern)` for each token format."""
 _PLACEHOLDERS = frozenset({"pass", "passwd", "password", "pwd", "pw", "secret", "token"})
 _HUNK = re.compile(r"@@ -\d+(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
-_GIT = re.compile(r"^diff --git ", re.MULTILINE)
-_COMBINED = re.compile(r"^(?:diff --(?:cc|combined) |@@@ )", re.MULTILINE)
-_MARKS = {"+": (0, 1), "-": (1, 0), " ": (1, 1), "": (1, 1), "\\": (0, 0)}
-"""How many old and new lines a line of a hunk stands for, by its first character."""
+_GIT_DIFF_HEADER = re.compile(r"^diff --git ", re.MULTILINE)
+_COMBINED_DIFF_HEADER = re.compile(r"^(?:diff --(?:cc|combined) |@@@ )", re.MULTILINE)
+_HUNK_LINE_COUNTS = {"+": (0, 1), "-": (1, 0), " ": (1, 1), "": (1, 1), "\\": (0, 0)}
+"""The number of old and new lines that a hunk line represents, by its first character."""
 _ESCAPE = re.compile(rb'\\([abtnvfr"\\]|[0-7]{3})')
-_ESCAPED = {
+_ESCAPE_VALUES = {
     b"a": b"\a",
     b"b": b"\b",
     b"t": b"\t",
@@ -129,73 +129,89 @@ _ESCAPED = {
 }
 
 
-def scan_text(text: str, *, place: str, own: Mapping[str, str] = {}) -> tuple[SecretFinding, ...]:
-    """All secrets in a text, one finding for each line and rule, in the order of lines and rules.
+def scan_text(
+    text: str, *, location: str, local_secrets: Mapping[str, str] = {}
+) -> tuple[SecretFinding, ...]:
+    """Return the suspected secrets in `text`: one finding per line and rule, sorted by both.
 
-    `place` names the text in the findings; `own` are secrets of this device with the names of their
-    variables. Lines end at LF alone. Tells of FINDINGS_MAX at most. Raises nothing.
+    `location` names the text in the findings. `local_secrets` maps this device's secret values to
+    their variable names. Lines are split only at LF. At most FINDINGS_MAX findings are returned,
+    and nothing is raised.
     """
     lines = text.split("\n")
-    return _scan(lines, [(place, number) for number in range(1, len(lines) + 1)], own)
-
-
-def find_own(text: str, own: Mapping[str, str], *, place: str) -> tuple[SecretFinding, ...]:
-    """Where secrets of this device stand in a text, as `scan_text` does, and nothing else."""
-    found = _own_values(text.split("\n"), own)
-    return tuple(SecretFinding(place=place, line=index + 1, rule=rule) for index, rule in found)
-
-
-def scan_diff(diff: str, *, own: Mapping[str, str] = {}) -> tuple[SecretFinding, ...]:
-    """All secrets in the lines that a diff adds: the place is the new path, the line the new line.
-
-    `diff` is what ``git diff`` printed, decoded without translating line ends, with or without the
-    prefixes a/ and b/ and with any number of context lines; ask for it with ``--text --no-color
-    --no-ext-diff --no-textconv``, since attributes that an agent may write can otherwise declare
-    a file binary, and a binary file's content is not in the diff. Without prefixes, a rename from
-    ``a/…`` to ``b/…`` is shown without its ``b/``. Limits as in `scan_text`.
-
-    Raises DiffFormatError if the diff is cut short, combined, coloured or not git's.
-    """
-    if _COMBINED.search(diff):
-        raise DiffFormatError("A combined diff cannot be scanned: diff against one parent.")
-    if diff.strip() and not _GIT.search(diff):
-        raise DiffFormatError("This is no diff of git: make it with git diff --no-color.")
-    added = list(_added_lines(diff))
-    return _scan([text for _, _, text in added], [(place, line) for place, line, _ in added], own)
-
-
-def _scan(
-    lines: Sequence[str], places: Sequence[tuple[str, int]], own: Mapping[str, str]
-) -> tuple[SecretFinding, ...]:
-    text = "\n".join(lines)
-    starts = list(accumulate((len(line) + 1 for line in lines), initial=0))
-    # Invariant: starts has one entry more than lines: every line has a next start.
-    found = {(bisect_right(starts, at) - 1, rule) for at, rule in _tokens(text)}
-    found.update(assigned_secrets.found(lines, text, starts))
-    for number, begun in enumerate(assigned_secrets.BEGUN.finditer(text)):
-        index = bisect_right(starts, begun.start()) - 1
-        if number == MENDED_MAX:
-            found.add((index, UNSCANNED))
-            break
-        found.update((index, rule) for _, rule in _tokens(assigned_secrets.mended(lines, index)))
-    found.update(_own_values(lines, own))
-    return tuple(
-        SecretFinding(place=places[index][0], line=places[index][1], rule=name)
-        for index, name in sorted(found)[:FINDINGS_MAX]
+    return _scan_lines(
+        lines, [(location, number) for number in range(1, len(lines) + 1)], local_secrets
     )
 
 
-def _tokens(text: str) -> Iterator[tuple[int, str]]:
-    """Where tokens stand, and which."""
-    for rule, mark, pattern in _TOKENS:
-        if mark in text:
-            for match in _compiled(pattern).finditer(text):
-                if not match.re.groups or _is_secret(match[1] or ""):
+def find_local_secrets(
+    text: str, local_secrets: Mapping[str, str], *, location: str
+) -> tuple[SecretFinding, ...]:
+    """Return findings like `scan_text`, but only for this device's own secret values."""
+    matches = _find_local_secret_lines(text.split("\n"), local_secrets)
+    return tuple(
+        SecretFinding(place=location, line=index + 1, rule=rule) for index, rule in matches
+    )
+
+
+def scan_diff(diff: str, *, local_secrets: Mapping[str, str] = {}) -> tuple[SecretFinding, ...]:
+    """Return the suspected secrets in the lines that a diff adds, by new path and line number.
+
+    `diff` is the output of ``git diff``, decoded without newline translation, with or without the
+    a/ and b/ prefixes and with any amount of context. Produce it with ``--text --no-color
+    --no-ext-diff --no-textconv``. Otherwise an agent could use attributes to declare a file binary,
+    which omits its content from the diff. Without prefixes, a rename from ``a/…`` to ``b/…`` is
+    reported without its ``b/``. The limits are the same as for `scan_text`.
+
+    Raise DiffFormatError if the diff is truncated, combined, colored or not from git.
+    """
+    if _COMBINED_DIFF_HEADER.search(diff):
+        raise DiffFormatError("A combined diff cannot be scanned. Diff against a single parent.")
+    if diff.strip() and not _GIT_DIFF_HEADER.search(diff):
+        raise DiffFormatError("This is not a git diff. Create it with git diff --no-color.")
+    added = list(_iter_added_lines(diff))
+    return _scan_lines(
+        [text for _, _, text in added],
+        [(location, line) for location, line, _ in added],
+        local_secrets,
+    )
+
+
+def _scan_lines(
+    lines: Sequence[str], locations: Sequence[tuple[str, int]], local_secrets: Mapping[str, str]
+) -> tuple[SecretFinding, ...]:
+    text = "\n".join(lines)
+    starts = list(accumulate((len(line) + 1 for line in lines), initial=0))
+    # Invariant: `starts` has one more item than `lines`, so every line has a next start.
+    matches = {(bisect_right(starts, offset) - 1, rule) for offset, rule in _find_tokens(text)}
+    matches.update(assigned_secrets.find_assigned_secrets(lines, text, starts))
+    for number, token_match in enumerate(assigned_secrets.TOKEN_AT_LINE_END.finditer(text)):
+        index = bisect_right(starts, token_match.start()) - 1
+        if number == WRAPPED_TOKENS_MAX:
+            matches.add((index, UNSCANNED_RULE))
+            break
+        matches.update(
+            (index, rule)
+            for _, rule in _find_tokens(assigned_secrets.join_wrapped_token(lines, index))
+        )
+    matches.update(_find_local_secret_lines(lines, local_secrets))
+    return tuple(
+        SecretFinding(place=locations[index][0], line=locations[index][1], rule=name)
+        for index, name in sorted(matches)[:FINDINGS_MAX]
+    )
+
+
+def _find_tokens(text: str) -> Iterator[tuple[int, str]]:
+    """Yield the offset and rule name of each token in `text`."""
+    for rule, literal, pattern in _TOKEN_RULES:
+        if literal in text:
+            for match in _compile_pattern(pattern).finditer(text):
+                if not match.re.groups or _is_real_value(match[1] or ""):
                     yield match.start(), rule
 
 
-def _is_secret(value: str) -> bool:
-    """Whether a part that tells, such as a URL's password, is there and no placeholder."""
+def _is_real_value(value: str) -> bool:
+    """Return whether a captured value, such as a URL's password, exists and is no placeholder."""
     return not (
         value.casefold() in _PLACEHOLDERS
         or len(set(value)) == 1
@@ -205,55 +221,63 @@ def _is_secret(value: str) -> bool:
     )
 
 
-def _own_values(lines: Sequence[str], own: Mapping[str, str]) -> Iterator[tuple[int, str]]:
-    """Lines where secrets of this device begin, be they broken over lines."""
-    if not own:
+def _find_local_secret_lines(
+    lines: Sequence[str], local_secrets: Mapping[str, str]
+) -> Iterator[tuple[int, str]]:
+    """Yield the line index at which each local secret starts, even if it is wrapped."""
+    if not local_secrets:
         return
-    parts = ["".join(line.split()) for line in lines]
-    whole = "".join(parts)
-    for value, name in own.items():
-        if value in whole:
-            starts = list(accumulate(map(len, parts), initial=0))
-            yield bisect_right(starts, whole.index(value)) - 1, f"the value of {name}"
+    stripped_lines = ["".join(line.split()) for line in lines]
+    joined = "".join(stripped_lines)
+    for value, name in local_secrets.items():
+        if value in joined:
+            starts = list(accumulate(map(len, stripped_lines), initial=0))
+            yield bisect_right(starts, joined.index(value)) - 1, f"the value of {name}"
 
 
-def _added_lines(diff: str) -> Iterator[tuple[str, int, str]]:
-    """Each added line's path, number and text; hunks are read by their counts, never by looks."""
-    place: str | None = None
+def _iter_added_lines(diff: str) -> Iterator[tuple[str, int, str]]:
+    """Yield each added line's path, number and text. Hunks are delimited only by their counts."""
+    location: str | None = None
     prefixed = False
-    number = old = new = 0
+    number = old_remaining = new_remaining = 0
     for line in diff.split("\n"):
-        if old or new:
+        if old_remaining or new_remaining:
             mark = line[:1]
-            removed, added = _MARKS.get(mark, (old + 1, new + 1))
-            old, new = old - removed, new - added
-            if old < 0 or new < 0:
-                raise DiffFormatError(f"The diff is broken in a hunk of {place}: make it anew.")
+            removed, added = _HUNK_LINE_COUNTS.get(mark, (old_remaining + 1, new_remaining + 1))
+            old_remaining, new_remaining = old_remaining - removed, new_remaining - added
+            if old_remaining < 0 or new_remaining < 0:
+                raise DiffFormatError(
+                    f"The diff has a malformed hunk in {location}. Create it again."
+                )
             if mark == "+":
-                yield place or "", number, line[1:]
+                yield location or "", number, line[1:]
             number += added
         elif line.startswith("diff --git "):
-            place = None
+            location = None
             prefixed = line.startswith(("diff --git a/", 'diff --git "a/'))
         elif line.startswith("+++ "):
-            place = _path(line[4:], prefixed=prefixed)
+            location = _parse_diff_path(line[4:], prefixed=prefixed)
         elif hunk := _HUNK.match(line):
-            if place is None:
-                raise DiffFormatError("A hunk stands before its file: pass git's whole output.")
-            old, number, new = map(int, hunk.groups(default="1"))
-    if old or new:
-        raise DiffFormatError(f"The diff ends within a hunk of {place}: pass git's whole output.")
+            if location is None:
+                raise DiffFormatError(
+                    "A hunk appears before its file header. Pass git's complete output."
+                )
+            old_remaining, number, new_remaining = map(int, hunk.groups(default="1"))
+    if old_remaining or new_remaining:
+        raise DiffFormatError(
+            f"The diff ends inside a hunk of {location}. Pass git's complete output."
+        )
 
 
-def _path(name: str, *, prefixed: bool) -> str:
-    """The path of a ``+++`` line: git ends it with a tab if it has a space, and may quote it."""
+def _parse_diff_path(name: str, *, prefixed: bool) -> str:
+    """Return the path in a ``+++`` line, which git may quote or terminate with a tab."""
     name = name.removesuffix("\r").removesuffix("\t")
     if len(name) > 1 and name[0] == name[-1] == '"':
         raw = name[1:-1].encode("utf-8", "surrogateescape")
-        name = _ESCAPE.sub(_unescape, raw).decode("utf-8", "replace")
+        name = _ESCAPE.sub(_decode_escape, raw).decode("utf-8", "replace")
     return name.removeprefix("b/") if prefixed else name
 
 
-def _unescape(match: re.Match[bytes]) -> bytes:
+def _decode_escape(match: re.Match[bytes]) -> bytes:
     code = match[1]
-    return _ESCAPED[code] if code in _ESCAPED else bytes([int(code, 8) & 0xFF])
+    return _ESCAPE_VALUES[code] if code in _ESCAPE_VALUES else bytes([int(code, 8) & 0xFF])

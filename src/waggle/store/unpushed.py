@@ -1,9 +1,9 @@
-"""Results that stand on commits which the user has never pushed: the commits stay here.
+"""Withhold the commits of candidates that are based on commits the user has not pushed.
 
-A candidate's commit is a parent of its log's frame, so that git brings it along; and with it all
-that it stands on. Where a part of that is on no remote, nobody has asked for it to leave: the entry
-goes out, its commit is kept by a local ref. Once the past was pushed, or the user agrees, another
-entry brings the commit (sync/exchange.py).
+A candidate's commit is a parent of its log segment, so git transfers it along with all its
+ancestors. If some ancestors are not on any remote, the user has not agreed to publish them. The
+entry is then synced without its commit, which is kept under a private ref. Once the ancestors are
+pushed or the user agrees, another entry attaches the commit (sync/git_sync.py).
 """
 
 from __future__ import annotations
@@ -11,72 +11,78 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from waggle.base.shape import Shape
-from waggle.git.private import private_ref, private_refs
-from waggle.git.repo import PUBLISHED
+from waggle.base.shape import Model
+from waggle.git.private import format_private_ref, list_private_refs
+from waggle.git.repo import PUBLISHED_REF_PREFIXES
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
     from waggle.git.repo import Repo
 
 
-class Waiting(Shape, frozen=True, kw_only=True):
-    """Results that stay here, and the commits for which they do."""
+class Waiting(Model, frozen=True, kw_only=True):
+    """The candidates that are withheld, and the unpushed commits that they depend on."""
 
     results: int
     commits: int
-    """How many commits they stand on that no remote has."""
+    """The number of commits that they are based on and that no remote has."""
     bytes: int
-    """What these take on this disk."""
+    """The disk usage of those commits."""
 
 
-def settled(ahead: Mapping[str, Sequence[str]], commits: Iterable[str]) -> list[str]:
-    """Those of these commits that take nothing along but themselves and one another.
+def filter_publishable(
+    unpublished: Mapping[str, Sequence[str]], commits: Iterable[str]
+) -> list[str]:
+    """Return the `commits` that have no unpublished ancestors other than each other.
 
-    `ahead` is what `Repo.ahead` gives for all of them.
+    `unpublished` is the result of `Repo.list_unpublished_commits` for all of them.
     """
-    wanted = list(commits)
-    alone: set[str] = set()
-    for commit, parents in ahead.items():
-        if commit in wanted and alone.issuperset(one for one in parents if one in ahead):
-            alone.add(commit)
-    return [commit for commit in wanted if commit in alone or commit not in ahead]
+    requested = list(commits)
+    self_contained: set[str] = set()
+    for commit, parents in unpublished.items():
+        if commit in requested and self_contained.issuperset(
+            parent for parent in parents if parent in unpublished
+        ):
+            self_contained.add(commit)
+    return [commit for commit in requested if commit in self_contained or commit not in unpublished]
 
 
-def hold_back(objects: Repo, space: str, commits: Sequence[str]) -> list[str]:
-    """Keep here what stands on commits that no remote has; give the others.
+def withhold_unpushed(objects: Repo, space: str, commits: Sequence[str]) -> list[str]:
+    """Withhold the commits that have unpushed ancestors, and return the others.
 
-    Raises `not_found` where git does not have the whole of a commit.
+    Raise `not_found` if any object of a commit is missing.
     """
-    free = settled(objects.ahead(commits), commits)
-    stay = [commit for commit in commits if commit not in free]
-    if stay:
-        objects.keep(stay)  # durably; from now on refs do
-        for commit in stay:
-            objects.refs.point(private_ref("unpushed", space, commit), commit)
-        if not objects.collecting():
-            objects.let_go(stay)
-    return free
+    publishable = filter_publishable(objects.list_unpublished_commits(commits), commits)
+    withheld = [commit for commit in commits if commit not in publishable]
+    if withheld:
+        objects.pin_commits(withheld)  # durable until the refs below take over
+        for commit in withheld:
+            objects.refs.set_ref(format_private_ref("unpushed", space, commit), commit)
+        if not objects.is_gc_running():
+            objects.unpin_commits(withheld)
+    return publishable
 
 
-def listing(objects: Repo, space: str) -> list[str]:
-    return sorted(private_refs(objects.refs, "unpushed", space).values())
+def list_withheld_commits(objects: Repo, space: str) -> list[str]:
+    return sorted(list_private_refs(objects.refs, "unpushed", space).values())
 
 
-def waiting(objects: Objects, kept: Sequence[str]) -> Waiting | None:
-    """What of the commits that are kept here waits for the user; None where nothing does."""
-    if not kept:
+def summarize_withheld(objects: Objects, commits: Sequence[str]) -> Waiting | None:
+    """Summarize which of the withheld `commits` still wait for the user, or return None."""
+    if not commits:
         return None
-    ahead = objects.ahead(kept)
-    stay = set(kept) - set(settled(ahead, kept))
-    past = [commit for commit in ahead if commit not in kept]
-    if not stay:
+    unpublished = objects.list_unpublished_commits(commits)
+    withheld = set(commits) - set(filter_publishable(unpublished, commits))
+    ancestors = [commit for commit in unpublished if commit not in commits]
+    if not withheld:
         return None
     return Waiting(
-        results=len(stay), commits=len(past), bytes=objects.weight_beyond(past, *PUBLISHED)
+        results=len(withheld),
+        commits=len(ancestors),
+        bytes=objects.measure_objects_excluding(ancestors, *PUBLISHED_REF_PREFIXES),
     )
 
 
-def drop(objects: Repo, space: str, commits: Iterable[str]) -> None:
-    """Let go of commits: an entry brings them along."""
-    objects.refs.drop([private_ref("unpushed", space, commit) for commit in commits])
+def release_withheld(objects: Repo, space: str, commits: Iterable[str]) -> None:
+    """Delete the private refs of `commits`, which an entry now references."""
+    objects.refs.delete_refs([format_private_ref("unpushed", space, commit) for commit in commits])

@@ -1,12 +1,16 @@
-"""Sync: what every replica wrote, carried one way by git and, where a node is up, at once.
+"""Replication of every replica's log, through git and, if a sync daemon is running, live.
 
-Nothing that arrives is believed before it is verified, by whichever path it came.
+Nothing that arrives is trusted until it is verified, whichever path it took.
 
-    exchange       one sync with several remotes; manners: how often each may be asked
-    receive        what a fetch brought is verified, and only then ours
-    beats, spread  signs of life; how far the own log has spread
-    node           one process that says, hears, answers, syncs; conversation: its part in a space
-    talk           what nodes say to one another, as wire has it in bytes
-    peer, zenoh    a node on the live path, which accelerates and is never needed
-    meeting        how nodes on one machine find one another
+    git_sync.py            one sync with several remotes
+    rate_limit.py          how often each remote may be contacted
+    receive.py             verifies fetched logs before accepting them
+    heartbeats.py          replicates heartbeats
+    replication_status.py  how far this replica's log has been replicated
+    node.py                the sync daemon, which publishes, receives, answers and syncs
+    space_session.py       the daemon's work in one space
+    gossip.py              the protocol between daemons
+    wire.py                the encoding of its messages
+    peer.py, zenoh.py      the live transport, which is faster but never required
+    local_discovery.py     how daemons on one machine find each other
 """

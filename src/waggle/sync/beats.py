@@ -1,12 +1,14 @@
-"""Carrying beats: at once by a node, or by git, one commit without parents, replaced in place.
+"""Replicate heartbeats, live through the sync daemon or through git as one parentless commit.
 
-    refs/waggle-beats/<space>/<replica>                   here our own; there everybody's
+    refs/waggle-beats/<space>/<replica>    locally only our own, on a remote everyone's
 
-So beats leave no history: whatever was replaced is reached by nothing, and `git gc` takes it away.
-A record becomes a git object only at a sync, and only if it is not what the remote has already.
-They travel with the logs: in the same fetch, and in the same push.
-Nobody carries another's beats. What comes is hostile until it is verified, and only a higher
-counter is taken, so a remote that was set back changes nothing here, and gets the newer one again.
+Each commit replaces the last, so heartbeats leave no history: a replaced commit is unreachable and
+`git gc` removes it. A record becomes a git object only during a sync, and only if the remote does
+not already have it. Heartbeats travel in the same fetch and push as the logs. No device relays
+another's heartbeats.
+
+An incoming record is untrusted until it is verified, and only a higher counter is accepted. A
+remote that was rolled back therefore changes nothing here and receives the newer record again.
 """
 
 from __future__ import annotations
@@ -18,337 +20,368 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import is_replica
-from waggle.base.shape import Shape
+from waggle.base.ids import is_replica_id
+from waggle.base.shape import Model
 from waggle.git.host import RefPushResult
-from waggle.git.program import FOLDER_BYTES_MAX, MissingObjectError
-from waggle.git.remote import Remote, below
-from waggle.git.trouble import Trouble, trouble
+from waggle.git.program import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError
+from waggle.git.remote import Remote, select_refs_under
+from waggle.git.trouble import Trouble, make_remote_failure
 from waggle.log.beat import (
     FILE_BYTES_MAX,
-    Beat,
-    SignedBeats,
-    decode,
-    from_file,
-    sign_beats,
-    to_file,
+    Heartbeat,
+    SignedHeartbeats,
+    decode_record,
+    encode_record_file,
+    parse_record_file,
+    sign_heartbeats,
 )
-from waggle.log.frame import commit_bytes, identity
-from waggle.store.beats import AdoptionResult, Beats, DetectorState, HeardBeat
+from waggle.log.frame import encode_commit, format_commit_identity
+from waggle.store.beats import DetectorState, HeartbeatStore, MergeResult, ReceivedHeartbeat
 from waggle.sync import wire
 from waggle.sync.wire import WireError
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
     from waggle.space import LocalSpace
-    from waggle.state.presence import Detector, Suspicion
+    from waggle.state.presence import FailureDetector, Suspicion
 
 
 REFS = "refs/waggle-beats"
-BEATS_FILE = "beats.jsonl"
-NODE_EVERY_MS = 60_000
-"""How often a node exchanges beats with one remote: each time that brings any leaves a pack behind.
-Leases that are to be seen by git alone have to be longer."""
-WAIT_MS = 5000
-"""How long a sync waits for a process that beats just now."""
-_HEAD = re.compile(rb"tree [0-9a-f]{40}\n(author|parent) ")
-"""How a commit starts."""
+HEARTBEATS_FILE = "beats.jsonl"
+DAEMON_INTERVAL_MS = 60_000
+"""How often the daemon exchanges heartbeats with a remote. Each exchange can leave a pack.
+
+A lease that must stay visible through git alone has to be longer than this.
+"""
+SYNC_LOCK_WAIT_MS = 5000
+"""How long a sync waits for a process that is writing a heartbeat."""
+_COMMIT_HEADER = re.compile(rb"tree [0-9a-f]{40}\n(author|parent) ")
+"""Matches the start of a commit object."""
 
 
-class Carried(Shape, frozen=True, kw_only=True):
-    """What became of beats between this store and one remote, in one sync."""
+class Carried(Model, frozen=True, kw_only=True):
+    """The heartbeats exchanged between this store and one remote in one sync."""
 
     fresh: int = 0
-    """Beats of agents that were new here."""
+    """The number of agents' heartbeats that were new to this device."""
     refused: Mapping[str, str] = {}
-    """Why records were not believed, by what the remote calls their replica."""
+    """Why records were rejected, by the replica name that the remote gives them."""
     pushed: bool = False
-    """Whether the remote was given this replica's record."""
+    """Whether this replica's record was pushed to the remote."""
     trouble: Trouble | None = None
-    """Why it did not take the record, or why this store could not tell."""
+    """Why the remote rejected the record, or why this store could not process it."""
 
 
-class Carrier:
-    """One remote's part in carrying beats, in one sync. Use from the thread of the space."""
+class GitHeartbeatSync:
+    """Exchanges heartbeats with one remote in one sync. Use it from the space's thread."""
 
-    def __init__(self, space: LocalSpace, remote: Remote, every_ms: int = 0) -> None:
-        """A remote that took part within the last `every_ms` is left alone."""
-        self._folder = f"{remote.prefix}-beats/{space.name}/"
-        """Where the remote keeps them."""
+    def __init__(self, space: LocalSpace, remote: Remote, interval_ms: int = 0) -> None:
+        """Prepare the exchange, which is skipped if one took place within `interval_ms`."""
+        self._ref_prefix = f"{remote.prefix}-beats/{space.name}/"
+        """The prefix of the heartbeat refs on the remote."""
         self._space = space
-        self._beats = Beats(space.store_dir, space.name, WAIT_MS)
-        self._now_ms = space.outside.now_ms()
-        self._track = remote.track
+        self._heartbeats = HeartbeatStore(space.store_dir, space.name, SYNC_LOCK_WAIT_MS)
+        self._now_ms = space.runtime.now_ms()
+        self._track = remote.cache_key
         self._ref = ""
-        """The remote's name for it."""
-        self._there: str | None = None
-        """The commit of this replica's record that the remote has."""
-        self._oid: str | None = None
-        """The one that it is to have; None until it has been fetched from, or where is none."""
-        self._fresh = 0
+        """The name of this replica's heartbeat ref on the remote."""
+        self._remote_oid: str | None = None
+        """The commit that the remote has for this replica's record."""
+        self._local_oid: str | None = None
+        """The commit that it should have. None before the fetch, or if there is no record."""
+        self._new_count = 0
         self._refused: dict[str, str] = {}
         self._pushed = False
-        self._trouble: Trouble | None = None
-        self._due = False
-        with self._spared():
-            self._due = self._beats.due(remote.track, self._now_ms, every_ms)
+        self._error: Trouble | None = None
+        self._is_due = False
+        with self._capture_errors():
+            self._is_due = self._heartbeats.is_exchange_due(
+                remote.cache_key, self._now_ms, interval_ms
+            )
 
     @contextmanager
-    def _spared(self) -> Iterator[None]:
-        """Note a trouble of this store's own with beats: it must not cost the logs their sync."""
+    def _capture_errors(self) -> Iterator[None]:
+        """Record a local heartbeat error instead of raising it, so that the logs still sync."""
         try:
             yield
         except WaggleError as error:
-            self._trouble = trouble("busy" if error.code == "busy" else "broken", error.message)
+            self._error = make_remote_failure(
+                "busy" if error.code == "busy" else "broken", error.message
+            )
 
-    def folders(self) -> list[str]:
-        """Folder that is to be fetched besides that of the logs, if any."""
-        return [self._folder] if self._due else []
+    def get_fetch_prefixes(self) -> list[str]:
+        """Return the ref prefix to fetch in addition to that of the logs, if any."""
+        return [self._ref_prefix] if self._is_due else []
 
-    def take(self, refs: Mapping[str, str]) -> None:
-        """Adopt what a fetch brought of the remote's refs, and make ready what it lacks."""
-        if self._due:
-            with self._spared():
-                self._take(refs)
+    def receive_refs(self, refs: Mapping[str, str]) -> None:
+        """Adopt the fetched heartbeat records, and prepare ours for the push."""
+        if self._is_due:
+            with self._capture_errors():
+                self._receive_refs(refs)
 
-    def _take(self, refs: Mapping[str, str]) -> None:
-        theirs = below(self._folder, refs)
-        for name, oid in theirs.items():
-            found = self._adopt(name, oid)
-            self._fresh += len(found.fresh)
-            if found.how == "refused":
-                self._refused[name[:80]] = found.reason
-        signed = own_record(self._space, self._beats)
+    def _receive_refs(self, refs: Mapping[str, str]) -> None:
+        remote_records = select_refs_under(self._ref_prefix, refs)
+        for name, oid in remote_records.items():
+            adoption = self._adopt_remote_record(name, oid)
+            self._new_count += len(adoption.new_heartbeats)
+            if adoption.status == "refused":
+                self._refused[name[:80]] = adoption.reason
+        signed = get_own_signed_record(self._space, self._heartbeats)
         if signed is not None:
-            self._ref = f"{self._folder}{signed.replica}"
-            self._there, self._oid = theirs.get(signed.replica), _keep(self._space, signed)
-        self._beats.carried(self._track, self._now_ms)
+            self._ref = f"{self._ref_prefix}{signed.replica}"
+            self._remote_oid, self._local_oid = (
+                remote_records.get(signed.replica),
+                _commit_own_record(self._space, signed),
+            )
+        self._heartbeats.record_exchange(self._track, self._now_ms)
 
-    def _adopt(self, name: str, oid: str) -> AdoptionResult:
-        """Adopt the record that the remote has under a name."""
-        if not is_replica(name):
-            return AdoptionResult(how="refused", reason="its name is no device")
-        if not self._space.objects.readable(oid):
-            # It was replaced while we asked: the next look brings it.
-            return AdoptionResult(how="known")
+    def _adopt_remote_record(self, name: str, oid: str) -> MergeResult:
+        """Adopt the record that the remote has under `name`."""
+        if not is_replica_id(name):
+            return MergeResult(status="refused", reason="its name is not a device id")
+        if not self._space.objects.is_readable(oid):
+            # It was replaced during the fetch. The next sync will get the new one.
+            return MergeResult(status="known")
         try:
-            signed = from_file(_file(self._space.objects, oid), self._space.name, name)
+            signed = parse_record_file(
+                _read_record_file(self._space.objects, oid), self._space.name, name
+            )
         except (ValueError, MissingObjectError) as error:
-            return AdoptionResult(how="refused", reason=f"it is no record of beats: {error}")
-        return adopt(self._space, self._beats, signed, live=False)
+            return MergeResult(status="refused", reason=f"it is not a heartbeat record: {error}")
+        return adopt_record(self._space, self._heartbeats, signed, live=False)
 
-    def lacking(self) -> dict[str, str]:
-        """Ref that the remote lacks, if it does, and what it is to point at.
+    def get_refs_to_push(self) -> dict[str, str]:
+        """Return our heartbeat ref and its new commit, if the remote is out of date.
 
-        The plus sign lets git replace what is there: a record follows nothing.
+        The plus sign forces the update, because a record's commit has no parent.
         """
-        if self._oid is None or self._oid == self._there or self._trouble is not None:
+        if (
+            self._local_oid is None
+            or self._local_oid == self._remote_oid
+            or self._error is not None
+        ):
             return {}
-        return {self._ref: f"+{self._oid}"}
+        return {self._ref: f"+{self._local_oid}"}
 
-    def took(self, outcomes: Mapping[str, RefPushResult]) -> dict[str, RefPushResult]:
-        """Note what a push did with the record; give its outcomes for all the other refs."""
+    def record_push_outcomes(
+        self, outcomes: Mapping[str, RefPushResult]
+    ) -> dict[str, RefPushResult]:
+        """Record the push outcome of our heartbeat ref and return those of the other refs."""
         outcome = outcomes.get(self._ref)
-        if outcome is not None and self._oid is not None:
-            self._trouble, self._pushed = outcome.trouble, outcome.trouble is None
-        if self._pushed and self._oid is not None and self._there != self._oid:
-            self._there = self._oid
-        return {ref: one for ref, one in outcomes.items() if ref != self._ref}
+        if outcome is not None and self._local_oid is not None:
+            self._error, self._pushed = outcome.failure, outcome.failure is None
+        if self._pushed and self._local_oid is not None and self._remote_oid != self._local_oid:
+            self._remote_oid = self._local_oid
+        return {ref: ref_outcome for ref, ref_outcome in outcomes.items() if ref != self._ref}
 
-    def report(self) -> Carried:
+    def build_report(self) -> Carried:
         return Carried(
-            fresh=self._fresh, refused=self._refused, pushed=self._pushed, trouble=self._trouble
+            fresh=self._new_count, refused=self._refused, pushed=self._pushed, trouble=self._error
         )
 
 
-def own_record(space: LocalSpace, beats: Beats) -> SignedBeats | None:
-    """This replica's record, signed if it was not; None where no agent of it ever beat."""
+def get_own_signed_record(space: LocalSpace, heartbeats: HeartbeatStore) -> SignedHeartbeats | None:
+    """Return this replica's record, signing it if needed, or None if it has no heartbeats."""
     owner = space.owner
-    if unsigned := beats.unsigned(owner.replica):
+    if unsigned := heartbeats.get_unsigned_record(owner.replica):
         counter, latest = unsigned
-        signed = sign_beats(owner.private_key(), space.name, counter, latest)
-        beats.keep(signed, counter)
+        signed = sign_heartbeats(owner.get_private_key(), space.name, counter, latest)
+        heartbeats.save_signed_record(signed, counter)
         return signed
-    return beats.signed(owner.replica)
+    return heartbeats.get_signed_record(owner.replica)
 
 
-def adopt(space: LocalSpace, beats: Beats, signed: SignedBeats, *, live: bool) -> AdoptionResult:
-    """Take a record that came from anywhere; see `Beats.adopt`."""
-    known = space.journal.tips_of(space.name, signed.replica)
-    return beats.adopt(
+def adopt_record(
+    space: LocalSpace, heartbeats: HeartbeatStore, signed: SignedHeartbeats, *, live: bool
+) -> MergeResult:
+    """Adopt a heartbeat record from any source, unless it is invalid or outdated."""
+    log_tips = space.journal.get_tips(space.name, signed.replica)
+    return heartbeats.merge_record(
         signed,
-        space.outside.now_ms(),
+        space.runtime.now_ms(),
         live=live,
-        own=space.replica,
-        stranger=not known and signed.replica not in space.heard.ends(),
+        own_replica=space.replica,
+        is_unknown=not log_tips and signed.replica not in space.live_buffer.get_heads(),
     )
 
 
-def _file(objects: Objects, oid: str) -> bytes:
-    """The file in a commit without parents; raise ValueError, MissingObjectError."""
-    found = _HEAD.match(objects.raw(oid, FOLDER_BYTES_MAX))
-    if found is None:
-        raise ValueError("it is no commit of waggle's")
-    if found[1] == b"parent":
-        raise ValueError("its commit has a history, which beats must not have")
-    return objects.file(oid, BEATS_FILE, FILE_BYTES_MAX)
+def _read_record_file(objects: Objects, oid: str) -> bytes:
+    """Return the record in a parentless commit. Raises `ValueError` or `MissingObjectError`."""
+    header = _COMMIT_HEADER.match(objects.read_bytes(oid, SEGMENT_OBJECT_BYTES_MAX))
+    if header is None:
+        raise ValueError("it is not a waggle commit")
+    if header[1] == b"parent":
+        raise ValueError("its commit has a parent, which a heartbeat commit must not have")
+    return objects.read_file(oid, HEARTBEATS_FILE, FILE_BYTES_MAX)
 
 
-def _keep(space: LocalSpace, signed: SignedBeats) -> str:
-    """The commit of this replica's record, the same one for the same record, under its ref."""
+def _commit_own_record(space: LocalSpace, signed: SignedHeartbeats) -> str:
+    """Commit this replica's record deterministically, update its ref, and return the commit."""
     objects, name = space.objects, f"{REFS}/{space.name}/{signed.replica}"
-    latest = max((beat.at for beat in decode(signed.body).beats), default=0)
-    oid = objects.commit(
-        commit_bytes(
-            tree=objects.tree({BEATS_FILE: to_file(signed)}),
+    latest = max((heartbeat.at for heartbeat in decode_record(signed.body).beats), default=0)
+    oid = objects.write_commit(
+        encode_commit(
+            tree=objects.write_tree({HEARTBEATS_FILE: encode_record_file(signed)}),
             parents=(),
-            who=identity(signed.replica, latest // 1000),
+            author=format_commit_identity(signed.replica, latest // 1000),
             text="waggle beats\n",
         )
     )
     if objects.refs.get(name) != oid:
-        objects.sync()
-        objects.refs.point_all({name: oid})
+        objects.fsync_objects()
+        objects.refs.set_refs({name: oid})
     return oid
 
 
-LOOK_S = 1.0
-"""How often suspicions are reckoned."""
-KEEP_S = 60.0
-"""How often they are written down although no level has changed, for the rhythms in them."""
-SAY_MS = 250
-"""How long the node waits for a process that beats just now."""
+CHECK_INTERVAL_S = 1.0
+"""How often suspicions are computed."""
+SAVE_INTERVAL_S = 60.0
+"""How often they are saved even if no level has changed, to keep their intervals."""
+DAEMON_LOCK_WAIT_MS = 250
+"""How long the sync daemon waits for a process that is writing a heartbeat."""
 T = TypeVar("T")
-Agent = tuple[str, str]
-"""Replica and name."""
+AgentKey = tuple[str, str]
+"""A replica and an agent name."""
 
 
-class Pulse:
-    """A node's part in the beats of one space: said at once, heard, and watched for silence.
+class LiveHeartbeats:
+    """Publishes, receives and monitors one space's heartbeats for the sync daemon.
 
-    Beats in, messages out; it knows no network. A record that is lost on the way is said again with
-    the next one, and now and then for whoever came late. Only what is heard live, and this
-    replica's own beats, feed the failure detector: by when they arrive, on the node's monotonic
-    clock. What git brings says how long ago a beat was made, and nothing of an agent's rhythm.
+    It takes heartbeats and returns messages, and does no network I/O. A lost record is covered by
+    the next one, and the last record is repeated periodically for daemons that join late. The
+    failure detector sees only live heartbeats and this replica's own, timed by their arrival on the
+    daemon's monotonic clock. A heartbeat that comes through git shows how long ago it was made, but
+    not an agent's pace.
 
-    The detector is passed in (state/members.py): layers do not import their siblings.
+    The detector (state/presence.py) is passed in, because layers do not import their siblings.
     """
 
-    def __init__(self, space: LocalSpace, detector: Detector[Agent]) -> None:
-        self.refused = 0
-        """Messages that were not believed."""
-        self.trouble: WaggleError | None = None
-        """What the file's last trouble was; beats go on when it has passed."""
+    def __init__(self, space: LocalSpace, detector: FailureDetector[AgentKey]) -> None:
+        self.rejected_count = 0
+        """The number of messages that were rejected."""
+        self.error: WaggleError | None = None
+        """The last error from the heartbeat file. Heartbeats resume once it has cleared."""
         self._space = space
-        self._beats = Beats(space.store_dir, space.name, SAY_MS)
+        self._heartbeats = HeartbeatStore(space.store_dir, space.name, DAEMON_LOCK_WAIT_MS)
         self._detector = detector
-        self._said: SignedBeats | None = None
-        self._seen = 0
-        """When the file changed, as far as it was read, in nanoseconds. Two changes may share one
-        tick of the file system's clock, so it is read now and then in any case."""
-        self._next = 0.0
+        self._last_published: SignedHeartbeats | None = None
+        self._last_mtime_ns = 0
+        """The file's modification time when it was last read, in nanoseconds.
+
+        Two changes may share one tick of the file system's clock, so the file is also read
+        periodically.
+        """
+        self._next_read_s = 0.0
         self._counter = 0
-        """Of this replica's beats that the detector knows."""
-        self._look = self._keep = 0.0
-        self._levels: dict[Agent, int] = {}
-        for one in self._guarded(self._beats.watched, list[DetectorState]()):
-            detector.restore((one.replica, one.name), one.intervals_ms)
+        """The highest counter of this replica's heartbeats that the detector has seen."""
+        self._next_check_s = self._next_save_s = 0.0
+        self._levels: dict[AgentKey, int] = {}
+        for state in self._call_or_default(
+            self._heartbeats.load_detector_states, list[DetectorState]()
+        ):
+            detector.restore_intervals((state.replica, state.name), state.intervals_ms)
 
-    def _guarded(self, work: Callable[[], T], nothing: T) -> T:
-        """Do something with the file; give `nothing` where the file is in trouble.
+    def _call_or_default(self, action: Callable[[], T], default: T) -> T:
+        """Run an operation on the heartbeat file, and return `default` if it fails.
 
-        A beat is worth less than the node: a disk that is full, or a process that was stopped in
-        the middle of its beat, must not end it. What is missed comes with the next beat.
+        A heartbeat matters less than the daemon, which must survive a full disk or a process that
+        was suspended while writing. The next heartbeat makes up for a missed one.
         """
         try:
-            return work()
+            return action()
         except WaggleError as error:
-            self.trouble = error
-            return nothing
+            self.error = error
+            return default
 
-    # --- saying ----------------------------------------------------------------------------
+    # --- --- Publishing --- ----------------------------------------------------------------------
 
-    def news(self, now_s: float) -> list[bytes]:
-        """This replica's record as a message if it changed since the last time."""
-        changed = self._changed()
-        if changed == self._seen and now_s < self._next:
+    def collect_new_messages(self, now_s: float) -> list[bytes]:
+        """Return this replica's record as a message, if it changed since the last call."""
+        mtime_ns = self._get_mtime_ns()
+        if mtime_ns == self._last_mtime_ns and now_s < self._next_read_s:
             return []
-        self._seen, self._next = changed, now_s + LOOK_S
-        signed = self._guarded(lambda: own_record(self._space, self._beats), None)
-        if signed is None or signed == self._said:
+        self._last_mtime_ns, self._next_read_s = mtime_ns, now_s + CHECK_INTERVAL_S
+        signed = self._call_or_default(
+            lambda: get_own_signed_record(self._space, self._heartbeats), None
+        )
+        if signed is None or signed == self._last_published:
             return []
-        self._said = signed
-        self._hear_own(signed.replica, now_s)
-        return [wire.encode(signed)]
+        self._last_published = signed
+        self._track_own_heartbeats(signed.replica, now_s)
+        return [wire.encode_message(signed)]
 
-    def again(self) -> list[bytes]:
-        """What was said last, for whoever lost it or came late."""
-        return [] if self._said is None else [wire.encode(self._said)]
+    def get_repeat_messages(self) -> list[bytes]:
+        """Return the last published message, for daemons that missed it or joined late."""
+        return [] if self._last_published is None else [wire.encode_message(self._last_published)]
 
-    def _changed(self) -> int:
+    def _get_mtime_ns(self) -> int:
         try:
-            return os.stat(self._beats.file.path).st_mtime_ns
+            return os.stat(self._heartbeats.database.path).st_mtime_ns
         except FileNotFoundError:
             return 0
 
-    def _hear_own(self, replica: str, now_s: float) -> None:
-        heard = self._guarded(self._beats.heard, list[HeardBeat]())
-        own = [one.beat for one in heard if one.replica == replica]
-        fresh = [beat for beat in own if beat.counter > self._counter]
-        self._counter = max((beat.counter for beat in own), default=self._counter)
-        self._arrived(replica, fresh, now_s)
+    def _track_own_heartbeats(self, replica: str, now_s: float) -> None:
+        received = self._call_or_default(
+            self._heartbeats.list_heartbeats, list[ReceivedHeartbeat]()
+        )
+        own = [record.beat for record in received if record.replica == replica]
+        new_heartbeats = [heartbeat for heartbeat in own if heartbeat.counter > self._counter]
+        self._counter = max((heartbeat.counter for heartbeat in own), default=self._counter)
+        self._record_arrivals(replica, new_heartbeats, now_s)
 
-    # --- hearing ---------------------------------------------------------------------------
+    # --- --- Receiving --- -----------------------------------------------------------------------
 
-    def hear(self, data: bytes, now_s: float) -> None:
-        """Take a message; what is no record, or is not believed, is counted and changes nothing."""
+    def receive_message(self, data: bytes, now_s: float) -> None:
+        """Process a message. An invalid or rejected one is counted and otherwise ignored."""
         try:
-            message = wire.decode(data)
+            message = wire.decode_message(data)
         except WireError:
             message = None
-        if not isinstance(message, SignedBeats) or message.replica == self._space.replica:
-            self.refused += 1
+        if not isinstance(message, SignedHeartbeats) or message.replica == self._space.replica:
+            self.rejected_count += 1
             return
-        found = self._guarded(
-            lambda: adopt(self._space, self._beats, message, live=True),
-            AdoptionResult(how="refused", reason="the file of beats cannot be written"),
+        adoption = self._call_or_default(
+            lambda: adopt_record(self._space, self._heartbeats, message, live=True),
+            MergeResult(status="refused", reason="the heartbeat file cannot be written"),
         )
-        self.refused += found.how == "refused"
-        self._arrived(message.replica, found.fresh, now_s)
+        self.rejected_count += adoption.status == "refused"
+        self._record_arrivals(message.replica, adoption.new_heartbeats, now_s)
 
-    def _arrived(self, replica: str, fresh: Iterable[Beat], now_s: float) -> None:
-        for beat in fresh:
-            self._detector.hear((replica, beat.name), now_s, beat.lease)
+    def _record_arrivals(
+        self, replica: str, new_heartbeats: Iterable[Heartbeat], now_s: float
+    ) -> None:
+        for heartbeat in new_heartbeats:
+            self._detector.record_arrival((replica, heartbeat.name), now_s, heartbeat.lease)
 
-    # --- watching --------------------------------------------------------------------------
+    # --- --- Monitoring --- ----------------------------------------------------------------------
 
-    def look(self, now_s: float) -> None:
-        """Reckon whom to suspect, and write it down for other processes when it has changed."""
-        if now_s < self._look:
+    def update_suspicions(self, now_s: float) -> None:
+        """Compute the suspicions, and save them for other processes if they have changed."""
+        if now_s < self._next_check_s:
             return
-        self._look = now_s + LOOK_S
-        suspicions = self._detector.suspicions(now_s)
-        levels = {agent: one.level for agent, one in suspicions.items()}
-        if levels == self._levels and (now_s < self._keep or not levels):
+        self._next_check_s = now_s + CHECK_INTERVAL_S
+        suspicions = self._detector.compute_suspicions(now_s)
+        levels = {agent: suspicion.level for agent, suspicion in suspicions.items()}
+        if levels == self._levels and (now_s < self._next_save_s or not levels):
             return
-        self._levels, self._keep = levels, now_s + KEEP_S
-        self._guarded(lambda: self._write(suspicions), None)
+        self._levels, self._next_save_s = levels, now_s + SAVE_INTERVAL_S
+        self._call_or_default(lambda: self._save_suspicions(suspicions), None)
 
-    def _write(self, suspicions: Mapping[Agent, Suspicion]) -> None:
-        """Write down what is thought of agents that are still there; forget the others."""
-        here = {(one.replica, one.beat.name) for one in self._beats.heard()}
-        for agent in suspicions.keys() - here:
-            self._detector.forget(agent)
-        now_ms = self._space.outside.now_ms()
-        self._beats.watch(
+    def _save_suspicions(self, suspicions: Mapping[AgentKey, Suspicion]) -> None:
+        """Save the suspicions of the agents that are still present, and forget the others."""
+        present = {(item.replica, item.beat.name) for item in self._heartbeats.list_heartbeats()}
+        for agent in suspicions.keys() - present:
+            self._detector.forget_agent(agent)
+        now_ms = self._space.runtime.now_ms()
+        self._heartbeats.save_detector_states(
             DetectorState(
                 replica=agent[0],
                 name=agent[1],
-                level=one.level,
-                phi_milli=one.phi_milli,
-                heard_ms=now_ms - one.silent_ms,
-                intervals_ms=one.intervals_ms,
+                level=item.level,
+                phi_milli=item.phi_milli,
+                heard_ms=now_ms - item.silent_ms,
+                intervals_ms=item.intervals_ms,
             )
-            for agent, one in suspicions.items()
-            if agent in here
+            for agent, item in suspicions.items()
+            if agent in present
         )

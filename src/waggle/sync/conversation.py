@@ -1,4 +1,7 @@
-"""One space's part in a node: what is said there, heard, asked and answered. On the event loop."""
+"""The sync daemon's work in one space: publishing, receiving, requesting and responding.
+
+All of it runs on the event loop.
+"""
 
 from __future__ import annotations
 
@@ -14,60 +17,60 @@ from msgspec import Struct
 from waggle.git.remote import Remote
 from waggle.sync import spread, wire
 from waggle.sync.exchange import Report
-from waggle.sync.peer import Peer, PeerEvent, SpaceQuery, What
+from waggle.sync.peer import Peer, PeerEvent, SpaceQuery, Topic
 from waggle.sync.spread import Acknowledgement
-from waggle.sync.talk import DirectedAsk, Talk
-from waggle.sync.wire import FRAME, HELLO, HERE, SAID
+from waggle.sync.talk import AddressedRequest, Gossip
+from waggle.sync.wire import TOPIC_HELLO, TOPIC_LINES, TOPIC_PRESENCE, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 
-NodeEventName: TypeAlias = Literal[
+DaemonEventKind: TypeAlias = Literal[
     "open", "here", "gone", "heard", "synced", "trouble", "warning", "closed"
 ]
 
 
-class NodeEvent(Struct, frozen=True, kw_only=True):
-    """Something that a person may want to see of a node."""
+class DaemonEvent(Struct, frozen=True, kw_only=True):
+    """An event of the sync daemon that may be shown to the user."""
 
-    what: NodeEventName
+    kind: DaemonEventKind
     text: str
     space: str = ""
-    """Where it happened; empty for what concerns all spaces."""
+    """The space in which it happened, or empty if it concerns all spaces."""
     report: Report | None = None
 
 
-class NodeConfig(Struct, frozen=True, kw_only=True):
-    """What a node is to do."""
+class DaemonConfig(Struct, frozen=True, kw_only=True):
+    """The configuration of a sync daemon."""
 
     project: str
-    """What all clones of one project share: 16 to 64 hex digits."""
+    """The id that all clones of a project share: 16 to 64 hex digits."""
     live: LiveSettings
     spaces: tuple[str, ...]
-    """The spaces that it serves, at least one. The first is the one that it speaks of."""
+    """The spaces that it serves, at least one. Its reports describe the first."""
     remotes: tuple[Remote, ...] = ()
     addresses: tuple[str, ...] = ()
-    """The remotes' addresses, which tell how often they may be asked."""
+    """The remotes' addresses, which determine their rate limits."""
     timeout_s: float = 120.0
 
 
 T = TypeVar("T")
-ASKING_MAX = 4
-"""Questions under way at once."""
-ANSWERS_AT_ONCE = 2
+CONCURRENT_REQUESTS_MAX = 4
+"""The number of requests that can be in flight concurrently."""
+CONCURRENT_RESPONSES_MAX = 2
 
 
-class Crew:
-    """What a node's work runs on, as long as its context lasts; a task that fails ends it.
+class Executors:
+    """The threads and tasks that run a daemon's work. A failing task ends the context.
 
-        the event loop   new lines out, lines in, questions (milliseconds)
-        frames           git objects of frames that came live (tens of milliseconds)
-        git              sealing, fetching and pushing (seconds, or until a host gives up), one each
-        asking           waiting for answers, and finding them (up to seconds)
+        event loop  new lines out, lines in, requests (milliseconds)
+        segments    git objects of log segments that arrived live (tens of milliseconds)
+        git         commit, fetch and push, one thread per remote (seconds, or up to a timeout)
+        requests    waiting for responses, and sending them (up to seconds)
 
-    So nothing slow holds up anything quick. A space is used from one thread only, so each thread
+    Slow work therefore never delays fast work. A space is used from only one thread, so each thread
     that needs spaces opens its own.
     """
 
@@ -76,12 +79,16 @@ class Crew:
         self._stack = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
-        self._pool = ThreadPoolExecutor(ASKING_MAX + ANSWERS_AT_ONCE, "waggle-ask")
-        self._stack.callback(self._pool.shutdown, wait=False, cancel_futures=True)
-        self._frames = self._stack.enter_context(_Thread(self._open_space, "waggle-frames"))
-        self._git: dict[str, _Thread] = {}
+        self._request_pool = ThreadPoolExecutor(
+            CONCURRENT_REQUESTS_MAX + CONCURRENT_RESPONSES_MAX, "waggle-ask"
+        )
+        self._stack.callback(self._request_pool.shutdown, wait=False, cancel_futures=True)
+        self._segment_thread = self._stack.enter_context(
+            _SpaceThread(self._open_space, "waggle-frames")
+        )
+        self._git_threads: dict[str, _SpaceThread] = {}
         self._threads = self._stack.enter_context(ExitStack())
-        self._tasks = await self._stack.enter_async_context(_Tasks())
+        self._tasks = await self._stack.enter_async_context(_BackgroundTasks())
         return self
 
     async def __aexit__(
@@ -92,28 +99,30 @@ class Crew:
     ) -> None:
         await self._stack.__aexit__(kind, error, trace)
 
-    def start(self, work: Coroutine[object, object, None]) -> None:
-        """Run something on the event loop, until it is done or the context ends."""
-        self._tasks.start(work)
+    def start_task(self, coroutine: Coroutine[object, object, None]) -> None:
+        """Run a coroutine on the event loop until it finishes or the context ends."""
+        self._tasks.start_task(coroutine)
 
-    async def ask(self, work: Callable[[], T]) -> T:
-        """Do something that waits for others, on a thread without a space."""
-        return await asyncio.get_running_loop().run_in_executor(self._pool, work)
+    async def run_blocking(self, work: Callable[[], T]) -> T:
+        """Run a function that waits for other daemons, on a thread that has no space."""
+        return await asyncio.get_running_loop().run_in_executor(self._request_pool, work)
 
-    async def frames(self, space: str, work: Callable[[LocalSpace], T]) -> T:
-        """Do something with frames, on their thread."""
-        return await self._frames.run(space, work)
+    async def run_on_segment_thread(self, space: str, work: Callable[[LocalSpace], T]) -> T:
+        """Run a function that processes log segments on their thread."""
+        return await self._segment_thread.run(space, work)
 
-    async def git(self, remote: str, space: str, work: Callable[[LocalSpace], T]) -> T:
-        """Do something that may take as long as a host takes, on the thread of that remote."""
-        if remote not in self._git:
-            thread = _Thread(self._open_space, f"waggle-git-{remote}")
-            self._git[remote] = self._threads.enter_context(thread)
-        return await self._git[remote].run(space, work)
+    async def run_on_git_thread(
+        self, remote: str, space: str, work: Callable[[LocalSpace], T]
+    ) -> T:
+        """Run a function that may block on a git host, on that remote's thread."""
+        if remote not in self._git_threads:
+            thread = _SpaceThread(self._open_space, f"waggle-git-{remote}")
+            self._git_threads[remote] = self._threads.enter_context(thread)
+        return await self._git_threads[remote].run(space, work)
 
 
-class _Thread:
-    """A thread with spaces of its own, opened when they are first used and closed there."""
+class _SpaceThread:
+    """A thread with its own spaces, which it opens on first use and closes itself."""
 
     def __init__(self, open_space: Callable[[str], LocalSpace], name: str) -> None:
         self._open_space = open_space
@@ -121,14 +130,16 @@ class _Thread:
         self._spaces: dict[str, LocalSpace] = {}
 
     async def run(self, space: str, work: Callable[[LocalSpace], T]) -> T:
-        return await asyncio.get_running_loop().run_in_executor(self._pool, self._do, space, work)
+        return await asyncio.get_running_loop().run_in_executor(
+            self._pool, self._call_with_space, space, work
+        )
 
-    def _do(self, name: str, work: Callable[[LocalSpace], T]) -> T:
+    def _call_with_space(self, name: str, work: Callable[[LocalSpace], T]) -> T:
         if name not in self._spaces:
             self._spaces[name] = self._open_space(name)
         return work(self._spaces[name])
 
-    def _close(self) -> None:
+    def _close_spaces(self) -> None:
         for space in self._spaces.values():
             space.close()
 
@@ -136,19 +147,19 @@ class _Thread:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._pool.submit(self._close)
+        self._pool.submit(self._close_spaces)
         self._pool.shutdown()
 
 
-class _Tasks:
-    """Tasks beside a body: they end with it, and one that fails ends it, with its own error."""
+class _BackgroundTasks:
+    """Tasks that are canceled when the context exits. A failing one ends it with its own error."""
 
     def __init__(self) -> None:
         self._group = asyncio.TaskGroup()
         self._running: set[asyncio.Task[None]] = set()
 
-    def start(self, work: Coroutine[object, object, None]) -> None:
-        task = self._group.create_task(work)
+    def start_task(self, coroutine: Coroutine[object, object, None]) -> None:
+        task = self._group.create_task(coroutine)
         self._running.add(task)
         task.add_done_callback(self._running.discard)
 
@@ -166,178 +177,187 @@ class _Tasks:
             task.cancel()
         try:
             await self._group.__aexit__(kind, error, trace)
-        except BaseExceptionGroup as failed:
-            raise failed.exceptions[0] from None
+        except BaseExceptionGroup as group_error:
+            raise group_error.exceptions[0] from None
 
 
-ANSWERING_MAX = 32
-"""Answers that wait to be sent, of up to `wire.ANSWER_BYTES_MAX` each."""
-FRAMES_BYTES_MAX = 32 * 1024 * 1024
-"""Frames that wait for their turn; a flood of them is taken up far more slowly than it comes."""
-ASK_S = 5.0
-"""How long an answer may take."""
+PENDING_RESPONSES_MAX = 32
+"""The number of unsent responses, each of which can be as large as the wire format allows."""
+PENDING_SEGMENT_BYTES_MAX = 32 * 1024 * 1024
+"""The size of the queue of log segments. A flood arrives much faster than it is processed."""
+REQUEST_TIMEOUT_S = 5.0
+"""How long to wait for a response."""
 
 
-class Conversation:
-    """What a node says, hears, asks and answers in one space."""
+class SpaceSession:
+    """A sync daemon's live exchange with other daemons in one space."""
 
     def __init__(
         self,
         space: LocalSpace,
         peer: Peer,
-        crew: Crew,
+        executors: Executors,
         wake: Callable[[], None],
-        tell: Callable[[NodeEvent], None],
+        report: Callable[[DaemonEvent], None],
     ) -> None:
-        """`wake` lets the node look again, because something came that it may want to fold."""
+        """Start a session. `wake` notifies the daemon that there may be new entries to fold."""
         self.space = space
-        self.talk = Talk(space)
-        space.read_heard(self.talk.listener)
+        self.gossip = Gossip(space)
+        space.use_live_buffer(self.gossip.listener)
         self._peer = peer
-        self._crew = crew
+        self._executors = executors
         self._wake = wake
-        self._tell = tell
-        self._asking: set[str] = set()
-        self._answering = 0
-        """Answers that were not sent yet."""
-        self._frames_bytes = 0
-        """Bytes of frames that were heard and wait for their turn."""
-        self._tidied = (0, 0)
-        """The state of the journal when this was last tidied."""
-        self._admitted = space.view.admitted()
-        """What the view held when it was last told of."""
+        self._report = report
+        self._requested_logs: set[str] = set()
+        self._pending_responses = 0
+        """The number of responses that have not been sent yet."""
+        self._pending_segment_bytes = 0
+        """The size of the received log segments that are waiting to be processed."""
+        self._trimmed_state = (0, 0)
+        """The journal's state when the live buffer was last trimmed."""
+        self._admitted = space.view.get_accepted_heads()
+        """The view's accepted heads when they were last reported."""
 
     def close(self) -> None:
-        """Close what was heard; the space stays open."""
-        self.talk.close()
+        """Close the live buffer. The space stays open."""
+        self.gossip.close()
 
-    def _say(self, what: NodeEventName, text: str) -> None:
-        self._tell(NodeEvent(what=what, text=text, space=self.space.name))
+    def _emit_event(self, kind: DaemonEventKind, text: str) -> None:
+        self._report(DaemonEvent(kind=kind, text=text, space=self.space.name))
 
-    def publish(self, what: What, messages: Iterable[bytes]) -> int:
-        """Say messages to all who are there; give how many they were."""
+    def publish(self, topic: Topic, messages: Iterable[bytes]) -> int:
+        """Publish messages to all connected daemons and return how many there were."""
         count = 0
         for message in messages:
-            self._peer.publish(self.space.name, what, message)
+            self._peer.publish(self.space.name, topic, message)
             count += 1
         return count
 
-    def say_news(self) -> bool:
-        """Say what was journalled since the last time; tell whether there was anything."""
-        return self.publish(SAID, self.talk.news()) > 0
+    def publish_new_entries(self) -> bool:
+        """Publish the entries journaled since the last call. Return whether there were any."""
+        return self.publish(TOPIC_LINES, self.gossip.collect_new_messages()) > 0
 
-    def tidy(self) -> None:
-        """Let go of what git has brought since the last time; nobody waits for that."""
-        journal = self.space.journal.state()  # it says up to where git has brought each log
-        if journal != self._tidied:
-            self._tidied = journal
-            self.talk.trim()
+    def trim_live_buffer(self) -> None:
+        """Drop the buffered entries that git has delivered since the last call. Not urgent."""
+        journal_state = (
+            self.space.journal.get_version()
+        )  # includes how far git has delivered each log
+        if journal_state != self._trimmed_state:
+            self._trimmed_state = journal_state
+            self.gossip.trim_live_buffer()
 
-    def greet(self) -> None:
-        """Say what is held here, so that what was lost last is noticed, too."""
-        self.publish(HELLO, self.talk.hello())
-        self._note_spread()
+    def publish_hello(self) -> None:
+        """Announce this device's log heads, so that even a lost final message is noticed."""
+        self.publish(TOPIC_HELLO, self.gossip.build_hello_messages())
+        self._save_acknowledgements()
 
-    def _note_spread(self) -> None:
-        """Write down which nodes hold how much of this replica's log, for `waggle status`."""
+    def _save_acknowledgements(self) -> None:
+        """Record how much of this replica's log each daemon has, for `waggle status`."""
         space, own = self.space, self.space.journal.replica
-        known = spread.seen_by(space.store_dir, space.name)
-        now_ms = space.outside.now_ms()
-        said = {
-            node: Acknowledgement(seq=held[own], at_ms=now_ms)
-            for node, held in self.talk.theirs.items()
-            if own in held and held[own] != (known[node].seq if node in known else 0)
+        saved = spread.load_acknowledgements(space.store_dir, space.name)
+        now_ms = space.runtime.now_ms()
+        updates = {
+            node: Acknowledgement(seq=heads[own], at_ms=now_ms)
+            for node, heads in self.gossip.acknowledged.items()
+            if own in heads and heads[own] != (saved[node].seq if node in saved else 0)
         }
-        if said:
-            spread.note_seen(space.store_dir, space.name, {**known, **said})
+        if updates:
+            spread.save_acknowledgements(space.store_dir, space.name, {**saved, **updates})
 
-    def hear(self, heard: PeerEvent) -> None:
-        """Take what came."""
-        if heard.what == HERE:
-            self._say("here", heard.node[:12])
-            self.publish(HELLO, self.talk.hello())
-        elif heard.what == "gone":
-            self._say("gone", heard.node[:12])
-            self.talk.theirs.pop(heard.node, None)
-        elif heard.what == FRAME:
-            self._take_frame(heard)
+    def handle_event(self, event: PeerEvent) -> None:
+        """Handle a message or a presence change from another daemon."""
+        if event.kind == TOPIC_PRESENCE:
+            self._emit_event("here", event.node[:12])
+            self.publish(TOPIC_HELLO, self.gossip.build_hello_messages())
+        elif event.kind == "gone":
+            self._emit_event("gone", event.node[:12])
+            self.gossip.acknowledged.pop(event.node, None)
+        elif event.kind == TOPIC_SEGMENT:
+            self._enqueue_segment(event)
         else:
-            self._ask(self.talk.hear(heard.node, heard.data))
+            self._start_requests(self.gossip.receive_message(event.node, event.data))
 
-    def answer(self, asked: SpaceQuery) -> None:
-        """Answer a question, unless too many wait; sending it may wait for whoever asked."""
-        if self._answering >= ANSWERING_MAX:
-            self.talk.count["question dropped"] += 1
-            asked.question.drop()
+    def handle_query(self, query: SpaceQuery) -> None:
+        """Respond to a request unless too many are pending. Sending may block on the peer."""
+        if self._pending_responses >= PENDING_RESPONSES_MAX:
+            self.gossip.counters["question dropped"] += 1
+            query.request.drop()
             return
-        messages = self.talk.answer(asked.question.data)
-        self._answering += 1
-        self._crew.start(self._answer(asked, messages))
+        messages = self.gossip.build_response(query.request.data)
+        self._pending_responses += 1
+        self._executors.start_task(self._send_response(query, messages))
 
-    async def _answer(self, asked: SpaceQuery, messages: Sequence[bytes]) -> None:
+    async def _send_response(self, query: SpaceQuery, messages: Sequence[bytes]) -> None:
         try:
-            await self._crew.ask(lambda: asked.question.answer(messages))
+            await self._executors.run_blocking(lambda: query.request.send_response(messages))
         finally:
-            self._answering -= 1
+            self._pending_responses -= 1
 
-    def _take_frame(self, heard: PeerEvent) -> None:
-        """Take a frame in its turn, unless too much waits: git brings it, too."""
-        if self._frames_bytes + len(heard.data) > FRAMES_BYTES_MAX:
-            self.talk.count["frame: dropped"] += 1
+    def _enqueue_segment(self, event: PeerEvent) -> None:
+        """Queue a log segment, or drop it if the queue is full, since git also delivers it."""
+        if self._pending_segment_bytes + len(event.data) > PENDING_SEGMENT_BYTES_MAX:
+            self.gossip.counters["frame: dropped"] += 1
             return
-        self._frames_bytes += len(heard.data)
-        self._crew.start(self._take_one(heard))
+        self._pending_segment_bytes += len(event.data)
+        self._executors.start_task(self._process_queued_segment(event))
 
-    async def _take_one(self, heard: PeerEvent) -> None:
+    async def _process_queued_segment(self, event: PeerEvent) -> None:
         try:
-            await self._take_frames(heard.node, [heard.data])
+            await self._ingest_segments(event.node, [event.data])
         finally:
-            self._frames_bytes -= len(heard.data)
+            self._pending_segment_bytes -= len(event.data)
 
-    def fold(self) -> bool:
-        """Fold what is new; tell whether there was anything."""
-        self.space.fresh()
-        admitted = self.space.view.admitted()
+    def fold_new_entries(self) -> bool:
+        """Fold new entries into the view and return whether there were any."""
+        self.space.refresh_view()
+        admitted = self.space.view.get_accepted_heads()
         if admitted == self._admitted:
             return False
         self._admitted = admitted
-        self._say("heard", f"{sum(head.seq for head in admitted.values())} entries")
+        self._emit_event("heard", f"{sum(head.seq for head in admitted.values())} entries")
         return True
 
-    # --- asking ----------------------------------------------------------------------------
+    # --- --- Requesting --- ----------------------------------------------------------------------
 
-    def _ask(self, questions: Sequence[DirectedAsk]) -> None:
-        """Ask, one question about each log at a time: the answer may make the others needless."""
-        for question in questions:
-            if question.ask.replica not in self._asking and len(self._asking) < 4 * ASKING_MAX:
-                self._asking.add(question.ask.replica)
-                self._crew.start(self._ask_one(question))
+    def _start_requests(self, requests: Sequence[AddressedRequest]) -> None:
+        """Send at most one request per log at a time, as its response may cover the rest."""
+        for request in requests:
+            if (
+                request.request.replica not in self._requested_logs
+                and len(self._requested_logs) < 4 * CONCURRENT_REQUESTS_MAX
+            ):
+                self._requested_logs.add(request.request.replica)
+                self._executors.start_task(self._send_request(request))
 
-    async def _ask_one(self, question: DirectedAsk) -> None:
-        data = wire.encode(question.ask)
+    async def _send_request(self, request: AddressedRequest) -> None:
+        data = wire.encode_message(request.request)
         try:
-            messages = await self._crew.ask(
-                lambda: self._peer.ask(self.space.name, question.node, data, timeout_s=ASK_S)
+            messages = await self._executors.run_blocking(
+                lambda: self._peer.send_request(
+                    self.space.name, request.node, data, timeout_s=REQUEST_TIMEOUT_S
+                )
             )
         finally:
-            self._asking.discard(question.ask.replica)
-        frames = [message for message in messages if wire.is_frame(message)]
-        if frames:
-            await self._take_frames(question.node, frames)
+            self._requested_logs.discard(request.request.replica)
+        segments = [message for message in messages if wire.is_segment_message(message)]
+        if segments:
+            await self._ingest_segments(request.node, segments)
         for message in messages:
-            if not wire.is_frame(message):
-                self._ask(self.talk.hear(question.node, message))
+            if not wire.is_segment_message(message):
+                self._start_requests(self.gossip.receive_message(request.node, message))
         self._wake()
 
-    async def _take_frames(self, node: str, frames: Sequence[bytes]) -> None:
-        def take(space: LocalSpace) -> list[DirectedAsk]:
-            talk = Talk(space)
+    async def _ingest_segments(self, node: str, segments: Sequence[bytes]) -> None:
+        def ingest(space: LocalSpace) -> list[AddressedRequest]:
+            gossip = Gossip(space)
             try:
-                questions = [found for data in frames for found in talk.hear(node, data)]
+                requests = [
+                    request for data in segments for request in gossip.receive_message(node, data)
+                ]
             finally:
-                talk.close()
-            self.talk.count.update(talk.count)
-            return questions
+                gossip.close()
+            self.gossip.counters.update(gossip.counters)
+            return requests
 
-        self._ask(await self._crew.frames(self.space.name, take))
+        self._start_requests(await self._executors.run_on_segment_thread(self.space.name, ingest))
         self._wake()

@@ -1,14 +1,14 @@
-"""One sync: fetch what the remotes have, verify it, seal, push what they lack.
+"""One sync: fetch from the remotes, verify, commit the journal, and push what they lack.
 
-What is to be done next with a remote is decided by a `Round`, which is told what came of the last
-step and knows neither git, threads nor clock. `Exchange` carries rounds out: the remotes' at the
-same time, so one that is slow or down delays nobody. The fetch comes first: if a remote holds
-entries of ours that this store never wrote, the store is a copy, and takes a new identity before it
-seals anything; but what is journalled does not wait for a host that does not answer.
+A `SyncRound` decides the next step for one remote from the result of the previous step, without
+git, threads or a clock. `GitSync` runs the rounds concurrently, so a slow or unreachable remote
+delays no other. The fetch comes first: if a remote has entries of ours that this store never wrote,
+the store is a copy and takes a new identity before it commits anything. Journaled entries do not
+wait for an unresponsive host, however.
 
-Each replica brings its own log, whatever stands in its place: a ref that is gone or went back is
-moved forward again, and what does not verify as that log is replaced, as long as it is what was
-seen there. A log that a remote lacks is carried there byte for byte, whoever wrote it.
+Each replica pushes its own log, whatever is in its place. A ref that was deleted or rolled back is
+advanced again. A ref that does not verify as that log is replaced, provided that it has not changed
+since it was fetched. Any other log that a remote lacks is relayed to it byte for byte.
 """
 
 from __future__ import annotations
@@ -23,310 +23,337 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
+from waggle.base.shape import Model
 from waggle.choice import candidates
-from waggle.choice.candidates import BROUGHT_MAX, Brought
+from waggle.choice.candidates import ATTACHED_COMMITS_MAX, Brought
 from waggle.git.host import FetchResult, PushResult, Transport
-from waggle.git.locate import PREFIX
-from waggle.git.private import EARLIER, rename_earlier
+from waggle.git.locate import LOG_REF_PREFIX
+from waggle.git.private import LEGACY_PREFIXES, migrate_legacy_refs
 from waggle.git.remote import (
     LocalState,
     Mirror,
     Remote,
-    below,
     load_mirror,
     save_mirror,
+    select_refs_under,
 )
-from waggle.git.trouble import Trouble, trouble
-from waggle.history.seal import LostFrameError, SealedFrame, ref_name
-from waggle.history.tips import Finding, held
+from waggle.git.trouble import Trouble, make_remote_failure
+from waggle.history.seal import CommittedSegment, LostSegmentError, format_log_ref
+from waggle.history.tips import Finding, get_verified_seq
 from waggle.log.entry import Agent
 from waggle.space import Draft
 from waggle.store import unpushed
-from waggle.sync.beats import Carried, Carrier
-from waggle.sync.receive import ReceiveResult, entry_bytes, receive
-from waggle.sync.spread import RemoteStatus, note_exchanges
+from waggle.sync.beats import Carried, GitHeartbeatSync
+from waggle.sync.receive import ReceiveResult, get_entry_bytes_max, receive_logs
+from waggle.sync.spread import RemoteStatus, save_remote_statuses
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 PUSHES_MAX = 6
-"""Pushes to one remote in one sync: a first one, one under a new identity, one for the others', and
-what it takes where something stands in the way."""
+"""The number of pushes to one remote in one sync.
+
+It allows a first push, one under a new identity, one for other replicas' logs, and those needed to
+clear a ref that is in the way.
+"""
 
 
-class Tips(Struct, frozen=True):
-    """What this store holds: who writes here, and the newest verified frame of each log."""
+class LocalTips(Struct, frozen=True):
+    """This store's replica id, and the newest verified segment of each log."""
 
     own: str
     logs: Mapping[str, str]
 
 
 class Fetch(Struct, frozen=True):
-    """Fetch the remote's logs."""
+    """Action: fetch the remote's logs."""
 
 
 class Receive(Struct, frozen=True):
-    """Verify what the fetch brought, if only a part; seal what is journalled."""
+    """Action: verify what was fetched, even if it is partial, and commit the journal."""
 
 
 class Push(Struct, frozen=True):
-    """Move refs of the remote."""
+    """Action: update refs on the remote."""
 
     refs: Mapping[str, str]
-    """Name to commit; none deletes the ref."""
-    over: Mapping[str, str]
-    """Which of them may be replaced or deleted, as long as they point at this."""
+    """The new commit for each ref. An empty string deletes the ref."""
+    expected: Mapping[str, str]
+    """The refs that may be replaced or deleted, provided that they still point to this commit."""
 
 
-class Rest(Struct, frozen=True):
-    """Nothing is left to be done, or nothing can be."""
+class Done(Struct, frozen=True):
+    """Action: stop, because nothing is left to do or nothing can be done."""
 
 
-class Round:
-    """One remote in one sync.
+class SyncRound:
+    """The state machine for one remote in one sync.
 
-    Invariant: when it rests without trouble, the remote has this replica's log up to its tip, or
-    takes no logs at all.
+    Invariant: when it is done without an error, the remote has this replica's log up to its tip, or
+    accepts no logs at all.
 
-    Logs are named as there: by replica, or as strangers please.
+    Logs have their names from the remote, which are replica ids or whatever an untrusted device
+    pushed.
     """
 
     def __init__(
         self,
-        carries: Callable[[str], bool] = lambda _replica: True,
+        should_relay: Callable[[str], bool] = lambda _replica: True,
         hidden: frozenset[str] = frozenset(),
         *,
-        takes: bool = True,
+        accepts_logs: bool = True,
     ) -> None:
-        """`carries` tells whose logs are brought there besides the own one, `hidden` whose never.
+        """Start a round. `should_relay` selects the other replicas' logs to push.
 
-        A remote that `takes` no logs is fetched from only.
+        The logs in `hidden` are never pushed. If `accepts_logs` is false, the remote is only
+        fetched from.
         """
-        self._carries = carries
+        self._should_relay = should_relay
         self._hidden = hidden
-        self._takes = takes
-        self._begun = self._beside = False
-        self._off: frozenset[str] = frozenset()
-        self._spoilt: dict[str, str] = {}
+        self._accepts_logs = accepts_logs
+        self._has_started = self._has_extra_refs = False
+        self._diverged: frozenset[str] = frozenset()
+        self._invalid_refs: dict[str, str] = {}
         self._refused: dict[str, Trouble] = {}
-        """Logs that a push could not move; others' are not tried again in this sync."""
-        self._tried: set[str] = set()
-        """What the remote did not let itself be replaced: it is deleted first."""
-        self._pushes = 0
+        """The logs whose push was refused. Those of other replicas are not retried in this sync."""
+        self._replace_attempts: set[str] = set()
+        """The commits that the remote refused to replace. Their ref is deleted first instead."""
+        self._push_count = 0
         self.fetched = False
-        self.theirs: dict[str, str] = {}
-        """What the remote has, as far as it showed: name of each log to its newest frame."""
+        self.remote_tips: dict[str, str] = {}
+        """The remote's logs as far as they are known, each with its newest segment."""
         self.pushed: set[str] = set()
-        self.trouble: Trouble | None = None
+        self.error: Trouble | None = None
 
-    def step(self, came: FetchResult | ReceiveResult | PushResult | None, tips: Tips) -> _Do:
-        """What is to be done next, after what came of the last step.
+    def next_action(
+        self, result: FetchResult | ReceiveResult | PushResult | None, tips: LocalTips
+    ) -> _Action:
+        """Return the next action, given the result of the previous one.
 
-        None begins; later it looks whether other remotes brought what this one lacks.
+        The first `None` starts the round. A later one checks whether other remotes delivered
+        something that this one lacks.
         """
-        if isinstance(came, FetchResult):
-            self.trouble, self.fetched = came.trouble, came.trouble is None
+        if isinstance(result, FetchResult):
+            self.error, self.fetched = result.failure, result.failure is None
             return Receive()
-        if isinstance(came, ReceiveResult):
-            self.theirs, self._off = dict(came.theirs), came.off
-            self._spoilt, self._beside = dict(came.spoilt), came.beside
-        elif isinstance(came, PushResult):
-            return self._after_push(came, tips)
-        elif not self._begun:
-            self._begun = True
+        if isinstance(result, ReceiveResult):
+            self.remote_tips, self._diverged = dict(result.remote_tips), result.diverged
+            self._invalid_refs, self._has_extra_refs = (
+                dict(result.invalid_refs),
+                result.has_extra_refs,
+            )
+        elif isinstance(result, PushResult):
+            return self._handle_push_result(result, tips)
+        elif not self._has_started:
+            self._has_started = True
             return Fetch()
-        return self._push(tips)
+        return self._plan_push(tips)
 
-    def _push(self, tips: Tips) -> Push | Rest:
-        if self.trouble is not None or not self._takes:
-            return Rest()
-        push = self._lacking(tips)
-        if not push.refs and not self._beside:
-            return Rest()
-        if self._pushes >= PUSHES_MAX:
+    def _plan_push(self, tips: LocalTips) -> Push | Done:
+        if self.error is not None or not self._accepts_logs:
+            return Done()
+        push = self._compute_ref_updates(tips)
+        if not push.refs and not self._has_extra_refs:
+            return Done()
+        if self._push_count >= PUSHES_MAX:
             if any(name.partition("/")[0] == tips.own for name in push.refs):
-                self.trouble = self._refused.get(tips.own) or trouble("busy", "others push, too")
-            return Rest()
-        self._pushes += 1
-        self._beside = False
+                self.error = self._refused.get(tips.own) or make_remote_failure(
+                    "busy", "other devices are pushing at the same time"
+                )
+            return Done()
+        self._push_count += 1
+        self._has_extra_refs = False
         return push
 
-    def _lacking(self, tips: Tips) -> Push:
-        refs, over = {}, {}
-        occupied = {name.partition("/")[0] for name in self.theirs if "/" in name}
+    def _compute_ref_updates(self, tips: LocalTips) -> Push:
+        refs, expected = {}, {}
+        occupied = {name.partition("/")[0] for name in self.remote_tips if "/" in name}
         for replica, oid in tips.logs.items():
-            own = replica == tips.own
-            if self.theirs.get(replica) == oid or replica in self._off | self._hidden:
+            is_own = replica == tips.own
+            if self.remote_tips.get(replica) == oid or replica in self._diverged | self._hidden:
                 continue
-            mine = own or replica in self._spoilt
-            if not own and (replica in self._refused or not (mine or self._carries(replica))):
+            must_push = is_own or replica in self._invalid_refs
+            if not is_own and (
+                replica in self._refused or not (must_push or self._should_relay(replica))
+            ):
                 continue
-            if replica in occupied:  # git has no ref beside a folder of the same name
-                inside = [name for name in self.theirs if name.startswith(f"{replica}/")]
-                refs.update(dict.fromkeys(inside, ""))
-                over.update({name: self.theirs[name] for name in inside})
+            if replica in occupied:  # git cannot have a ref and a directory with the same name
+                nested_refs = [name for name in self.remote_tips if name.startswith(f"{replica}/")]
+                refs.update(dict.fromkeys(nested_refs, ""))
+                expected.update({name: self.remote_tips[name] for name in nested_refs})
                 continue
             refs[replica] = oid
-            if replica in self._spoilt:
-                over[replica] = self._spoilt[replica]
-                if own and over[replica] in self._tried:
+            if replica in self._invalid_refs:
+                expected[replica] = self._invalid_refs[replica]
+                if is_own and expected[replica] in self._replace_attempts:
                     refs[replica] = ""
-        return Push(refs=refs, over=over)
+        return Push(refs=refs, expected=expected)
 
-    def _after_push(self, came: PushResult, tips: Tips) -> _Do:
-        """Note what a push did; look again where this replica's own log was refused.
+    def _handle_push_result(self, result: PushResult, tips: LocalTips) -> _Action:
+        """Record a push's result, and fetch again if this replica's own log was refused.
 
-        Then another self has written it, or another process pushes the very same, or something
-        stands there that the host does not let go. Somebody else's log has been carried further by
-        another meanwhile.
+        That means that a copy of this store wrote it, another process is pushing the same commit,
+        or the host will not let go of what is there. If another replica's log is refused, someone
+        else has advanced it in the meantime.
         """
-        self.trouble = came.trouble
-        again = False
-        for name, outcome in came.refs.items():
-            if outcome.trouble is None:
-                self._moved(name, outcome.oid)
+        self.error = result.failure
+        should_refetch = False
+        for name, outcome in result.refs.items():
+            if outcome.failure is None:
+                self._record_ref_update(name, outcome.oid)
                 continue
-            self._refused[name.partition("/")[0]] = outcome.trouble
+            self._refused[name.partition("/")[0]] = outcome.failure
             if name.partition("/")[0] != tips.own:
                 continue
-            replaced = self._spoilt.get(name)
-            again = again or outcome.trouble.kind in {"rewound", "busy"}
-            if replaced is not None and replaced not in self._tried:
-                self._tried.add(replaced)
-                again = True
-            self.trouble = self.trouble or outcome.trouble
-        if again and came.trouble is None and self._pushes < PUSHES_MAX:
+            replaced = self._invalid_refs.get(name)
+            should_refetch = should_refetch or outcome.failure.kind in {"rewound", "busy"}
+            if replaced is not None and replaced not in self._replace_attempts:
+                self._replace_attempts.add(replaced)
+                should_refetch = True
+            self.error = self.error or outcome.failure
+        if should_refetch and result.failure is None and self._push_count < PUSHES_MAX:
             return Fetch()
-        return self._push(tips)
+        return self._plan_push(tips)
 
-    def _moved(self, name: str, oid: str) -> None:
-        self._spoilt.pop(name, None)
+    def _record_ref_update(self, name: str, oid: str) -> None:
+        self._invalid_refs.pop(name, None)
         if oid:
-            self.theirs[name] = oid
+            self.remote_tips[name] = oid
             self.pushed.add(name)
         else:
-            self.theirs.pop(name, None)
+            self.remote_tips.pop(name, None)
 
 
-_Do = Fetch | Receive | Push | Rest
+_Action = Fetch | Receive | Push | Done
 
-AT_ONCE_MAX = 8
-"""Remotes that are talked to at the same time."""
-PATIENCE_S = 5.0
-"""How long what is journalled waits for a remote to answer before it is sealed."""
-HERE = Remote(name="this repository", where=".", track="here", prefix=PREFIX)
-BRINGER = Agent(name="waggle-sync")
-"""Who records that commits of earlier candidates go out."""
+CONCURRENT_REMOTES_MAX = 8
+"""The number of remotes that are contacted concurrently."""
+COMMIT_WAIT_S = 5.0
+"""How long journaled entries wait for a remote's response before they are committed."""
+LOCAL_REMOTE = Remote(name="this repository", location=".", cache_key="here", prefix=LOG_REF_PREFIX)
+SYNC_AGENT = Agent(name="waggle-sync")
+"""The author of the entries that publish the commits of earlier candidates."""
 
 
-def bring(
+def publish_withheld_commits(
     space: LocalSpace,
     remotes: Sequence[Remote],
-    agreed: Callable[[Sequence[str]], bool] = lambda _kept: False,
+    confirm: Callable[[Sequence[str]], bool] = lambda _kept: False,
 ) -> list[str]:
-    """Append what brings commits along that stayed here (store/unpushed.py) and may go by now.
+    """Append entries that publish withheld commits (store/unpushed.py), and return the rest.
 
-    These are the ones whose past was pushed meanwhile, and all where the user has `agreed`. Give
-    those that stay.
+    A commit is published if its history has been pushed in the meantime. All are published if the
+    user agrees through `confirm`.
     """
-    kept = unpushed.listing(space.objects, space.name)
-    if not kept:
+    withheld = unpushed.list_withheld_commits(space.objects, space.name)
+    if not withheld:
         return []
-    # In a bare clone, and where only a commit was fetched, git notes nowhere what a remote has.
-    transport = Transport(space.repository.common_dir, space.objects.git.environ, PATIENCE_S)
-    shown = [transport.refs(one, ("refs/heads/", "refs/tags/")) for one in remotes]
-    there = [oid for one in shown if not isinstance(one, Trouble) for oid in one.values()]
-    go = unpushed.settled(space.objects.ahead(kept, there), kept)
-    stay = [commit for commit in kept if commit not in go]
-    if space.config.unpushed == "publish" or (stay and agreed(stay)):
-        go, stay = kept, []
-    named = candidates.proposed(space.fresh(), go)  # an append may have failed after all
-    for first in range(0, len(named), BROUGHT_MAX):
-        part = tuple(named[first : first + BROUGHT_MAX])
-        space.append(Draft(body=Brought(commits=part), commits=part, with_past=True), BRINGER)
-    if go:
-        unpushed.drop(space.objects, space.name, go)
-    return stay
+    # Git has no remote-tracking refs in a bare clone, or if only a commit was fetched.
+    transport = Transport(space.repository.common_dir, space.objects.git.environ, COMMIT_WAIT_S)
+    remote_refs = [transport.list_refs(item, ("refs/heads/", "refs/tags/")) for item in remotes]
+    remote_commits = [
+        oid for item in remote_refs if not isinstance(item, Trouble) for oid in item.values()
+    ]
+    publishable = unpushed.filter_publishable(
+        space.objects.list_unpublished_commits(withheld, remote_commits), withheld
+    )
+    remaining = [commit for commit in withheld if commit not in publishable]
+    if space.config.unpushed == "publish" or (remaining and confirm(remaining)):
+        publishable, remaining = withheld, []
+    proposed = candidates.filter_candidate_commits(
+        space.refresh_view(), publishable
+    )  # the candidate's append may have failed
+    for start in range(0, len(proposed), ATTACHED_COMMITS_MAX):
+        batch = tuple(proposed[start : start + ATTACHED_COMMITS_MAX])
+        space.append(Draft(body=Brought(commits=batch), commits=batch, with_past=True), SYNC_AGENT)
+    if publishable:
+        unpushed.release_withheld(space.objects, space.name, publishable)
+    return remaining
 
 
-class Exchanged(Shape, frozen=True, kw_only=True):
-    """What went to and fro between this store and one remote."""
+class Exchanged(Model, frozen=True, kw_only=True):
+    """What this store and one remote exchanged in one sync."""
 
     remote: str
     fetched: bool
     received: Mapping[str, int]
-    """New and verified entries, by replica."""
+    """The number of new, verified entries, by replica."""
     pushed: tuple[str, ...]
-    """Replicas whose logs the remote now has up to where they are verified here."""
+    """The replicas whose logs the remote now has as far as they are verified here."""
     own: int
-    """Up to which seq the remote is known to hold this replica's log."""
+    """The sequence number up to which the remote is known to have this replica's log."""
     takes: bool = True
-    """Whether logs are brought there at all."""
+    """Whether logs are pushed to this remote at all."""
     untaken: tuple[str, ...] = ()
-    """Replicas known here of whose logs the remote holds what could not be taken."""
+    """The known replicas whose logs on the remote contain something that was rejected."""
     findings: tuple[Finding, ...]
     trouble: Trouble | None
     beats: Carried = Carried()
-    """Signs of life, which are no entries."""
+    """The heartbeats that were exchanged. They are not entries."""
 
 
-class First(Shape, frozen=True, kw_only=True):
-    """What is about to be published at a remote that never had this replica's log."""
+class First(Model, frozen=True, kw_only=True):
+    """What is about to be published to a remote that has never had this replica's log."""
 
     remote: str
     entries: int
     bytes: int
-    """What it takes on this disk, commits of results included."""
+    """Its size on this disk, including the commits of candidates."""
 
 
-class Report(Shape, frozen=True, kw_only=True):
-    """What one sync did."""
+class Report(Model, frozen=True, kw_only=True):
+    """The result of one sync."""
 
     space: str
     replica: str
     was: str | None
-    """The identity before, where this store had to take a new one."""
+    """The previous replica id, if this store had to take a new one."""
     sealed: int
-    """Entries sealed by this sync."""
+    """The number of entries that this sync committed."""
     head: int
-    """The last seq of this replica's log."""
+    """The last sequence number of this replica's log."""
     remotes: tuple[Exchanged, ...]
 
 
 _Job = Callable[[], FetchResult | PushResult]
-"""What a thread does: one run of git."""
+"""One run of git, executed on a worker thread."""
 
 
 class _RemoteSync:
-    """One remote in one sync: its round, and what is to be told of it."""
+    """The state of one remote in one sync: its round, and the data for its report."""
 
-    def __init__(self, remote: Remote, round_: Round, known: Mirror, beats: Carrier) -> None:
+    def __init__(
+        self, remote: Remote, round_: SyncRound, mirror: Mirror, heartbeats: GitHeartbeatSync
+    ) -> None:
         self.remote = remote
         self.round = round_
-        self.mirror = known
-        self.beats = beats
+        self.mirror = mirror
+        self.heartbeats = heartbeats
         self.received: dict[str, int] = {}
         self.findings: dict[tuple[str, str], Finding] = {}
-        self.untaken: frozenset[str] = frozenset()
+        self.rejected: frozenset[str] = frozenset()
 
-    def take(self, received: ReceiveResult) -> None:
+    def record_received(self, received: ReceiveResult) -> None:
         for replica, count in received.entries.items():
             self.received[replica] = self.received.get(replica, 0) + count
-        self.findings.update({(one.replica, one.what): one for one in received.findings})
-        self.untaken = received.untaken
+        self.findings.update(
+            {(finding.replica, finding.what): finding for finding in received.findings}
+        )
+        self.rejected = received.rejected
 
-    def point_to(self, prefix: str) -> None:
+    def warn_about_other_prefix(self, prefix: str) -> None:
         if prefix:
-            what = f"{self.remote.name} has logs below {prefix}, where this device does not look"
-            step = f'set `prefix = "{prefix}"` in .git/waggle/config.toml'
+            problem = (
+                f"{self.remote.name} has logs under {prefix}, which this device does not fetch"
+            )
+            remedy = f'set `prefix = "{prefix}"` in .git/waggle/config.toml'
             self.findings["", prefix] = Finding(
-                replica="", seq=0, what=f"{what}: {step}", kind="stray"
+                replica="", seq=0, what=f"{problem}: {remedy}", kind="stray"
             )
 
 
-class Exchange:
-    """Carries out rounds: git on threads, the store on the caller's, which is the space's own."""
+class GitSync:
+    """Runs sync rounds, with git on worker threads and store access on the space's own thread."""
 
     def __init__(
         self,
@@ -334,251 +361,306 @@ class Exchange:
         transport: Transport,
         *,
         hidden: frozenset[str] = frozenset(),
-        carries: Callable[[Remote, str], bool] = lambda _remote, _replica: True,
-        beats_every_ms: int = 0,
-        begins: Callable[[First], None] | None = None,
+        should_relay: Callable[[Remote, str], bool] = lambda _remote, _replica: True,
+        heartbeat_interval_ms: int = 0,
+        on_first_push: Callable[[First], None] | None = None,
     ) -> None:
-        """`hidden` replicas' logs are neither fetched nor carried: the operator distrusts them.
+        """Prepare a sync. The logs of `hidden` (distrusted) replicas are not transferred.
 
-        `carries` tells whether this store takes it upon itself to bring another's log to a remote.
-        Beats are exchanged with a remote unless they were within the last `beats_every_ms`.
-        `begins` is told before a remote gets this device's log for the first time.
+        `should_relay` decides whether this store pushes another replica's log to a remote.
+        Heartbeats are exchanged with a remote at most every `heartbeat_interval_ms`.
+        `on_first_push` is called before a remote gets this device's log for the first time.
         """
         self.space = space
         self.transport = transport
         self.hidden = hidden
-        self.carries = carries
-        self.beats_every_ms = beats_every_ms
-        self.begins = begins
-        self.sealed: list[SealedFrame] = []
-        """Frames that were sealed on the way."""
+        self.should_relay = should_relay
+        self.heartbeat_interval_ms = heartbeat_interval_ms
+        self.on_first_push = on_first_push
+        self.committed: list[CommittedSegment] = []
+        """The log segments that were committed during the sync."""
 
     def sync(
-        self, remotes: Sequence[Remote], tell: Callable[[Exchanged], None] = lambda _one: None
+        self, remotes: Sequence[Remote], report: Callable[[Exchanged], None] = lambda _one: None
     ) -> Report:
-        """Sync once with all remotes; tell of each as soon as it is through.
+        """Sync once with all remotes, and call `report` for each as soon as it finishes.
 
-        A remote's trouble is in its report and stops nobody else. Raises what sealing raises.
+        A remote's failure goes into its report and does not affect the others. Errors from
+        committing the journal are raised.
         """
-        was = self.space.journal.replica
-        talks = [self._talk(remote) for remote in remotes]
-        with ThreadPoolExecutor(max_workers=AT_ONCE_MAX) as pool:
+        previous_replica = self.space.journal.replica
+        remote_syncs = [self._start_remote_sync(remote) for remote in remotes]
+        with ThreadPoolExecutor(max_workers=CONCURRENT_REMOTES_MAX) as pool:
             try:
-                self._run(pool, talks, tell)
+                self._run_rounds(pool, remote_syncs, report)
             except BaseException:
                 self.transport.cancel()
                 raise
-        self._seal_last(talks)
+        self._commit_journal_or_raise(remote_syncs)
         replica = self.space.replica
-        reports = tuple(map(self._report, talks))
-        self._remember(talks, reports)
+        reports = tuple(map(self._build_remote_report, remote_syncs))
+        self._save_remote_status(remote_syncs, reports)
         return Report(
             space=self.space.name,
             replica=replica,
-            was=was if was != replica else None,
-            sealed=sum(one.last - one.first + 1 for one in self.sealed),
-            head=self.space.journal.head(self.space.name)[0],
+            was=previous_replica if previous_replica != replica else None,
+            sealed=sum(segment.last - segment.first + 1 for segment in self.committed),
+            head=self.space.journal.get_head(self.space.name)[0],
             remotes=reports,
         )
 
-    def _talk(self, remote: Remote) -> _RemoteSync:
-        carries = partial(self.carries, remote)
-        round_ = Round(carries, self.hidden, takes=remote.takes)
-        known = load_mirror(self.space.store_dir, remote, self.space.name)
-        round_.theirs = known.below(remote.folder(self.space.name))
-        return _RemoteSync(remote, round_, known, Carrier(self.space, remote, self.beats_every_ms))
+    def _start_remote_sync(self, remote: Remote) -> _RemoteSync:
+        should_relay = partial(self.should_relay, remote)
+        round_ = SyncRound(should_relay, self.hidden, accepts_logs=remote.can_push)
+        mirror = load_mirror(self.space.store_dir, remote, self.space.name)
+        round_.remote_tips = mirror.get_refs_under(remote.get_ref_dir(self.space.name))
+        return _RemoteSync(
+            remote, round_, mirror, GitHeartbeatSync(self.space, remote, self.heartbeat_interval_ms)
+        )
 
-    def seal(self) -> None:
-        """Seal what is journalled; a copy takes its new identity here.
+    def commit_journal(self) -> None:
+        """Commit the journaled entries. A copied store takes its new identity here.
 
-        What git lost of the own log may still come from another remote.
+        A segment of our own log that git has lost may still arrive from another remote.
         """
-        with suppress(LostFrameError):  # the last seal of a sync tells of it
-            self.sealed += self.space.seal()
+        with suppress(LostSegmentError):  # the sync's final commit reports it
+            self.committed += self.space.commit_journal()
 
-    def _seal_last(self, talks: Sequence[_RemoteSync]) -> None:
+    def _commit_journal_or_raise(self, remote_syncs: Sequence[_RemoteSync]) -> None:
         try:
-            self.sealed += self.space.seal()
-        except LostFrameError as error:
-            if not all(talk.round.fetched for talk in talks):
+            self.committed += self.space.commit_journal()
+        except LostSegmentError as error:
+            if not all(remote_sync.round.fetched for remote_sync in remote_syncs):
                 raise
             raise WaggleError(
                 error.code,
-                f"{error.message}; no remote that was asked has it",
-                "Run `waggle sync PATH` with the folder of another device's clone that has it."
-                " Without any, clone the project anew and run `waggle init` there.",
+                f"{error.message}; none of the remotes that were contacted has it",
+                "Run `waggle sync PATH` with the path of another device's clone that has it. If "
+                "there is none, clone the project again and run `waggle init` there.",
             ) from error
 
-    def _run(
+    def _run_rounds(
         self,
         pool: ThreadPoolExecutor,
-        talks: Sequence[_RemoteSync],
-        tell: Callable[[Exchanged], None],
+        remote_syncs: Sequence[_RemoteSync],
+        report: Callable[[Exchanged], None],
     ) -> None:
         running: dict[Future[FetchResult | PushResult], _RemoteSync] = {}
 
-        def go_on(talk: _RemoteSync, came: FetchResult | PushResult | None) -> bool:
-            job = self._next(talk, came)
+        def submit_next_job(
+            remote_sync: _RemoteSync, result: FetchResult | PushResult | None
+        ) -> bool:
+            job = self._advance_round(remote_sync, result)
             if job is not None:
-                running[pool.submit(job)] = talk
+                running[pool.submit(job)] = remote_sync
             return job is not None
 
-        for talk in talks:
-            go_on(talk, None)
-        patience: float | None = PATIENCE_S
+        for remote_sync in remote_syncs:
+            submit_next_job(remote_sync, None)
+        timeout_s: float | None = COMMIT_WAIT_S
         while running:
-            done, _ = wait(running, timeout=patience, return_when=FIRST_COMPLETED)
-            patience = None
-            if not done:
-                self.seal()
-            for future in [one for one in running if one in done]:  # in an order that repeats
-                talk = running.pop(future)
-                if not go_on(talk, future.result()):
-                    tell(self._report(talk))
+            finished, _ = wait(running, timeout=timeout_s, return_when=FIRST_COMPLETED)
+            timeout_s = None
+            if not finished:
+                self.commit_journal()
+            for future in [
+                pending for pending in running if pending in finished
+            ]:  # in a deterministic order
+                remote_sync = running.pop(future)
+                if not submit_next_job(remote_sync, future.result()):
+                    report(self._build_remote_report(remote_sync))
             if not running:
                 # What came from the last remote may be new to the first.
-                for talk in talks:
-                    go_on(talk, None)
+                for remote_sync in remote_syncs:
+                    submit_next_job(remote_sync, None)
 
-    def _next(
-        self, talk: _RemoteSync, came: FetchResult | ReceiveResult | PushResult | None
+    def _advance_round(
+        self, remote_sync: _RemoteSync, result: FetchResult | ReceiveResult | PushResult | None
     ) -> _Job | None:
-        """Let a round go on with what came, up to where it needs its remote or rests."""
-        if isinstance(came, FetchResult):
-            self.space.outside.reached("fetched")
-            talk.mirror = came.mirror
-            talk.point_to(came.elsewhere)
-        elif isinstance(came, PushResult):
-            self.space.outside.reached("pushed")
-            came = self._pushed(talk, came)
+        """Advance a round with `result` until it needs a git job or is done."""
+        if isinstance(result, FetchResult):
+            self.space.runtime.on_crash_point("fetched")
+            remote_sync.mirror = result.mirror
+            remote_sync.warn_about_other_prefix(result.other_prefix)
+        elif isinstance(result, PushResult):
+            self.space.runtime.on_crash_point("pushed")
+            result = self._apply_push_result(remote_sync, result)
         while True:
-            do = talk.round.step(came, self._tips())
-            if isinstance(do, Receive):
-                came = self._receive(talk)
-            elif isinstance(do, Push):
-                return self._push(talk, do)
-            elif isinstance(do, Rest):
+            action = remote_sync.round.next_action(result, self._read_local_tips())
+            if isinstance(action, Receive):
+                result = self._receive_fetched(remote_sync)
+            elif isinstance(action, Push):
+                return self._make_push_job(remote_sync, action)
+            elif isinstance(action, Done):
                 return None
             else:
-                return self._fetch(talk)
+                return self._make_fetch_job(remote_sync)
 
-    def _tips(self) -> Tips:
-        """Who writes here, and the newest verified frame of each log that has one history."""
-        logs = self.space.journal.tips(self.space.name)
-        whole = {replica: tips[0][0] for replica, tips in logs.items() if len(tips) == 1}
-        return Tips(self.space.journal.replica, whole)
+    def _read_local_tips(self) -> LocalTips:
+        """Return this store's replica id and the newest verified segment of each unforked log."""
+        logs = self.space.journal.get_all_tips(self.space.name)
+        unforked = {replica: tips[0][0] for replica, tips in logs.items() if len(tips) == 1}
+        return LocalTips(self.space.journal.replica, unforked)
 
-    def _fetch(self, talk: _RemoteSync) -> _Job:
-        folders = [talk.remote.folder(self.space.name), *talk.beats.folders()]
-        known = LocalState(
-            mirror=talk.mirror,
-            members={self.space.journal.replica, *self.space.journal.tips(self.space.name)},
+    def _make_fetch_job(self, remote_sync: _RemoteSync) -> _Job:
+        ref_prefixes = [
+            remote_sync.remote.get_ref_dir(self.space.name),
+            *remote_sync.heartbeats.get_fetch_prefixes(),
+        ]
+        local_state = LocalState(
+            mirror=remote_sync.mirror,
+            members={self.space.journal.replica, *self.space.journal.get_all_tips(self.space.name)},
             hidden=self.hidden,
-            entry_bytes=entry_bytes(self.space),
+            entry_bytes=get_entry_bytes_max(self.space),
         )
-        return partial(self.transport.fetch, talk.remote, folders, known)
+        return partial(self.transport.fetch, remote_sync.remote, ref_prefixes, local_state)
 
-    def _receive(self, talk: _RemoteSync) -> ReceiveResult:
-        # A fetch that failed in the middle may have brought a part, which is as good as any.
-        refs = self._refs()
-        rename_earlier(self.space.objects.refs, refs)
-        if self._take_in(refs):
-            refs = self._refs()
-        received = receive(self.space, talk.remote, refs, talk.round.theirs, talk.mirror)
-        folder = talk.remote.folder(self.space.name)
-        self._note(talk, talk.mirror.leave_out({folder + n: b for n, b in received.heavy.items()}))
-        talk.take(received)
-        self.space.outside.reached("received")
-        self.seal()
-        if talk.round.fetched and talk.remote.takes:
-            talk.beats.take(talk.mirror.refs)
-        return replace(received, beside=bool(talk.beats.lacking()))
+    def _receive_fetched(self, remote_sync: _RemoteSync) -> ReceiveResult:
+        # A fetch that failed midway may have delivered some objects, which are still usable.
+        refs = self._read_log_refs()
+        migrate_legacy_refs(self.space.objects.refs, refs)
+        if self._receive_local_pushes(refs):
+            refs = self._read_log_refs()
+        received = receive_logs(
+            self.space, remote_sync.remote, refs, remote_sync.round.remote_tips, remote_sync.mirror
+        )
+        ref_prefix = remote_sync.remote.get_ref_dir(self.space.name)
+        self._update_mirror(
+            remote_sync,
+            remote_sync.mirror.with_rejected(
+                {ref_prefix + name: size for name, size in received.oversized.items()}
+            ),
+        )
+        remote_sync.record_received(received)
+        self.space.runtime.on_crash_point("received")
+        self.commit_journal()
+        if remote_sync.round.fetched and remote_sync.remote.can_push:
+            remote_sync.heartbeats.receive_refs(remote_sync.mirror.refs)
+        return replace(received, has_extra_refs=bool(remote_sync.heartbeats.get_refs_to_push()))
 
-    def _refs(self) -> dict[str, str]:
-        return self.space.objects.refs.under(ref_name(self.space.name, ""), *EARLIER)
+    def _read_log_refs(self) -> dict[str, str]:
+        return self.space.objects.refs.list_refs(
+            format_log_ref(self.space.name, ""), *LEGACY_PREFIXES
+        )
 
-    def _take_in(self, refs: Mapping[str, str]) -> bool:
-        """Take in the logs that were pushed into this repository; tell whether there were any.
+    def _receive_local_pushes(self, refs: Mapping[str, str]) -> bool:
+        """Receive the logs that were pushed into this repository. Return whether any were.
 
-        Whoever has cloned it syncs with it as with any remote.
+        A clone of this repository syncs with it like with any other remote.
         """
-        journal, folder = self.space.journal, HERE.folder(self.space.name)
-        known = {oid for tips in journal.tips(self.space.name).values() for oid, _, _ in tips}
-        others = {name: oid for name, oid in below(folder, refs).items() if oid not in known}
-        for replica in (journal.replica, *journal.former(), *self.hidden):
+        journal, ref_prefix = self.space.journal, LOCAL_REMOTE.get_ref_dir(self.space.name)
+        known_tips = {
+            oid for tips in journal.get_all_tips(self.space.name).values() for oid, _, _ in tips
+        }
+        others = {
+            name: oid
+            for name, oid in select_refs_under(ref_prefix, refs).items()
+            if oid not in known_tips
+        }
+        for replica in (journal.replica, *journal.list_former_replicas(), *self.hidden):
             others.pop(replica, None)
-        news = {folder + name: oid for name, oid in others.items()}
-        if news:
-            receive(self.space, HERE, refs, {}, Mirror(refs=news))
-        return bool(news)
+        new_refs = {ref_prefix + name: oid for name, oid in others.items()}
+        if new_refs:
+            receive_logs(self.space, LOCAL_REMOTE, refs, {}, Mirror(refs=new_refs))
+        return bool(new_refs)
 
-    def _note(self, talk: _RemoteSync, now: Mirror) -> None:
-        talk.mirror = now
-        save_mirror(self.space.store_dir, talk.remote, self.space.name, now)
+    def _update_mirror(self, remote_sync: _RemoteSync, mirror: Mirror) -> None:
+        remote_sync.mirror = mirror
+        save_mirror(self.space.store_dir, remote_sync.remote, self.space.name, mirror)
 
-    def _push(self, talk: _RemoteSync, push: Push) -> _Job:
+    def _make_push_job(self, remote_sync: _RemoteSync, push: Push) -> _Job:
         own = self.space.journal.replica
-        is_first = bool(push.refs.get(own)) and own not in talk.round.theirs
-        if self.begins and is_first:
-            there = [*talk.mirror.refs.values()]
-            known = f"refs/remotes/{talk.remote.name}/"
-            size = self.space.objects.weight_beyond([push.refs[own]], known, older=there)
-            entries = self.space.journal.head(self.space.name)[0]
-            self.begins(First(remote=talk.remote.name, entries=entries, bytes=size))
-        folder = talk.remote.folder(self.space.name)
-        refs = {folder + name: oid for name, oid in push.refs.items()}
-        over = {folder + name: oid for name, oid in push.over.items()}
-        job = partial(self.transport.push, talk.remote, {**talk.beats.lacking(), **refs}, over)
-        return partial(self._push_first, talk.remote, folder + own, job) if is_first else job
-
-    def _push_first(self, remote: Remote, name: str, push: Callable[[], PushResult]) -> PushResult:
-        """Push this replica's log where it never was, and look whether others can fetch it."""
-        pushed = push()
-        one = pushed.refs.get(name)
-        hidden = self.transport.hides(remote, name) if one and one.trouble is None else None
-        if one is None or hidden is None:
-            return pushed
-        return replace(pushed, refs={**pushed.refs, name: replace(one, trouble=hidden)})
-
-    def _pushed(self, talk: _RemoteSync, result: PushResult) -> PushResult:
-        """Let the mirror follow what a push did; give it by the logs' names, without beats."""
-        took = {ref: one.oid for ref, one in result.refs.items() if one.trouble is None}
-        done = {ref: oid.removeprefix("+") for ref, oid in took.items()}
-        self._note(talk, talk.mirror.moved(done))
-        logs = below(talk.remote.folder(self.space.name), talk.beats.took(result.refs))
-        return PushResult(trouble=result.trouble, refs=logs)
-
-    def _report(self, talk: _RemoteSync) -> Exchanged:
-        return Exchanged(
-            remote=talk.remote.name,
-            fetched=talk.round.fetched,
-            received=dict(talk.received),
-            pushed=tuple(sorted(talk.round.pushed)),
-            own=self._own(talk),
-            takes=talk.remote.takes,
-            untaken=tuple(sorted(talk.untaken)),
-            findings=tuple(talk.findings.values()),
-            trouble=talk.round.trouble,
-            beats=talk.beats.report(),
+        is_first = bool(push.refs.get(own)) and own not in remote_sync.round.remote_tips
+        if self.on_first_push and is_first:
+            remote_commits = [*remote_sync.mirror.refs.values()]
+            tracking_prefix = f"refs/remotes/{remote_sync.remote.name}/"
+            size = self.space.objects.measure_objects_excluding(
+                [push.refs[own]], tracking_prefix, older=remote_commits
+            )
+            entries = self.space.journal.get_head(self.space.name)[0]
+            self.on_first_push(First(remote=remote_sync.remote.name, entries=entries, bytes=size))
+        ref_prefix = remote_sync.remote.get_ref_dir(self.space.name)
+        refs = {ref_prefix + name: oid for name, oid in push.refs.items()}
+        expected = {ref_prefix + name: oid for name, oid in push.expected.items()}
+        job = partial(
+            self.transport.push,
+            remote_sync.remote,
+            {**remote_sync.heartbeats.get_refs_to_push(), **refs},
+            expected,
+        )
+        return (
+            partial(self._push_and_check_visible, remote_sync.remote, ref_prefix + own, job)
+            if is_first
+            else job
         )
 
-    def _remember(self, talks: Sequence[_RemoteSync], reports: Sequence[Exchanged]) -> None:
-        """Note how it went, for commands that ask later."""
-        now_ms, lasts = self.space.outside.now_ms(), dict[str, RemoteStatus]()
-        for talk, one in zip(talks, reports, strict=True):
-            what = one.trouble.kind if one.trouble else "refused" if one.untaken else None
-            lasts[one.remote] = RemoteStatus(
-                tried_ms=now_ms,
-                done_ms=0 if what else now_ms,
-                trouble=what,
-                replica=self.space.journal.replica,
-                own=one.own,
-                logs=len(talk.round.theirs),
-                takes=one.takes,
-            )
-        note_exchanges(self.space.store_dir, self.space.name, lasts)
+    def _push_and_check_visible(
+        self, remote: Remote, name: str, push: Callable[[], PushResult]
+    ) -> PushResult:
+        """Push this replica's log for the first time, and check that others can fetch it."""
+        pushed = push()
+        ref_result = pushed.refs.get(name)
+        hidden_failure = (
+            self.transport.detect_hidden_ref(remote, name)
+            if ref_result and ref_result.failure is None
+            else None
+        )
+        if ref_result is None or hidden_failure is None:
+            return pushed
+        return replace(
+            pushed, refs={**pushed.refs, name: replace(ref_result, failure=hidden_failure)}
+        )
 
-    def _own(self, talk: _RemoteSync) -> int:
+    def _apply_push_result(self, remote_sync: _RemoteSync, result: PushResult) -> PushResult:
+        """Update the mirror after a push, and return the result for the logs only, by name."""
+        accepted = {
+            ref: ref_result.oid
+            for ref, ref_result in result.refs.items()
+            if ref_result.failure is None
+        }
+        updates = {ref: oid.removeprefix("+") for ref, oid in accepted.items()}
+        self._update_mirror(remote_sync, remote_sync.mirror.with_updated_refs(updates))
+        logs = select_refs_under(
+            remote_sync.remote.get_ref_dir(self.space.name),
+            remote_sync.heartbeats.record_push_outcomes(result.refs),
+        )
+        return PushResult(failure=result.failure, refs=logs)
+
+    def _build_remote_report(self, remote_sync: _RemoteSync) -> Exchanged:
+        return Exchanged(
+            remote=remote_sync.remote.name,
+            fetched=remote_sync.round.fetched,
+            received=dict(remote_sync.received),
+            pushed=tuple(sorted(remote_sync.round.pushed)),
+            own=self._get_own_seq_on_remote(remote_sync),
+            takes=remote_sync.remote.can_push,
+            untaken=tuple(sorted(remote_sync.rejected)),
+            findings=tuple(remote_sync.findings.values()),
+            trouble=remote_sync.round.error,
+            beats=remote_sync.heartbeats.build_report(),
+        )
+
+    def _save_remote_status(
+        self, remote_syncs: Sequence[_RemoteSync], reports: Sequence[Exchanged]
+    ) -> None:
+        """Save each remote's outcome for later commands."""
+        now_ms, statuses = self.space.runtime.now_ms(), dict[str, RemoteStatus]()
+        for remote_sync, report in zip(remote_syncs, reports, strict=True):
+            failure_kind = (
+                report.trouble.kind if report.trouble else "refused" if report.untaken else None
+            )
+            statuses[report.remote] = RemoteStatus(
+                tried_ms=now_ms,
+                done_ms=0 if failure_kind else now_ms,
+                trouble=failure_kind,
+                replica=self.space.journal.replica,
+                own=report.own,
+                logs=len(remote_sync.round.remote_tips),
+                takes=report.takes,
+            )
+        save_remote_statuses(self.space.store_dir, self.space.name, statuses)
+
+    def _get_own_seq_on_remote(self, remote_sync: _RemoteSync) -> int:
         log = (self.space.name, self.space.journal.replica)
-        oid = talk.round.theirs.get(log[1])
-        return held(self.space.journal, self.space.objects, log, oid) if oid else 0
+        oid = remote_sync.round.remote_tips.get(log[1])
+        return get_verified_seq(self.space.journal, self.space.objects, log, oid) if oid else 0

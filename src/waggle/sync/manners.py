@@ -1,12 +1,12 @@
-"""Hosts have manners: how often a node may push to and fetch from a remote, and which node does.
+"""Rate limits: how often a sync daemon may contact a remote, and which daemon relays a log.
 
-GitHub recommends at most 6 pushes a minute and 15 reads a second for one repository ("Repository
-limits", docs.github.com), and all devices of a project share that. So the pause between two syncs
-grows with the devices that are known to take part, doubles when a host refuses or does not
-answer, and shrinks again step by step. The share holds on average: devices that all begin in the
+GitHub recommends at most 6 pushes a minute and 15 reads a second per repository ("Repository
+limits", docs.github.com), and all devices of a project share that budget. The interval between
+syncs therefore grows with the number of known devices, doubles when a host refuses or does not
+respond, and shrinks again step by step. The budget holds on average: devices that all start in the
 same second also push in that second, once.
 
-Pure: time and chance are arguments.
+This module is pure: time and randomness are arguments.
 """
 
 from __future__ import annotations
@@ -20,85 +20,93 @@ from waggle.base.ids import blake2b
 from waggle.git.remote import Remote
 from waggle.git.trouble import Trouble
 
-LOCAL_S = 1.0
-"""Between two syncs with a remote on this machine, seconds."""
-OWN_S = 5.0
-"""The same for somebody's own server; it serves a device or ten at that."""
-HOSTED_S = 10.0
-"""The same for a host that many share, for each device that takes part: 6 a minute in all."""
-PAUSE_S_MAX = 900.0
-AWAY_S_MAX = 60.0
-"""The longest pause where a remote was out of reach: nobody asked too often, and it comes back."""
+LOCAL_INTERVAL_S = 1.0
+"""The seconds between syncs with a remote on this machine."""
+SELF_HOSTED_INTERVAL_S = 5.0
+"""The seconds between syncs with a self-hosted server, which serves up to about ten devices."""
+HOSTED_INTERVAL_S = 10.0
+"""The seconds between syncs with a public host, per device, for a total of 6 a minute."""
+INTERVAL_S_MAX = 900.0
+OFFLINE_INTERVAL_S_MAX = 60.0
+"""The longest interval for an unreachable remote, which is not overloaded and will be back."""
 JITTER = 0.2
-"""A pause is up to this part longer, so that devices do not come all at once."""
-HOSTED = (
+"""An interval is longer by up to this fraction, so that devices do not sync in lockstep."""
+HOSTED_DOMAINS = (
     "github.com", "gitlab.com", "bitbucket.org", "codeberg.org", "dev.azure.com",
     "visualstudio.com", "sr.ht", "gitea.com", "googlesource.com", "huggingface.co",
 )  # fmt: skip
 _CODECOMMIT = r"codecommit:|(?:[a-z]+://)?(?:[^/]*@)?git-codecommit[a-z-]*\."
-"""AWS's own helper for git takes addresses without a host."""
+"""The addresses of AWS's own git helper have no host."""
 _HOST = r"(?i:(?:[a-z+]+://)?(?:[^/]*@)?(\[[0-9a-f:]+\]|[a-z0-9.-]+)(?::|/|\Z))"
 _LOOPBACK = r"localhost|127(\.\d+){3}|\[::1\]"
 
 
-def pause_s(address: str, devices: int) -> float:
-    """Pause between two syncs with a remote at an address, for so many devices."""
+def compute_sync_interval_s(address: str, device_count: int) -> float:
+    """Return the seconds between syncs with the remote at `address`, for this many devices."""
     if address.startswith("file://") or os.path.isabs(address):
-        return LOCAL_S
-    found = re.match(_HOST, address)
-    host = found[1].lower() if found else ""
+        return LOCAL_INTERVAL_S
+    match = re.match(_HOST, address)
+    host = match[1].lower() if match else ""
     if re.fullmatch(_LOOPBACK, host):
-        return LOCAL_S
-    is_hosted = any(host == name or host.endswith(f".{name}") for name in HOSTED)
+        return LOCAL_INTERVAL_S
+    is_hosted = any(host == name or host.endswith(f".{name}") for name in HOSTED_DOMAINS)
     if is_hosted or re.match(_CODECOMMIT, address):
-        return HOSTED_S * max(1, devices)
-    return OWN_S
+        return HOSTED_INTERVAL_S * max(1, device_count)
+    return SELF_HOSTED_INTERVAL_S
 
 
-class Pace(Struct, frozen=True, kw_only=True):
-    """When the next sync with one remote may begin."""
+class Backoff(Struct, frozen=True, kw_only=True):
+    """The backoff state that determines when the next sync with a remote may start."""
 
-    pause: float
-    """Seconds, while all goes well."""
-    slower: int = 0
-    """How often the pause is doubled now."""
+    base_interval_s: float
+    """The interval while syncs succeed."""
+    doublings: int = 0
+    """How many times the interval is currently doubled."""
 
     @property
-    def wait(self) -> float:
-        """The pause as it is now, without jitter; never shorter than while all goes well."""
-        return max(self.pause, min(self.pause * (1 << self.slower), PAUSE_S_MAX))
+    def interval_s(self) -> float:
+        """The current interval without jitter. It is never shorter than the base interval."""
+        return max(
+            self.base_interval_s, min(self.base_interval_s * (1 << self.doublings), INTERVAL_S_MAX)
+        )
 
-    def next_s(self, chance: float) -> float:
-        """Seconds until the next sync; `chance` lies in [0, 1)."""
-        return self.wait * (1 + JITTER * chance)
+    def compute_delay_s(self, jitter: float) -> float:
+        """Return the seconds until the next sync. `jitter` is a random number in [0, 1)."""
+        return self.interval_s * (1 + JITTER * jitter)
 
-    def after(self, trouble: Trouble | None) -> Pace:
-        """Pace after a sync: slower where the remote refused, else back by one step.
+    def adjust_after_sync(self, failure: Trouble | None) -> Backoff:
+        """Return the state after a sync: slower after a failure, otherwise one step faster.
 
-        A host that says for how long it wants to be left alone is left alone for that long, at
-        most PAUSE_S_MAX.
+        A delay that the host asks for is honored, up to `INTERVAL_S_MAX`.
         """
-        if trouble is None:
-            return Pace(pause=self.pause, slower=max(0, self.slower - 1))
-        slower = self.slower
-        if self.wait < (AWAY_S_MAX if trouble.kind in {"offline", "slow"} else PAUSE_S_MAX):
-            slower += 2 if trouble.kind == "limited" else 1
-        asked = min(trouble.wait_s, PAUSE_S_MAX)
-        while self.pause * (1 << slower) < asked:
-            slower += 1
-        return Pace(pause=self.pause, slower=slower)
+        if failure is None:
+            return Backoff(
+                base_interval_s=self.base_interval_s, doublings=max(0, self.doublings - 1)
+            )
+        doublings = self.doublings
+        if self.interval_s < (
+            OFFLINE_INTERVAL_S_MAX if failure.kind in {"offline", "slow"} else INTERVAL_S_MAX
+        ):
+            doublings += 2 if failure.kind == "limited" else 1
+        requested_s = min(failure.wait_s, INTERVAL_S_MAX)
+        while self.base_interval_s * (1 << doublings) < requested_s:
+            doublings += 1
+        return Backoff(base_interval_s=self.base_interval_s, doublings=doublings)
 
 
-def relay(remote: Remote, replica: str, nodes: frozenset[str]) -> str:
-    """Which of the nodes that hear one another carries a replica's log to a remote.
+def choose_relay(remote: Remote, replica: str, nodes: frozenset[str]) -> str:
+    """Return which of the connected daemons relays a replica's log to a remote.
 
-    The one with the highest weight (Thaler and Ravishankar, "Using name-based mappings to increase
-    hit rates", IEEE/ACM ToN 6, 1998): all agree without a word, and one that leaves moves only its
-    own share. Two that do it at once do no harm.
+    The one with the highest weight does (rendezvous hashing: Thaler and Ravishankar, "Using
+    name-based mappings to increase hit rates", IEEE/ACM ToN 6, 1998). All daemons agree without
+    communicating, and one that leaves reassigns only its own share. It is harmless if two relay the
+    same log.
     """
-    return max(nodes, key=lambda node: (_weight(remote.where, replica, node), node))
+    return max(
+        nodes, key=lambda node: (_compute_relay_weight(remote.location, replica, node), node)
+    )
 
 
-def _weight(where: str, replica: str, node: str) -> bytes:
-    text = f"{where}\0{replica}\0{node}"
+def _compute_relay_weight(address: str, replica: str, node: str) -> bytes:
+    text = f"{address}\0{replica}\0{node}"
     return blake2b(text.encode(errors="surrogateescape"), digest_size=8).digest()

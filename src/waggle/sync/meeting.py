@@ -1,14 +1,14 @@
-"""How the nodes of one user on one machine find one another: sockets in a folder.
+"""Discovery among one user's sync daemons on one machine, through sockets in a directory.
 
-Each node listens on a socket of its own in a folder that its user alone can enter, and connects to
-every socket that it finds there; Zenoh tries again for as long as the node runs. Of any two nodes
-the later one found the earlier one, so all are connected, and nobody is needed for others to meet:
-whichever is killed or stopped, the rest goes on, and the next one finds who is left. Looking and
-opening are one step under a lock, or two that start at once would miss one another.
+Each daemon listens on its own socket in a directory that only its user can access, and connects to
+every socket that it finds there. Zenoh keeps retrying for as long as the daemon runs. Of any two
+daemons the later one has found the earlier one, so all are connected without a coordinator: if one
+is killed or suspended, the others continue, and the next one finds those that remain. Listing and
+listening happen under one lock, or two daemons that start together would miss each other.
 
-A name that is left behind by a killed node answers no more, and the next one removes it. Where
-there are no Unix sockets (Windows), or the path is too long for one, the file holds the number of
-a port on the loopback address instead; any user of the machine can connect to that.
+The socket of a killed daemon refuses connections, and the next daemon removes it. If Unix sockets
+are unavailable (Windows) or the path is too long, the file holds a loopback port number instead.
+Any user of the machine can connect to that port.
 """
 
 from __future__ import annotations
@@ -22,151 +22,163 @@ from contextlib import contextmanager
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked
+from waggle.base.files import hold_lock
 
-OTHERS_MAX = 256
-"""Nodes that one connects to by itself; the ones that come later connect to it."""
+PEERS_MAX = 256
+"""The number of daemons that a daemon connects to at startup. Later ones connect to it."""
 PATH_BYTES_MAX = 100
-"""Of a Unix socket, to be safe on every system: macOS takes 103, Linux 107."""
-LOCK_MS = 5000
+"""A socket path length that is safe on every system. macOS allows 103 bytes and Linux 107."""
+LOCK_WAIT_MS = 5000
 SAME_NAME_MAX = 8
-PROBE_S = 0.5
-"""How long a connection on this machine may take; a stopped node's socket answers at once too."""
-_UNIX, _PORT = ".sock", ".port"
+PROBE_TIMEOUT_S = 0.5
+"""The timeout for a local connection. Even a suspended daemon's socket accepts immediately."""
+_SOCKET_SUFFIX, _PORT_SUFFIX = ".sock", ".port"
 _LOOPBACK = "127.0.0.1"
 
 
-class NodeEndpoints(Struct, frozen=True, kw_only=True):
-    """Where a node is to listen, and whom it is to connect to. Endpoints as Zenoh writes them."""
+class LocalEndpoints(Struct, frozen=True, kw_only=True):
+    """The endpoint that a daemon listens on and those it connects to, in Zenoh's format."""
 
     endpoint: str
-    others: tuple[str, ...]
-    marker: str | None
-    """The file that has to say where it listens, once it does; a socket's name says so itself."""
+    peers: tuple[str, ...]
+    port_file: str | None
+    """The file that announces the port once the daemon listens. A Unix socket needs none."""
 
-    def taken(self) -> None:
-        """Let others find this seat; it must be listened on already."""
-        if self.marker is not None:
-            with open(self.marker, "w", encoding="ascii") as file:
+    def announce(self) -> None:
+        """Make this endpoint discoverable. The daemon must already be listening on it."""
+        if self.port_file is not None:
+            with open(self.port_file, "w", encoding="ascii") as file:
                 file.write(self.endpoint.rpartition(":")[2])
 
-    def leave(self) -> None:
-        """Take the seat off the list, where Zenoh does not do so itself."""
-        if self.marker is not None:
-            _remove(self.marker)
+    def withdraw(self) -> None:
+        """Remove the port file. Zenoh removes a Unix socket itself."""
+        if self.port_file is not None:
+            _remove_endpoint_files(self.port_file)
 
 
 @contextmanager
-def joining(folder: str, name: str, *, unix: bool = os.name == "posix") -> Iterator[NodeEndpoints]:
-    """Seat among the nodes that meet in `folder`, which is made where it is missing.
+def reserve_endpoint(
+    directory: str, name: str, *, unix: bool = os.name == "posix"
+) -> Iterator[LocalEndpoints]:
+    """Yield a free endpoint in `directory`, which is created if needed, and those of the peers.
 
-    The caller listens on it before it leaves the context, which is when others may look again.
-    `name` is short and tells nodes apart. Raises `environment` where the folder is not this
-    user's own or cannot be used, `busy` where another process holds its lock for LOCK_MS.
+    The caller must be listening before it leaves the context, which releases the lock. `name` is a
+    short name that distinguishes daemons. Raises `environment` if the directory is unusable or not
+    private to this user, and `busy` if another process holds its lock for `LOCK_WAIT_MS`.
     """
-    folder = os.path.abspath(folder)
-    _own(folder)
-    with locked(folder, "meeting", LOCK_MS):
-        others = _living(folder)
-        path = _free(folder, name)
-        if unix and _fits(path + _UNIX):
-            seat = NodeEndpoints(endpoint=_unix(path + _UNIX), others=others, marker=None)
+    directory = os.path.abspath(directory)
+    _ensure_private_dir(directory)
+    with hold_lock(directory, "meeting", LOCK_WAIT_MS):
+        peers = _find_live_endpoints(directory)
+        path = _find_free_path(directory, name)
+        if unix and _is_valid_socket_path(path + _SOCKET_SUFFIX):
+            endpoints = LocalEndpoints(
+                endpoint=_format_unix_endpoint(path + _SOCKET_SUFFIX), peers=peers, port_file=None
+            )
         else:
-            endpoint = f"tcp/{_LOOPBACK}:{_free_port()}"
-            seat = NodeEndpoints(endpoint=endpoint, others=others, marker=path + _PORT)
-        yield seat
+            endpoint = f"tcp/{_LOOPBACK}:{_find_free_port()}"
+            endpoints = LocalEndpoints(
+                endpoint=endpoint, peers=peers, port_file=path + _PORT_SUFFIX
+            )
+        yield endpoints
 
 
-def _own(folder: str) -> None:
-    """Make the folder; raise `environment` where others than its user could enter it."""
+def _ensure_private_dir(directory: str) -> None:
+    """Create the directory, and raise `environment` if other users could access it."""
     try:
-        os.makedirs(folder, mode=0o700, exist_ok=True)
-        found = os.lstat(folder)
+        os.makedirs(directory, mode=0o700, exist_ok=True)
+        status = os.lstat(directory)
     except OSError as error:
-        raise _unusable(folder, str(error.strerror)) from error
-    if not stat.S_ISDIR(found.st_mode):
-        raise _unusable(folder, "it is no folder")
-    if os.name == "posix" and (found.st_uid != os.getuid() or found.st_mode & 0o077):
-        raise _unusable(folder, "others than you can enter it")
+        raise _make_unusable_dir_error(directory, str(error.strerror)) from error
+    if not stat.S_ISDIR(status.st_mode):
+        raise _make_unusable_dir_error(directory, "it is not a directory")
+    if os.name == "posix" and (status.st_uid != os.getuid() or status.st_mode & 0o077):
+        raise _make_unusable_dir_error(directory, "other users can access it")
 
 
-def _unusable(folder: str, why: str) -> WaggleError:
+def _make_unusable_dir_error(directory: str, reason: str) -> WaggleError:
     return WaggleError(
         "environment",
-        f"nodes cannot meet in {folder}: {why}",
-        "Set another folder, one that you alone can enter (mode 700).",
+        f"cannot use {directory} to discover other sync daemons: {reason}",
+        "Configure a different directory that only you can access (mode 700).",
     )
 
 
-def _living(folder: str) -> tuple[str, ...]:
-    """Find the endpoints of the nodes that answer, and remove the names of those that do not."""
-    found: list[str] = []
-    for name in sorted(os.listdir(folder)):
-        path = os.path.join(folder, name)
-        endpoint = _endpoint(path)
+def _find_live_endpoints(directory: str) -> tuple[str, ...]:
+    """Return the endpoints of the live daemons, and remove the files of dead ones."""
+    endpoints: list[str] = []
+    for name in sorted(os.listdir(directory)):
+        path = os.path.join(directory, name)
+        endpoint = _probe_endpoint(path)
         if endpoint is not None:
-            found.append(endpoint)
-        elif name.endswith((_UNIX, _PORT)):
-            _remove(path)
-    return tuple(found[:OTHERS_MAX])
+            endpoints.append(endpoint)
+        elif name.endswith((_SOCKET_SUFFIX, _PORT_SUFFIX)):
+            _remove_endpoint_files(path)
+    return tuple(endpoints[:PEERS_MAX])
 
 
-def _endpoint(path: str) -> str | None:
-    """Endpoint that a file stands for, None where nobody listens on it."""
-    if path.endswith(_UNIX):
-        return _unix(path) if _fits(path) and _answers(socket.AF_UNIX, path) else None
-    if path.endswith(_PORT):
+def _probe_endpoint(path: str) -> str | None:
+    """Return the endpoint that a file stands for, or None if nothing is listening on it."""
+    if path.endswith(_SOCKET_SUFFIX):
+        return (
+            _format_unix_endpoint(path)
+            if _is_valid_socket_path(path) and _is_listening(socket.AF_UNIX, path)
+            else None
+        )
+    if path.endswith(_PORT_SUFFIX):
         try:
             with open(path, encoding="ascii") as file:
                 port = int(file.read(16))
         except (OSError, ValueError):
-            return None  # cut short by a crash: as good as nobody
-        if 0 < port < 65536 and _answers(socket.AF_INET, (_LOOPBACK, port)):
+            return None  # truncated by a crash, so treat it as dead
+        if 0 < port < 65536 and _is_listening(socket.AF_INET, (_LOOPBACK, port)):
             return f"tcp/{_LOOPBACK}:{port}"
     return None
 
 
-def _answers(family: socket.AddressFamily, address: str | tuple[str, int]) -> bool:
+def _is_listening(family: socket.AddressFamily, address: str | tuple[str, int]) -> bool:
     with socket.socket(family, socket.SOCK_STREAM) as probe:
-        probe.settimeout(PROBE_S)
+        probe.settimeout(PROBE_TIMEOUT_S)
         try:
             probe.connect(address)
         except (ConnectionRefusedError, FileNotFoundError):
-            return False  # nobody listens there any more
+            return False  # nothing is listening any more
         except OSError:
-            return True  # too busy to answer: that is somebody
+            return True  # too busy to accept, but alive
     return True
 
 
-def _free(folder: str, name: str) -> str:
-    """Path, without its ending, that no living node uses."""
+def _find_free_path(directory: str, name: str) -> str:
+    """Return a path, without a suffix, that no live daemon uses."""
     for number in range(SAME_NAME_MAX):
-        path = os.path.join(folder, f"{name}-{number}")
-        if not (os.path.lexists(path + _UNIX) or os.path.lexists(path + _PORT)):
+        path = os.path.join(directory, f"{name}-{number}")
+        if not (os.path.lexists(path + _SOCKET_SUFFIX) or os.path.lexists(path + _PORT_SUFFIX)):
             return path
-    raise _unusable(folder, f"{SAME_NAME_MAX} nodes of the name {name} are there")
+    raise _make_unusable_dir_error(
+        directory, f"{SAME_NAME_MAX} daemons named {name} are already there"
+    )
 
 
-def _fits(path: str) -> bool:
-    """Tell whether a path can name a socket, and mean nothing else in Zenoh's endpoints."""
+def _is_valid_socket_path(path: str) -> bool:
+    """Return whether `path` is short enough for a socket and safe in a Zenoh endpoint."""
     return len(os.fsencode(path)) <= PATH_BYTES_MAX and not set("?#;=") & set(path)
 
 
-def _unix(path: str) -> str:
+def _format_unix_endpoint(path: str) -> str:
     return f"unixsock-stream/{path}"
 
 
-def _free_port() -> int:
-    """Port that was free a moment ago; opening fails where somebody took it since."""
+def _find_free_port() -> int:
+    """Return a port that was free a moment ago. Listening fails if it has been taken since."""
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.bind((_LOOPBACK, 0))
         port: int = probe.getsockname()[1]
     return port
 
 
-def _remove(path: str) -> None:
-    for name in (path, f"{path}.lock"):  # Zenoh's own lock beside its socket
+def _remove_endpoint_files(path: str) -> None:
+    for name in (path, f"{path}.lock"):  # Zenoh keeps a lock file next to its socket
         try:
             os.unlink(name)
         except FileNotFoundError:
-            continue  # it is gone, which is what is wanted
+            continue  # already removed

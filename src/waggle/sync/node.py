@@ -1,7 +1,7 @@
-"""A replica's node: it says what is journalled, hears what others say, and syncs with git.
+"""A replica's sync daemon, which publishes new entries, receives others' and syncs through git.
 
-One process, one node for all the replica's spaces. The node is never needed: without it every
-command works, and `waggle sync` does the rest.
+One process serves all the replica's spaces. The daemon is never required: every command works
+without it, and `waggle sync` does the rest.
 """
 
 from __future__ import annotations
@@ -17,380 +17,424 @@ import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.git.host import Transport
-from waggle.git.remote import Remote, address_of, project_of
+from waggle.git.remote import Remote, compute_project_id, get_remote_url
 from waggle.space import LocalSpace
-from waggle.state.presence import Detector
-from waggle.store.bell import Bell, claim
-from waggle.store.config import Config, converted, no_effect, unknown
-from waggle.sync.beats import NODE_EVERY_MS, Agent, Pulse
-from waggle.sync.conversation import Conversation, Crew, NodeConfig, NodeEvent, NodeEventName
-from waggle.sync.exchange import Exchange, Exchanged, Report, bring
-from waggle.sync.manners import Pace, pause_s, relay
-from waggle.sync.peer import Peer, on_loop
-from waggle.sync.talk import Talk
-from waggle.sync.wire import BEAT, FRAME
+from waggle.state.presence import FailureDetector
+from waggle.store.bell import WakeupListener, hold_daemon_lock
+from waggle.store.config import (
+    Config,
+    convert_settings,
+    find_unknown_settings,
+    format_unknown_settings,
+)
+from waggle.sync.beats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
+from waggle.sync.conversation import (
+    DaemonConfig,
+    DaemonEvent,
+    DaemonEventKind,
+    Executors,
+    SpaceSession,
+)
+from waggle.sync.exchange import Exchanged, GitSync, Report, publish_withheld_commits
+from waggle.sync.manners import Backoff, choose_relay, compute_sync_interval_s
+from waggle.sync.peer import Peer, make_loop_waker
+from waggle.sync.talk import Gossip
+from waggle.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 
-REMOTES_LOOK_S = 1.0
-"""How often it looks whether there is something to seal, where there are no remotes."""
-IDLE_MAX = 9
-"""How many pauses are added to one, at most, while a remote brings nothing new."""
+COMMIT_INTERVAL_S = 1.0
+"""How often the journal is committed if there are no remotes."""
+IDLE_INTERVALS_MAX = 9
+"""The most intervals that are added to the delay while a remote has nothing new."""
 
 
-class Rounds:
-    """Seals, fetches and pushes, for all spaces of a node, for as long as `go` runs.
+class GitSyncScheduler:
+    """Commits, fetches and pushes all spaces of a daemon while `run` is running.
 
-    Each remote at its own pace, sooner when there is news.
+    Each remote has its own interval, which is shorter when there are new entries.
     """
 
     def __init__(
         self,
-        plan: NodeConfig,
-        conversations: Mapping[str, Conversation],
+        config: DaemonConfig,
+        sessions: Mapping[str, SpaceSession],
         peer: Peer,
-        crew: Crew,
+        executors: Executors,
         wake: Callable[[], None],
-        tell: Callable[[NodeEvent], None],
+        report: Callable[[DaemonEvent], None],
     ) -> None:
-        self._plan = plan
-        self._conversations = conversations
+        self._config = config
+        self._sessions = sessions
         self._peer = peer
-        self._crew = crew
+        self._executors = executors
         self._wake = wake
-        self._tell = tell
-        self._unsealed: set[str] = set()
-        self._routes = [
-            _Route(remote, address)
-            for remote, address in zip(plan.remotes, plan.addresses, strict=True)
+        self._report = report
+        self._uncommitted: set[str] = set()
+        self._schedules = [
+            _RemoteSchedule(remote, address)
+            for remote, address in zip(config.remotes, config.addresses, strict=True)
         ]
-        self._outside = next(iter(conversations.values())).space.outside
+        self._runtime = next(iter(sessions.values())).space.runtime
 
-    def note_news(self, space: str) -> None:
-        """Note that there is something to seal and to push."""
-        self._unsealed.add(space)
-        for route in self._routes:
-            route.hurry()
+    def notify_new_entries(self, space: str) -> None:
+        """Record that a space has entries to commit and push."""
+        self._uncommitted.add(space)
+        for schedule in self._schedules:
+            schedule.expedite()
 
-    async def go(self) -> None:
-        """Make rounds until cancelled; each remote's are its own, so none waits for another."""
-        if not self._routes:
-            await self._seal_often()
+    async def run(self) -> None:
+        """Sync until canceled. Each remote has its own task, so none waits for another."""
+        if not self._schedules:
+            await self._commit_periodically()
         async with asyncio.TaskGroup() as group:
-            for route in self._routes:
-                group.create_task(self._serve(route))
+            for schedule in self._schedules:
+                group.create_task(self._sync_remote_forever(schedule))
 
-    async def _seal_often(self) -> None:
-        """Seal what there is, where no remote's rounds do."""
+    async def _commit_periodically(self) -> None:
+        """Commit the journal periodically, since there is no remote whose sync would do it."""
         while True:
-            names, self._unsealed = self._unsealed, set()
+            names, self._uncommitted = self._uncommitted, set()
             for name in sorted(names):
-                await self._exchange(name, None)
-            await asyncio.sleep(REMOTES_LOOK_S)
+                await self._sync_space(name, None)
+            await asyncio.sleep(COMMIT_INTERVAL_S)
 
-    async def _serve(self, route: _Route) -> None:
+    async def _sync_remote_forever(self, schedule: _RemoteSchedule) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            done: list[Exchanged] = []
-            for name in self._conversations:
-                done += await self._exchange(name, route.remote)
-            devices = 1 + max(len(self._peer.present(name)) for name in self._conversations)
-            route.took(done, devices * len(self._conversations), loop.time(), self._chance())
-            while (wait := route.next - loop.time()) > 0:
-                route.news.clear()
-                with suppress(TimeoutError):  # no news: it is time all the same
-                    async with asyncio.timeout(wait):
-                        await route.news.wait()
+            results: list[Exchanged] = []
+            for name in self._sessions:
+                results += await self._sync_space(name, schedule.remote)
+            devices = 1 + max(
+                len(self._peer.list_connected_replicas(name)) for name in self._sessions
+            )
+            schedule.record_sync(
+                results, devices * len(self._sessions), loop.time(), self._draw_jitter()
+            )
+            while (delay_s := schedule.next_sync_s - loop.time()) > 0:
+                schedule.has_news.clear()
+                with suppress(TimeoutError):  # no new entries, but the sync is due
+                    async with asyncio.timeout(delay_s):
+                        await schedule.has_news.wait()
 
-    def _chance(self) -> float:
-        return int.from_bytes(self._outside.entropy(4), "big") / 2**32
+    def _draw_jitter(self) -> float:
+        return int.from_bytes(self._runtime.entropy(4), "big") / 2**32
 
-    async def _exchange(self, name: str, remote: Remote | None) -> Sequence[Exchanged]:
-        """Sync one space with one remote, or with none: seal what is there."""
-        at = self._conversations[name].space
-        nodes = self._peer.present(name) | {at.replica}
+    async def _sync_space(self, name: str, remote: Remote | None) -> Sequence[Exchanged]:
+        """Sync one space with one remote, or only commit its journal if `remote` is None."""
+        local_space = self._sessions[name].space
+        daemons = self._peer.list_connected_replicas(name) | {local_space.replica}
         transport = Transport(
-            at.repository.common_dir, at.objects.git.environ, self._plan.timeout_s
+            local_space.repository.common_dir,
+            local_space.objects.git.environ,
+            self._config.timeout_s,
         )
 
-        def carries(remote: Remote, replica: str) -> bool:
-            return relay(remote, replica, nodes) == at.replica
+        def should_relay(remote: Remote, replica: str) -> bool:
+            return choose_relay(remote, replica, daemons) == local_space.replica
 
-        def work(space: LocalSpace) -> tuple[Report, list[bytes]]:
+        def run_sync(space: LocalSpace) -> tuple[Report, list[bytes]]:
             remotes = [] if remote is None else [remote]
-            bring(space, remotes)
-            exchange = Exchange(
+            publish_withheld_commits(space, remotes)
+            git_sync = GitSync(
                 space,
                 transport,
-                hidden=space.distrusted(),
-                carries=carries,
-                beats_every_ms=NODE_EVERY_MS,
+                hidden=space.get_distrusted_replicas(),
+                should_relay=should_relay,
+                heartbeat_interval_ms=DAEMON_INTERVAL_MS,
             )
-            report = exchange.sync(remotes)
-            talk = Talk(space)
+            sync_report = git_sync.sync(remotes)
+            gossip = Gossip(space)
             try:
-                return report, talk.frames([one.oid for one in exchange.sealed])
+                return sync_report, gossip.encode_own_segments(
+                    [segment.oid for segment in git_sync.committed]
+                )
             finally:
-                talk.close()
+                gossip.close()
 
         try:
-            track = "" if remote is None else remote.track
-            report, frames = await self._crew.git(track, name, work)
+            track = "" if remote is None else remote.cache_key
+            report, segments = await self._executors.run_on_git_thread(track, name, run_sync)
         except WaggleError as error:
             text = f"{error.message}. {error.next_step}"
-            self._tell(NodeEvent(what="trouble", text=text, space=name))
-            self._unsealed.add(name)
+            self._report(DaemonEvent(kind="trouble", text=text, space=name))
+            self._uncommitted.add(name)
             return ()
         finally:
-            transport.cancel()  # a node that is stopped waits for no host
-        self._conversations[name].publish(FRAME, frames)
+            transport.cancel()  # a daemon that is stopping does not wait for a host
+        self._sessions[name].publish(TOPIC_SEGMENT, segments)
         self._wake()
-        if any(one.received or one.pushed or one.trouble for one in report.remotes):
-            self._tell(NodeEvent(what="synced", text="", space=name, report=report))
+        if any(result.received or result.pushed or result.trouble for result in report.remotes):
+            self._report(DaemonEvent(kind="synced", text="", space=name, report=report))
         return report.remotes
 
 
-class _Route:
-    """When a node syncs with one remote: at its pace with news, ever more rarely without."""
+class _RemoteSchedule:
+    """When to sync with a remote: at its rate limit after changes, and less often when idle."""
 
     def __init__(self, remote: Remote, address: str) -> None:
         self.remote = remote
         self._address = address
-        self._pace = Pace(pause=pause_s(address, 1))
-        self._idle = 0
-        self.news = asyncio.Event()
-        self._soonest = self.next = 0.0
+        self._backoff = Backoff(base_interval_s=compute_sync_interval_s(address, 1))
+        self._idle_count = 0
+        self.has_news = asyncio.Event()
+        self._earliest_s = self.next_sync_s = 0.0
 
-    def hurry(self) -> None:
-        """Note that there is news: what was appended here does not wait for the rare look."""
-        self._idle, self.next = 0, min(self.next, self._soonest)
-        self.news.set()
+    def expedite(self) -> None:
+        """Schedule the next sync as early as the rate limit allows, for new local entries."""
+        self._idle_count, self.next_sync_s = 0, min(self.next_sync_s, self._earliest_s)
+        self.has_news.set()
 
-    def took(self, done: Sequence[Exchanged], sharers: int, now: float, chance: float) -> None:
-        """Note how a round went; `sharers`, devices and spaces, share the host's patience."""
-        moved = any(one.received or one.pushed for one in done)
-        trouble = next((one.trouble for one in done if one.trouble is not None), None)
-        self._idle = 0 if moved else min(self._idle + 1, IDLE_MAX)
-        slower = self._pace.after(trouble).slower
-        self._pace = Pace(pause=pause_s(self._address, sharers), slower=slower)
-        wait = self._pace.next_s(chance)
-        self._soonest = now + wait
-        self.next = now + wait * (1 if trouble else 1 + self._idle)
+    def record_sync(
+        self, results: Sequence[Exchanged], client_count: int, now: float, jitter: float
+    ) -> None:
+        """Schedule the next sync. `client_count` (devices times spaces) shares the limit."""
+        has_changes = any(result.received or result.pushed for result in results)
+        failure = next((result.trouble for result in results if result.trouble is not None), None)
+        self._idle_count = 0 if has_changes else min(self._idle_count + 1, IDLE_INTERVALS_MAX)
+        doublings = self._backoff.adjust_after_sync(failure).doublings
+        self._backoff = Backoff(
+            base_interval_s=compute_sync_interval_s(self._address, client_count),
+            doublings=doublings,
+        )
+        delay_s = self._backoff.compute_delay_s(jitter)
+        self._earliest_s = now + delay_s
+        self.next_sync_s = now + delay_s * (1 if failure else 1 + self._idle_count)
 
 
-LOOK_S = 0.25
-"""How often the node looks by itself for what no bell announced."""
-HELLO_S = 5.0
-"""How often it says what it holds."""
+POLL_INTERVAL_S = 0.25
+"""How often the daemon polls for changes that no wake-up announced."""
+HELLO_INTERVAL_S = 5.0
+"""How often the daemon announces its log heads."""
 
 
-class Turns:
-    """Runs a node's turns: whenever something wakes it, and now and then by itself.
+class StepRunner:
+    """Runs a daemon's step function on every wake-up, and periodically.
 
-    They are callbacks of the event loop: a task that waits for an event begins a round later.
+    Steps run as event loop callbacks, because a task that awaits an event starts one iteration
+    later.
     """
 
     def __init__(self) -> None:
-        self._turn: Callable[[], bool] | None = None
-        """None while `go` does not run."""
+        self._step: Callable[[], bool] | None = None
+        """None unless `run` is running."""
         self._failed: asyncio.Future[None]
 
     def wake(self) -> None:
-        """Take a turn at once; on the loop's thread."""
-        if self._turn is None:
+        """Run a step immediately. Call this on the event loop's thread."""
+        if self._step is None:
             return
         try:
-            if self._turn():
+            if self._step():
                 asyncio.get_running_loop().call_soon(self.wake)
-        except Exception as error:  # noqa: BLE001 - `go` raises it
-            self._turn = None
+        except Exception as error:  # noqa: BLE001 - `run` raises it
+            self._step = None
             self._failed.set_exception(error)
 
-    async def go(self, turn: Callable[[], bool]) -> None:
-        """Take turns until cancelled, or until one raises; each tells whether to take another."""
-        self._turn, self._failed = turn, asyncio.get_running_loop().create_future()
+    async def run(self, step: Callable[[], bool]) -> None:
+        """Run steps until canceled or one raises. A step returns whether to run another."""
+        self._step, self._failed = step, asyncio.get_running_loop().create_future()
         try:
             while not self._failed.done():
                 self.wake()
-                await asyncio.wait([self._failed], timeout=LOOK_S)
+                await asyncio.wait([self._failed], timeout=POLL_INTERVAL_S)
             self._failed.result()
         finally:
-            self._turn = None
+            self._step = None
 
 
-class Node:
-    """One replica's node; `running` runs it."""
+class SyncDaemon:
+    """One replica's sync daemon. Start it with `serve`."""
 
     def __init__(
         self,
         open_space: Callable[[str], LocalSpace],
-        plan: NodeConfig,
-        tell: Callable[[NodeEvent], None] = lambda _: None,
+        config: DaemonConfig,
+        report: Callable[[DaemonEvent], None] = lambda _: None,
         *,
-        detector: Callable[[], Detector[Agent]],
+        make_detector: Callable[[], FailureDetector[AgentKey]],
     ) -> None:
-        """`detector` makes what judges silent agents, one for each space."""
-        self.plan = plan
-        self.tell = tell
-        self.conversations: dict[str, Conversation] = {}
-        """By space, while it runs."""
-        self._pulses: dict[str, Pulse] = {}
-        self._detector = detector
+        """Set up the daemon. `make_detector` creates the failure detector of each space."""
+        self.config = config
+        self.report = report
+        self.sessions: dict[str, SpaceSession] = {}
+        """The session of each space, while the daemon runs."""
+        self._live_heartbeats: dict[str, LiveHeartbeats] = {}
+        self._make_detector = make_detector
         self._open_space = open_space
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator[Node]:
-        """Run for as long as the context lasts; raise `busy` where this replica has a node."""
-        loop, turns = asyncio.get_running_loop(), Turns()
+    async def serve(self) -> AsyncIterator[SyncDaemon]:
+        """Run within this context. Raises `busy` if this replica already has a daemon."""
+        loop, runner = asyncio.get_running_loop(), StepRunner()
         async with AsyncExitStack() as stack:
-            spaces = [stack.enter_context(self._open_space(name)) for name in self.plan.spaces]
-            first = spaces[0]
-            stack.enter_context(claim(first.store_dir))
-            replica = first.replica
-            bell = Bell(first.store_dir, first.outside.entropy)
-            stack.callback(bell.close)
-            self.peer = Peer(self.plan.live, self.plan.project, replica, on_loop(loop, turns.wake))
+            spaces = [stack.enter_context(self._open_space(name)) for name in self.config.spaces]
+            first_space = spaces[0]
+            stack.enter_context(hold_daemon_lock(first_space.store_dir))
+            replica = first_space.replica
+            wakeup = WakeupListener(first_space.store_dir, first_space.runtime.entropy)
+            stack.callback(wakeup.close)
+            self.peer = Peer(
+                self.config.live, self.config.project, replica, make_loop_waker(loop, runner.wake)
+            )
             stack.push_async_callback(asyncio.to_thread, self.peer.close)
-            crew = Crew(self._open_space)
+            executors = Executors(self._open_space)
             for space in spaces:
-                talk = Conversation(space, self.peer, crew, turns.wake, self.tell)
-                stack.callback(talk.close)
-                self.conversations[space.name] = talk
-                self._pulses[space.name] = Pulse(space, self._detector())
-            self.peer.open(self.plan.spaces)
+                session = SpaceSession(space, self.peer, executors, runner.wake, self.report)
+                stack.callback(session.close)
+                self.sessions[space.name] = session
+                self._live_heartbeats[space.name] = LiveHeartbeats(space, self._make_detector())
+            self.peer.open(self.config.spaces)
 
-            def rung() -> None:
-                bell.drain()  # first, so that what is rung from here on wakes it again
-                turns.wake()
+            def on_wakeup() -> None:
+                wakeup.drain()  # drain first, so that any later signal wakes the daemon again
+                runner.wake()
 
-            loop.add_reader(bell.fileno(), rung)
-            stack.callback(loop.remove_reader, bell.fileno())
-            self._say("open", f"replica {replica[:12]}, project {self.plan.project}")
-            rounds = Rounds(self.plan, self.conversations, self.peer, crew, turns.wake, self.tell)
-            await stack.enter_async_context(crew)
-            for work in (turns.go(partial(self._converse, rounds)), self._greet(), rounds.go()):
-                crew.start(work)
+            loop.add_reader(wakeup.fileno(), on_wakeup)
+            stack.callback(loop.remove_reader, wakeup.fileno())
+            self._emit_event("open", f"replica {replica[:12]}, project {self.config.project}")
+            scheduler = GitSyncScheduler(
+                self.config, self.sessions, self.peer, executors, runner.wake, self.report
+            )
+            await stack.enter_async_context(executors)
+            for coroutine in (
+                runner.run(partial(self._run_step, scheduler)),
+                self._publish_hellos_forever(),
+                scheduler.run(),
+            ):
+                executors.start_task(coroutine)
             yield self
-        self._say("closed", "nothing is lost; every command goes on working without the node")
+        self._emit_event(
+            "closed", "nothing is lost; all commands keep working without the sync daemon"
+        )
 
-    def _say(self, what: NodeEventName, text: str) -> None:
-        self.tell(NodeEvent(what=what, text=text))
+    def _emit_event(self, kind: DaemonEventKind, text: str) -> None:
+        self.report(DaemonEvent(kind=kind, text=text))
 
-    def _converse(self, rounds: Rounds) -> bool:
-        """Take a turn; tell whether there may be more, which other tasks need not wait for."""
-        heard = self._take()
-        if heard:
-            self._fold()
-            self._say_news(rounds)
+    def _run_step(self, scheduler: GitSyncScheduler) -> bool:
+        """Run one step, and return whether more work may be waiting for the next one."""
+        has_received = self._process_incoming()
+        if has_received:
+            self._fold_new_entries()
+            self._publish_new_entries(scheduler)
         else:
-            self._say_news(rounds)
-            self._fold()
-        self._beat()
-        for one in self.conversations.values():
-            one.tidy()
-        return heard
+            self._publish_new_entries(scheduler)
+            self._fold_new_entries()
+        self._process_heartbeats()
+        for session in self.sessions.values():
+            session.trim_live_buffer()
+        return has_received
 
-    def _say_news(self, rounds: Rounds) -> None:
-        for name, one in self.conversations.items():
-            if one.say_news():
-                rounds.note_news(name)
+    def _publish_new_entries(self, scheduler: GitSyncScheduler) -> None:
+        for name, session in self.sessions.items():
+            if session.publish_new_entries():
+                scheduler.notify_new_entries(name)
 
-    def _fold(self) -> None:
-        for one in self.conversations.values():
-            one.fold()
+    def _fold_new_entries(self) -> None:
+        for session in self.sessions.values():
+            session.fold_new_entries()
 
-    def _beat(self) -> None:
-        """Say which agents beat since the last time, and look who has fallen silent."""
+    def _process_heartbeats(self) -> None:
+        """Publish new heartbeats and update the suspicions of silent agents."""
         now_s = asyncio.get_running_loop().time()
-        for name, pulse in self._pulses.items():
-            self.conversations[name].publish(BEAT, pulse.news(now_s))
-            pulse.look(now_s)
+        for name, live_heartbeats in self._live_heartbeats.items():
+            self.sessions[name].publish(
+                TOPIC_HEARTBEAT, live_heartbeats.collect_new_messages(now_s)
+            )
+            live_heartbeats.update_suspicions(now_s)
 
-    def _take(self) -> bool:
-        """Hear and answer a part of what waits; tell whether there was anything.
+    def _process_incoming(self) -> bool:
+        """Handle a batch of queued messages and requests. Return whether there were any.
 
-        The peer takes nothing in for spaces that are not served.
+        The peer queues nothing for spaces that are not served.
         """
-        heard, asked = self.peer.take(), self.peer.take_asks()
-        for one in heard:
-            if one.what == BEAT:
-                self._pulses[one.space].hear(one.data, asyncio.get_running_loop().time())
+        events, queries = self.peer.take_events(), self.peer.take_queries()
+        for event in events:
+            if event.kind == TOPIC_HEARTBEAT:
+                self._live_heartbeats[event.space].receive_message(
+                    event.data, asyncio.get_running_loop().time()
+                )
             else:
-                self.conversations[one.space].hear(one)
-        for question in asked:
-            self.conversations[question.space].answer(question)
-        return bool(heard or asked)
+                self.sessions[event.space].handle_event(event)
+        for query in queries:
+            self.sessions[query.space].handle_query(query)
+        return bool(events or queries)
 
-    async def _greet(self) -> None:
+    async def _publish_hellos_forever(self) -> None:
         while True:
-            for name, one in self.conversations.items():
-                one.greet()
-                one.publish(BEAT, self._pulses[name].again())
-            await asyncio.sleep(HELLO_S)
+            for name, session in self.sessions.items():
+                session.publish_hello()
+                session.publish(TOPIC_HEARTBEAT, self._live_heartbeats[name].get_repeat_messages())
+            await asyncio.sleep(HELLO_INTERVAL_S)
 
 
-def live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettings:
-    """Live path's settings; raise `invalid` for what they do not know.
+def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettings:
+    """Return the live sync settings, or raise `invalid` if they are malformed.
 
-    By default the clones of this user on this machine meet in a folder that is the user's alone.
+    By default, this user's clones on this machine discover each other through a private directory.
     """
     try:
-        settings = converted(config.live, LiveSettings)
+        settings = convert_settings(config.live, LiveSettings)
     except ValueError as error:
-        what = f"config.toml, [live]: {error}"
-        raise WaggleError("invalid", what, "Correct that setting.") from error
+        message = f"config.toml, [live]: {error}"
+        raise WaggleError("invalid", message, "Correct that setting.") from error
     if settings.meeting is not None:
         return settings
-    return msgspec.structs.replace(settings, meeting=meeting_folder(environ))
+    return msgspec.structs.replace(settings, meeting=get_discovery_dir(environ))
 
 
-def meeting_folder(environ: Mapping[str, str]) -> str:
-    """Folder in which this user's nodes on this machine meet."""
-    runtime = environ.get("XDG_RUNTIME_DIR")
-    if runtime and os.path.isdir(runtime):
-        return os.path.join(runtime, "waggle")
+def get_discovery_dir(environ: Mapping[str, str]) -> str:
+    """Return the directory through which this user's daemons on this machine find each other."""
+    runtime_dir = environ.get("XDG_RUNTIME_DIR")
+    if runtime_dir and os.path.isdir(runtime_dir):
+        return os.path.join(runtime_dir, "waggle")
     home = environ.get("HOME") or os.path.expanduser("~")
     return os.path.join(environ.get("XDG_CACHE_HOME") or os.path.join(home, ".cache"), "waggle-up")
 
 
-def open_node(
+def create_daemon(
     open_space: Callable[[str], LocalSpace],
     spaces: Sequence[str],
     cwd: str,
     environ: Mapping[str, str],
     *,
-    named: Sequence[str] = (),
+    remote_names: Sequence[str] = (),
     offline: bool = False,
     timeout_s: float = 120.0,
-    tell: Callable[[NodeEvent], None] = lambda _: None,
-) -> Node:
-    """Node of these spaces that is not running yet.
+    report: Callable[[DaemonEvent], None] = lambda _: None,
+) -> SyncDaemon:
+    """Return a sync daemon for `spaces` that is not running yet.
 
-    Raises `invalid` and `environment` for bad settings.
+    Raises `invalid` or `environment` for bad settings.
     """
     with open_space(spaces[0]) as space:
         git, config = space.objects.git, space.config
-        remotes = () if offline else _remotes(space, named, cwd)
-        plan = NodeConfig(
-            project=config.project or project_of(git),
-            live=live_settings(config, environ),
+        remotes = () if offline else _resolve_remotes(space, remote_names, cwd)
+        daemon_config = DaemonConfig(
+            project=config.project or compute_project_id(git),
+            live=load_live_settings(config, environ),
             spaces=tuple(spaces),
             remotes=tuple(remotes),
-            addresses=tuple(address_of(space.objects.git, one) for one in remotes),
+            addresses=tuple(get_remote_url(space.objects.git, remote) for remote in remotes),
             timeout_s=timeout_s,
         )
-        if odd := unknown(config.live, LiveSettings):
-            tell(NodeEvent(what="warning", text=f"config.toml, [live]: {no_effect(odd)}"))
-    return Node(open_space, plan, tell, detector=Detector)
+        if unknown_keys := find_unknown_settings(config.live, LiveSettings):
+            report(
+                DaemonEvent(
+                    kind="warning",
+                    text=f"config.toml, [live]: {format_unknown_settings(unknown_keys)}",
+                )
+            )
+    return SyncDaemon(open_space, daemon_config, report, make_detector=FailureDetector)
 
 
-def _remotes(space: LocalSpace, named: Sequence[str], cwd: str) -> list[Remote]:
+def _resolve_remotes(space: LocalSpace, remote_names: Sequence[str], cwd: str) -> list[Remote]:
     try:
-        return space.remotes(named, cwd)
+        return space.resolve_remotes(remote_names, cwd)
     except WaggleError as error:
-        if named or error.code != "environment":
+        if remote_names or error.code != "environment":
             raise
-        return []  # a node without any remote is of use, too
+        return []  # a daemon is useful even without a remote

@@ -1,7 +1,7 @@
-"""A node on the live path: it says what is new here, hears what is new elsewhere, and answers.
+"""A daemon's endpoint for live sync, which publishes, receives and responds to requests.
 
-Everything that comes is kept in bounded queues until the node takes it, and everything that is
-said goes out at once or not at all. Nothing is verified here: a message is bytes from somebody.
+Incoming messages wait in bounded queues until the daemon takes them. Outgoing messages are sent
+immediately or not at all. Nothing is verified here: a message is just bytes from an unknown sender.
 """
 
 from __future__ import annotations
@@ -17,39 +17,46 @@ from typing import Generic, Literal, TypeVar
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import is_replica
+from waggle.base.ids import is_replica_id
 from waggle.sync import meeting
-from waggle.sync.wire import ANSWER_BYTES_MAX, ASK, HERE, MESSAGE_BYTES_MAX, Key, space_key
+from waggle.sync.wire import (
+    MESSAGE_BYTES_MAX,
+    RESPONSE_BYTES_MAX,
+    TOPIC_PRESENCE,
+    TOPIC_REQUEST,
+    Key,
+    compute_space_key,
+)
 from waggle.sync.zenoh import (
     IncomingQuery,
     LiveSettings,
     ZenohSession,
-    check,
-    on_machine,
-    on_network,
+    build_local_config,
+    build_network_config,
+    validate_settings,
 )
 
 T = TypeVar("T")
 SENDERS_MAX = 256
-"""Senders that are told apart; the rest share one queue, so that names are no way to the front."""
-ITEM_BYTES = 1024
-"""What every item costs besides its own bytes, so that many small ones are a flood, too."""
-_REST = ""
+"""The number of senders with their own queue. The rest share one, so new names gain nothing."""
+ITEM_OVERHEAD_BYTES = 1024
+"""The cost of an item in addition to its size, so that many small items also fill the queue."""
+_OVERFLOW_SENDER = ""
 
 
 class Inbox(Generic[T]):
-    """A bounded queue for many threads that put and one that takes: who is slow loses.
+    """A bounded queue with many producers and one consumer, which drops items when it is full.
 
-    Zenoh calls back on its own threads, and a callback that lingers holds up every peer. So what
-    comes is put here at once. When the queue is full, the newest message of whoever holds the most
-    bytes of it goes: a flood crowds out itself and not the others (longest queue drop, Suter et
-    al., "Design considerations for supporting TCP with per-flow queueing", INFOCOM 1998). The
-    newest goes and not the oldest, because lines are a chain: what stays is a run without gaps from
-    where the node stands, and the one gap behind it is closed by one question. Senders take turns
-    in being read.
+    Zenoh runs callbacks on its own threads, and a slow callback blocks every peer, so incoming
+    messages are queued here immediately. When the queue is full, it drops the newest message of the
+    sender with the most queued bytes. A flood therefore displaces itself and not others (longest
+    queue drop: Suter et al., "Design considerations for supporting TCP with per-flow queueing",
+    INFOCOM 1998). The newest is dropped instead of the oldest because log lines form a chain: what
+    remains is a contiguous run from the daemon's position, and one request fills the single gap
+    after it. Senders are read round-robin.
 
-    Who sent a message is only what its key says, so somebody can flood in another's name; what is
-    lost by that is asked for, too.
+    The sender is only what a message's key claims, so one peer can flood in another's name. The
+    messages lost that way are requested again too.
     """
 
     def __init__(
@@ -59,297 +66,305 @@ class Inbox(Generic[T]):
         wake: Callable[[], None],
         discard: Callable[[T], None] = lambda _: None,
     ) -> None:
-        """Make an empty one.
+        """Create an empty queue.
 
-        `wake` is called, on the thread that puts, when it is empty no longer; it must return at
-        once. `discard` gets what is dropped.
+        `wake` is called on the producer's thread when the queue stops being empty, and must return
+        immediately. `discard` receives the dropped items.
         """
         self.bytes_max = bytes_max
         self.dropped = 0
-        """How many items were dropped so far."""
+        """How many items have been dropped so far."""
         self._wake = wake
         self._discard = discard
         self._lock = threading.Lock()
         self._queues: dict[str, deque[tuple[int, T]]] = {}
-        """By sender; the first is the next to be read. Invariant: none is empty."""
+        """The queue of each sender, in reading order. Invariant: none is empty."""
         self._sizes: dict[str, int] = {}
-        """Bytes in each queue."""
+        """The number of bytes in each queue."""
         self._bytes = 0
 
     def put(self, sender: str, item: T, size: int) -> None:
-        """Append an item of `size` bytes, at the cost of the newest of the longest queue."""
-        size += ITEM_BYTES
-        gone: list[T] = []
+        """Append an item of `size` bytes. If full, drop the newest of the longest queue."""
+        size += ITEM_OVERHEAD_BYTES
+        dropped_items: list[T] = []
         with self._lock:
             was_empty = not self._queues
             if sender not in self._queues and len(self._queues) >= SENDERS_MAX:
-                sender = _REST
-            self._push(sender, item, size)
+                sender = _OVERFLOW_SENDER
+            self._append_item(sender, item, size)
             while self._bytes > self.bytes_max:
-                gone.append(self._drop())
-            self.dropped += len(gone)
-            wake = was_empty and bool(self._queues)
-        for one in gone:
-            self._discard(one)
-        if wake:
+                dropped_items.append(self._drop_from_longest())
+            self.dropped += len(dropped_items)
+            should_wake = was_empty and bool(self._queues)
+        for dropped_item in dropped_items:
+            self._discard(dropped_item)
+        if should_wake:
             self._wake()
 
-    def take(self, limit: int) -> list[T]:
-        """Remove up to `limit` items, one of each sender in turn; none if it is empty.
+    def take_items(self, limit: int) -> list[T]:
+        """Remove and return up to `limit` items, taking from the senders in turn.
 
-        Whoever was woken takes until nothing is left: only then is it woken again.
+        After a wake-up, the consumer must drain the queue. Only then is it woken again.
         """
-        taken: list[T] = []
+        items: list[T] = []
         with self._lock:
-            while self._queues and len(taken) < limit:
+            while self._queues and len(items) < limit:
                 sender = next(iter(self._queues))
                 size, item = self._queues[sender].popleft()
-                taken.append(item)
-                self._shrink(sender, size)
+                items.append(item)
+                self._account_removal(sender, size)
                 if sender in self._queues:
                     self._queues[sender] = self._queues.pop(sender)
-        return taken
+        return items
 
-    def _push(self, sender: str, item: T, size: int) -> None:
+    def _append_item(self, sender: str, item: T, size: int) -> None:
         self._queues.setdefault(sender, deque()).append((size, item))
         self._sizes[sender] = self._sizes.get(sender, 0) + size
         self._bytes += size
 
-    def _drop(self) -> T:
+    def _drop_from_longest(self) -> T:
         longest = max(self._sizes, key=self._sizes.__getitem__)
         size, item = self._queues[longest].pop()
-        self._shrink(longest, size)
+        self._account_removal(longest, size)
         return item
 
-    def _shrink(self, sender: str, size: int) -> None:
+    def _account_removal(self, sender: str, size: int) -> None:
         self._bytes -= size
         self._sizes[sender] -= size
         if not self._queues[sender]:
             del self._queues[sender], self._sizes[sender]
 
 
-HEARD_BYTES_MAX = 64 * 1024 * 1024
-"""What waits to be taken, with ITEM_BYTES for each message."""
-ASKS_BYTES_MAX = 128 * ITEM_BYTES
+EVENTS_BYTES_MAX = 64 * 1024 * 1024
+"""The size of the incoming message queue, including each message's overhead."""
+QUERIES_BYTES_MAX = 128 * ITEM_OVERHEAD_BYTES
 PRESENT_MAX = 4096
-"""Nodes that are known to be there, in all spaces together."""
-CLOSE_S = 2.0
-"""How long closing is waited for, and once more where the program ends before it is done."""
-RETRY_S = (0.5, 1.0, 2.0, 4.0)
-"""Pauses between tries to reach the router, in seconds; the last one goes on."""
+"""The number of connected daemons that are tracked, across all spaces."""
+CLOSE_TIMEOUT_S = 2.0
+"""How long to wait for closing, and again at exit if closing has not finished."""
+RETRY_DELAYS_S = (0.5, 1.0, 2.0, 4.0)
+"""The delays between attempts to reach the router, in seconds. The last one repeats."""
 PORT_TRIES = 5
 
-What = Literal["said", "frame", "hello", "beat"]
+Topic = Literal["said", "frame", "hello", "beat"]
 
 
 class PeerEvent(Struct, frozen=True):
-    """Something that came in a space: a message (`wire.decode`), or news of a node."""
+    """An event in a space: a message (see `wire.decode`), or a change in a daemon's presence."""
 
     space: str
     node: str
-    """The replica whose node says so: a claim, and not always the one that a message is about."""
-    what: str
-    """`said`, `frame`, `hello` or `beat`; `here` and `gone` where a node came or went."""
+    """The replica that claims to be the sender. It is not always the one that the message is about.
+    """
+    kind: str
+    """The message's topic, or `here` or `gone` if a daemon connected or disconnected."""
     data: bytes = b""
 
 
 class SpaceQuery(Struct, frozen=True):
-    """A question to this node in a space; every one wants `question.answer` or `question.drop`."""
+    """A request to this daemon in a space. Each one must be responded to or dropped."""
 
     space: str
-    question: IncomingQuery
+    request: IncomingQuery
 
 
 class Peer:
-    """The live path of one replica's node. Methods may be called from any thread."""
+    """The live transport of one replica's daemon. Its methods are thread-safe."""
 
     def __init__(
         self, settings: LiveSettings, project: str, replica: str, wake: Callable[[], None]
     ) -> None:
-        """Make one that is not open yet; raise `invalid` for settings that do not go together.
+        """Create an unopened peer, or raise `invalid` for inconsistent settings.
 
-        `project` is hex and the same in all clones (`keys.space_key`). `wake` is called on a
-        thread of Zenoh's when there is something to take; it must return at once (`on_loop`).
+        `project` is a hex id that is the same in all clones (see `wire`). `wake` is called on a
+        Zenoh thread when there is something to take, and must return immediately (see
+        `make_loop_waker`).
         """
-        check(settings)
-        if not is_replica(replica):
-            raise WaggleError("invalid", f"{replica!r} is no device's id", "Give 32 hex digits.")
+        validate_settings(settings)
+        if not is_replica_id(replica):
+            raise WaggleError("invalid", f"{replica!r} is not a device id", "Use 32 hex digits.")
         self.settings = settings
         self.project = project
         self.replica = replica
-        self.strays = 0
-        """Messages that were not of our form."""
-        self._heard = Inbox[PeerEvent](bytes_max=HEARD_BYTES_MAX, wake=wake)
-        self._asks = Inbox[SpaceQuery](
-            bytes_max=ASKS_BYTES_MAX, wake=wake, discard=lambda asked: asked.question.drop()
+        self.malformed_count = 0
+        """The number of malformed messages."""
+        self._events = Inbox[PeerEvent](bytes_max=EVENTS_BYTES_MAX, wake=wake)
+        self._queries = Inbox[SpaceQuery](
+            bytes_max=QUERIES_BYTES_MAX, wake=wake, discard=lambda query: query.request.drop()
         )
-        self.trouble: WaggleError | None = None
+        self.error: WaggleError | None = None
         """Why a client has not reached its router yet."""
         self._keys: dict[str, str] = {}
-        """Space to space key, of those that were joined."""
+        """The key of each joined space."""
         self._spaces: dict[str, str] = {}
-        """Space key to space."""
+        """The space for each key."""
         self._present: dict[tuple[str, str], set[ZenohSession]] = {}
-        """Which sessions see a node, by space and node."""
+        """The sessions that can see a daemon, by space and daemon."""
         self._sessions: list[ZenohSession] = []
-        self._seat: meeting.NodeEndpoints | None = None
+        self._local_endpoints: meeting.LocalEndpoints | None = None
         self._lock = threading.RLock()
         self._closed = threading.Event()
 
     def open(self, spaces: Sequence[str]) -> None:
-        """Open the sessions and join the spaces; once, as what was closed stays closed.
+        """Open the sessions and join the spaces. A closed peer cannot be reopened.
 
-        Does not wait for others. Raises `environment` where the folder or an endpoint cannot be
-        used, `busy` where the folder stays locked; nothing is open then. A client's router may be
-        away: it is tried again until it is there.
+        This does not wait for other daemons. Raises `environment` if the directory or an endpoint
+        is unusable, and `busy` if the directory stays locked. Nothing is left open in either case.
+        If a client's router is unreachable, it is retried until it is up.
         """
-        atexit.register(self._end)
+        atexit.register(self._undeclare_at_exit)
         try:
             for space in spaces:
-                self.join(space)
+                self.join_space(space)
             if self.settings.meeting is not None:
-                self._add(self._on_machine(self.settings.meeting))
+                self._add_session(self._open_local_session(self.settings.meeting))
             if self.settings.mode == "client":
-                threading.Thread(target=self._reach_router, daemon=True).start()
-            elif self.settings.networked:
-                self._add(ZenohSession(on_network(self.settings), self))
+                threading.Thread(target=self._connect_to_router, daemon=True).start()
+            elif self.settings.is_networked:
+                self._add_session(ZenohSession(build_network_config(self.settings), self))
         except BaseException:
             self.close()
             raise
 
-    def join(self, space: str) -> None:
-        """Hear a space, answer for this replica in it, and be seen there; raise `invalid`."""
+    def join_space(self, space: str) -> None:
+        """Subscribe to a space, serve this replica's log and announce it. Raises `invalid`."""
         with self._lock:
             if space in self._keys:
                 return
-            key = self._keys[space] = space_key(self.project, space)
+            key = self._keys[space] = compute_space_key(self.project, space)
             self._spaces[key] = space
             sessions = tuple(self._sessions)
         for session in sessions:
-            session.join(key, self.replica)
+            session.join_space(key, self.replica)
 
-    def publish(self, space: str, what: What, data: bytes) -> bool:
-        """Say a message to all who are there and keep up; False where no session took it.
+    def publish(self, space: str, topic: Topic, data: bytes) -> bool:
+        """Publish a message to all daemons that keep up. Return whether a session took it.
 
-        Never waits for the slow: see `Session.publish`. Raises `limit` for too large a message,
-        KeyError for a space that was not joined.
+        This never waits for slow receivers (see `ZenohSession.publish`). Raises `limit` if the
+        message is too large, and `KeyError` if the space was not joined.
         """
         if len(data) > MESSAGE_BYTES_MAX:
             raise WaggleError(
                 "limit",
-                f"a message of {len(data)} bytes; the limit is {MESSAGE_BYTES_MAX}",
-                "Let git carry it.",
+                f"the message has {len(data)} bytes; the limit is {MESSAGE_BYTES_MAX}",
+                "Sync it through git instead.",
             )
-        key = Key(self._keys[space], self.replica, what)
-        taken = [session.publish(key, data) for session in tuple(self._sessions)]
-        return any(taken)
+        key = Key(self._keys[space], self.replica, topic)
+        accepted = [session.publish(key, data) for session in tuple(self._sessions)]
+        return any(accepted)
 
-    def ask(
+    def send_request(
         self,
         space: str,
         node: str,
         data: bytes,
         *,
         timeout_s: float,
-        bytes_max: int = ANSWER_BYTES_MAX,
+        bytes_max: int = RESPONSE_BYTES_MAX,
     ) -> list[bytes]:
-        """Ask a node, and give the messages of its answer; empty where there is none in time.
+        """Send a request to a daemon and return its response, which is empty on a timeout.
 
-        Waits up to `timeout_s` on each of the two sessions, so it has no place on an event loop.
+        This blocks for up to `timeout_s` on each of the two sessions, so do not call it on an event
+        loop.
         """
-        key = Key(self._keys[space], node, ASK)
+        key = Key(self._keys[space], node, TOPIC_REQUEST)
         for session in tuple(self._sessions):
-            if found := session.ask(key, data, timeout_s=timeout_s, bytes_max=bytes_max):
-                return found
+            if messages := session.send_request(
+                key, data, timeout_s=timeout_s, bytes_max=bytes_max
+            ):
+                return messages
         return []
 
-    def take(self, limit: int = 256) -> list[PeerEvent]:
-        """Remove what came, oldest first per node; take until nothing is left."""
-        return self._heard.take(limit)
+    def take_events(self, limit: int = 256) -> list[PeerEvent]:
+        """Remove and return queued events, oldest first per sender. Call it until empty."""
+        return self._events.take_items(limit)
 
-    def take_asks(self, limit: int = 16) -> list[SpaceQuery]:
-        """Remove questions that came; take until nothing is left."""
-        return self._asks.take(limit)
+    def take_queries(self, limit: int = 16) -> list[SpaceQuery]:
+        """Remove and return queued requests. Call it until it returns none."""
+        return self._queries.take_items(limit)
 
-    def present(self, space: str) -> frozenset[str]:
-        """Replicas whose nodes are there, as they say themselves."""
+    def list_connected_replicas(self, space: str) -> frozenset[str]:
+        """Return the replicas whose daemons claim to be present in a space."""
         with self._lock:
             return frozenset(node for name, node in self._present if name == space)
 
     @property
-    def dropped(self) -> int:
-        """How many messages and questions were dropped because the node was too slow."""
-        return self._heard.dropped + self._asks.dropped
+    def dropped_count(self) -> int:
+        """How many messages and requests were dropped because the daemon was too slow."""
+        return self._events.dropped + self._queries.dropped
 
     @property
-    def links(self) -> int:
-        """How many nodes are connected; one on this machine and on the network counts twice."""
-        return sum(session.links() for session in tuple(self._sessions))
+    def link_count(self) -> int:
+        """The number of connected daemons. One that is local and networked counts twice."""
+        return sum(session.count_links() for session in tuple(self._sessions))
 
-    def close(self, wait_s: float = CLOSE_S) -> bool:
-        """Leave; tell whether it was done within `wait_s` seconds.
+    def close(self, wait_s: float = CLOSE_TIMEOUT_S) -> bool:
+        """Close the sessions, and return whether that finished within `wait_s` seconds.
 
-        Beside a stopped peer Zenoh can take longer, and does so on a thread of its own, for which
-        a program that ends waits at most CLOSE_S. Closing again does nothing.
+        Zenoh can take longer if a peer is suspended. It then continues on its own thread, for which
+        an exiting program waits at most `CLOSE_TIMEOUT_S`. Closing again has no effect.
         """
         with self._lock:
             self._closed.set()
             sessions, self._sessions = self._sessions, []
-            seat, self._seat = self._seat, None
-        atexit.unregister(self._end)
-        closing = threading.Thread(target=_close, args=(sessions,), daemon=True)
-        closing.start()
-        closing.join(wait_s)
-        if closing.is_alive():
-            # It must not come back from Zenoh while the interpreter ends: before Python 3.14 that
-            # aborts the process (github.com/python/cpython/issues/87135).
-            atexit.register(closing.join, CLOSE_S)
-        if seat is not None:
-            seat.leave()
-        return not closing.is_alive()
+            endpoints, self._local_endpoints = self._local_endpoints, None
+        atexit.unregister(self._undeclare_at_exit)
+        close_thread = threading.Thread(target=_close_sessions, args=(sessions,), daemon=True)
+        close_thread.start()
+        close_thread.join(wait_s)
+        if close_thread.is_alive():
+            # The thread must not return from Zenoh during interpreter shutdown. Before Python 3.14,
+            # that aborts the process (github.com/python/cpython/issues/87135).
+            atexit.register(close_thread.join, CLOSE_TIMEOUT_S)
+        if endpoints is not None:
+            endpoints.withdraw()
+        return not close_thread.is_alive()
 
-    def _end(self) -> None:
-        """Let the interpreter end in peace although nobody closed: call nothing back.
+    def _undeclare_at_exit(self) -> None:
+        """Unregister the callbacks, so that the interpreter exits cleanly without `close`.
 
-        No thread can be started any more, so closing might keep it from ending.
+        No thread can be started at this point, so closing could block the exit.
         """
         for session in self._sessions:
-            session.undeclare()
+            session.undeclare_all()
 
-    def _on_machine(self, folder: str) -> ZenohSession:
-        """Open the session with this user's other nodes of this project on this machine."""
-        folder = os.path.join(folder, self.project[:16])
-        for left in reversed(range(PORT_TRIES)):
-            with meeting.joining(folder, self.replica[:16]) as seat:
+    def _open_local_session(self, directory: str) -> ZenohSession:
+        """Open the session with this user's other daemons of this project on this machine."""
+        directory = os.path.join(directory, self.project[:16])
+        for tries_left in reversed(range(PORT_TRIES)):
+            with meeting.reserve_endpoint(directory, self.replica[:16]) as endpoints:
                 try:
-                    session = ZenohSession(on_machine(seat.endpoint, seat.others), self)
+                    session = ZenohSession(
+                        build_local_config(endpoints.endpoint, endpoints.peers), self
+                    )
                 except WaggleError:
-                    # Where the seat is a port, somebody may have taken it since it was free.
-                    if seat.marker is None or not left:
+                    # If the endpoint is a port, another process may have taken it in the meantime.
+                    if endpoints.port_file is None or not tries_left:
                         raise
                     continue
-                self._seat = seat
-                seat.taken()
+                self._local_endpoints = endpoints
+                endpoints.announce()
                 return session
         raise AssertionError("the last try returns or raises")
 
-    def _reach_router(self) -> None:
-        """Open a client's session as soon as its router is there; Zenoh itself tries only once."""
-        for pause_s in _pauses():
+    def _connect_to_router(self) -> None:
+        """Open a client session as soon as its router is up. Zenoh itself tries only once."""
+        for delay_s in _iter_retry_delays():
             try:
-                self._add(ZenohSession(on_network(self.settings), self))
+                self._add_session(ZenohSession(build_network_config(self.settings), self))
             except WaggleError as error:
-                self.trouble = error
-                if self._closed.wait(pause_s):
+                self.error = error
+                if self._closed.wait(delay_s):
                     return
             else:
-                self.trouble = None
+                self.error = None
                 return
 
-    def _add(self, session: ZenohSession) -> None:
-        """Take part by a session that has just been opened.
+    def _add_session(self, session: ZenohSession) -> None:
+        """Join all spaces on a newly opened session and start using it.
 
-        The lock is not held while it joins: that calls back, on other threads, and they need it.
+        The lock is not held while joining, because that triggers callbacks on other threads that
+        need it.
         """
         joined: set[str] = set()
         while True:
@@ -362,72 +377,74 @@ class Peer:
                     return
             try:
                 for key in missing:
-                    session.join(key, self.replica)
+                    session.join_space(key, self.replica)
             except BaseException:
                 session.close()
                 raise
             joined |= missing
         session.close()
 
-    def hear(self, session: ZenohSession, key: Key, data: bytes) -> None:  # noqa: ARG002
-        """Keep a message for the node (Zenoh's thread)."""
+    def on_message(self, session: ZenohSession, key: Key, data: bytes) -> None:  # noqa: ARG002
+        """Queue a message for the daemon. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None:
-            self.stray()
+            self.on_malformed()
         else:
-            self._heard.put(key.replica, PeerEvent(space, key.replica, key.what, data), len(data))
+            self._events.put(key.replica, PeerEvent(space, key.replica, key.topic, data), len(data))
 
-    def asked(self, key: Key, question: IncomingQuery) -> None:
-        """Keep a question for the node (Zenoh's thread)."""
+    def on_query(self, key: Key, request: IncomingQuery) -> None:
+        """Queue a request for the daemon. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None:
-            self.stray()
-            question.drop()
+            self.on_malformed()
+            request.drop()
         else:
-            self._asks.put(key.replica, SpaceQuery(space, question), len(question.data))
+            self._queries.put(key.replica, SpaceQuery(space, request), len(request.data))
 
-    def met(self, session: ZenohSession, key: Key, *, here: bool) -> None:
-        """Note who is there (Zenoh's thread)."""
+    def on_presence_change(self, session: ZenohSession, key: Key, *, is_present: bool) -> None:
+        """Record that a daemon connected or disconnected. Runs on a Zenoh thread."""
         space = self._spaces.get(key.space)
         if space is None or key.replica == self.replica:
             return
-        spot = (space, key.replica)
+        presence_key = (space, key.replica)
         with self._lock:
-            seen = self._present.get(spot, set())
-            if here and (spot in self._present or len(self._present) < PRESENT_MAX):
-                seen.add(session)
-                self._present[spot] = seen
-            elif not here:
-                seen.discard(session)
-                if seen:
+            sessions = self._present.get(presence_key, set())
+            if is_present and (presence_key in self._present or len(self._present) < PRESENT_MAX):
+                sessions.add(session)
+                self._present[presence_key] = sessions
+            elif not is_present:
+                sessions.discard(session)
+                if sessions:
                     return
-                self._present.pop(spot, None)
-        what = HERE if here else "gone"
-        self._heard.put(key.replica, PeerEvent(space, key.replica, what), 0)
+                self._present.pop(presence_key, None)
+        kind = TOPIC_PRESENCE if is_present else "gone"
+        self._events.put(key.replica, PeerEvent(space, key.replica, kind), 0)
 
-    def stray(self) -> None:
-        """Count what is not of our form (Zenoh's thread)."""
-        self.strays += 1
+    def on_malformed(self) -> None:
+        """Count a malformed message. Runs on a Zenoh thread."""
+        self.malformed_count += 1
 
 
-def on_loop(loop: asyncio.AbstractEventLoop, work: Callable[[], object]) -> Callable[[], None]:
-    """`wake` that lets a loop do something, from any thread: take until nothing is left."""
+def make_loop_waker(
+    loop: asyncio.AbstractEventLoop, callback: Callable[[], object]
+) -> Callable[[], None]:
+    """Return a thread-safe `wake` that runs `callback`, which must drain the queues, on `loop`."""
 
     def wake() -> None:
         try:
-            loop.call_soon_threadsafe(work)
+            loop.call_soon_threadsafe(callback)
         except RuntimeError:
-            return  # the loop is closed: nobody is left to wake
+            return  # the loop is closed, so there is nothing to wake
 
     return wake
 
 
-def _close(sessions: Sequence[ZenohSession]) -> None:
+def _close_sessions(sessions: Sequence[ZenohSession]) -> None:
     for session in sessions:
         session.close()
 
 
-def _pauses() -> Iterator[float]:
-    yield from RETRY_S
+def _iter_retry_delays() -> Iterator[float]:
+    yield from RETRY_DELAYS_S
     while True:
-        yield RETRY_S[-1]
+        yield RETRY_DELAYS_S[-1]

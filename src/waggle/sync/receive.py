@@ -1,9 +1,9 @@
-"""Receiving: what a remote showed is verified, and only then becomes ours.
+"""Verify the logs that were fetched from a remote, and accept only what verifies.
 
-Each log that a remote showed is held against the tips that are verified here: one that goes on from
-a tip moves it and the replica's ref; one that lags behind is a remote that has not got everything
-yet; one that went back since the last look is a remote that was reset or restored, and is not
-obeyed; what does not verify is kept under refs of its own and shown.
+Each fetched log is compared with the locally verified tips. One that extends a tip advances the tip
+and the replica's ref. One that is behind means that the remote has not received everything yet. One
+that moved backward since the last fetch means that the remote was reset or restored, and is not
+followed. Anything that does not verify is kept under separate refs and reported.
 """
 
 from __future__ import annotations
@@ -13,15 +13,22 @@ from typing import TYPE_CHECKING, Literal, get_args
 
 from msgspec import Struct
 
-from waggle.base.files import locked
-from waggle.base.ids import is_replica
+from waggle.base.files import hold_lock
+from waggle.base.ids import is_replica_id
 from waggle.git.program import MissingObjectError
-from waggle.git.remote import STRANGERS_MAX, Mirror, RefusedRef, Remote, below
-from waggle.git.trouble import Trouble, trouble
-from waggle.history.filtered import compare, remains
-from waggle.history.frames import BadFrameError, Logs
-from waggle.history.seal import ref_name, refresh_signers
-from waggle.history.tips import Finding, Kind, Moves, Refusals, TipUpdate, examine
+from waggle.git.remote import UNKNOWN_REFS_MAX, Mirror, RejectedRef, Remote, select_refs_under
+from waggle.git.trouble import Trouble, make_remote_failure
+from waggle.history.filtered import classify_rewrite, collect_surviving_entries
+from waggle.history.frames import InvalidSegmentError, SegmentReader
+from waggle.history.seal import format_log_ref, refresh_allowed_signers
+from waggle.history.tips import (
+    Finding,
+    FindingKind,
+    RefusalCache,
+    TipMoveBatch,
+    TipUpdate,
+    plan_tip_update,
+)
 
 if TYPE_CHECKING:
     from waggle.git.real import Objects
@@ -29,298 +36,338 @@ if TYPE_CHECKING:
     from waggle.store.journal import PendingLine
 
 FINDINGS_MAX = 100
-"""Findings of one kind about one remote that are shown: whoever pushes refs could make any number.
-"""
-BROUGHT_FILES = 3
-"""An entry may bring along as much as so many of the largest files that a candidate may have."""
-KINDS = get_args(Kind)
-CUT = "parts were cut out of this log there; they stay out"
-Fate = Literal["kept", "replaced", "cut"]
-"""What becomes of a log as a remote has it; `kept` for inspection, where nothing in it verifies."""
+"""The findings of one kind shown per remote. Anyone who can push could create any number."""
+ATTACHED_FILES_MAX = 3
+"""An entry's attachments may be this many times as large as a candidate's largest file."""
+KINDS = get_args(FindingKind)
+CUT_MESSAGE = "parts were cut out of this log there; they stay out"
+Disposition = Literal["kept", "replaced", "cut"]
+"""What to do with a remote's copy of a log. An unverifiable one is `kept` for inspection."""
 
 
 class ReceiveResult(Struct, frozen=True, kw_only=True):
-    """What one look at a remote's mirror brought."""
+    """The result of verifying a remote's mirror once."""
 
     entries: Mapping[str, int] = {}
-    """How many entries of each replica are new here and verified."""
+    """The number of new, verified entries of each replica."""
     findings: tuple[Finding, ...] = ()
-    """What a person should see: refused, forked, rewound, stray."""
-    theirs: Mapping[str, str]
-    """The mirror as it is now: name of each log to its newest frame there."""
-    heavy: Mapping[str, RefusedRef] = {}
-    """Logs of which an entry brings too much; no ref holds that, so `git gc` takes it away."""
-    off: frozenset[str] = frozenset()
-    """Replicas whose log the remote has with another end than ours: it is left alone there."""
-    spoilt: Mapping[str, str] = {}
-    """Replicas in whose log's place something else stands, which may be replaced, and what."""
-    untaken: frozenset[str] = frozenset()
-    """Replicas known here of whose logs the remote holds what could not be taken."""
-    beside: bool = False
-    """Whether something else than logs waits to be pushed."""
+    """The problems to show to the user: refused, forked, rewound or stray."""
+    remote_tips: Mapping[str, str]
+    """The current mirror, with the newest segment of each log on the remote."""
+    oversized: Mapping[str, RejectedRef] = {}
+    """The logs that have an oversized entry. No ref keeps it, so `git gc` removes it."""
+    diverged: frozenset[str] = frozenset()
+    """The replicas whose log ends differently on the remote. It is left untouched there."""
+    invalid_refs: Mapping[str, str] = {}
+    """The replicas whose ref holds something other than their log, with that replaceable commit."""
+    rejected: frozenset[str] = frozenset()
+    """The known replicas whose logs on the remote contain something that was rejected."""
+    has_extra_refs: bool = False
+    """Whether refs other than logs are waiting to be pushed."""
 
 
-def receive(
+def receive_logs(
     space: LocalSpace,
     remote: Remote,
     refs: Mapping[str, str],
-    before: Mapping[str, str],
-    now: Mirror,
+    previous_tips: Mapping[str, str],
+    mirror: Mirror,
 ) -> ReceiveResult:
-    """Verify what a fetch brought, and make ours what verifies.
+    """Verify the fetched logs and accept those that verify.
 
-    `refs` are the logs' in this repository, name to object id. `before` is what the remote had when
-    it was last looked at: its name of each log (the replica's id, or anything else that a stranger
-    pushed) to the newest frame. That tells a remote that lags from one that went back.
+    `refs` maps the log refs in this repository to object ids. `previous_tips` is what the remote
+    had at the previous fetch: the newest segment for each log name (a replica id, or anything else
+    that an untrusted device pushed). It distinguishes a remote that lags from one that was rolled
+    back.
     """
-    folder = remote.folder(space.name)
-    theirs = now.below(folder)
-    look = _MirrorReader(space, remote, below(folder, now.bad))
-    if now.waiting:
-        look.findings.append(_waiting(remote, now.waiting))
-    with locked(space.store_dir, "seal"):
-        heavy = look.weigh({name: oid for name, oid in theirs.items() if before.get(name) != oid})
-        for name, oid in theirs.items():
-            if is_replica(name):
-                if (fits := heavy.get(name, oid)) is not None:
-                    look.judge(name, fits, before.get(name))
+    ref_prefix = remote.get_ref_dir(space.name)
+    remote_tips = mirror.get_refs_under(ref_prefix)
+    verifier = _MirrorVerifier(space, remote, select_refs_under(ref_prefix, mirror.bad))
+    if mirror.waiting:
+        verifier.findings.append(_make_deferred_finding(remote, mirror.waiting))
+    with hold_lock(space.store_dir, "seal"):
+        truncated_tips = verifier.find_oversized_logs(
+            {name: oid for name, oid in remote_tips.items() if previous_tips.get(name) != oid}
+        )
+        for name, oid in remote_tips.items():
+            if is_replica_id(name):
+                if (acceptable_tip := truncated_tips.get(name, oid)) is not None:
+                    verifier.verify_log(name, acceptable_tip, previous_tips.get(name))
             else:
-                what = f"{remote.name}: {remote.prefix}/{space.name}/{name[:80]} names no device"
-                look.findings.append(Finding(replica=name[:80], seq=0, what=what, kind="stray"))
-        look.moves.make()
-        look.judged.keep()
-        _adopt(space, refs)
-        space.doubt_owner()
-        if look.entries:
-            refresh_signers(space.journal, look.logs)
-    if look.cut is not None:
-        space.start_anew(*look.cut)
+                message = (
+                    f"{remote.name}: {remote.prefix}/{space.name}/{name[:80]} is not named after "
+                    "a device"
+                )
+                verifier.findings.append(
+                    Finding(replica=name[:80], seq=0, what=message, kind="stray")
+                )
+        verifier.moves.flush()
+        verifier.refusals.save()
+        _update_replica_refs(space, refs)
+        space.invalidate_owner()
+        if verifier.entries:
+            refresh_allowed_signers(space.journal, verifier.logs)
+    if verifier.cut_log is not None:
+        space.restart_as_new_replica(*verifier.cut_log)
     return ReceiveResult(
-        entries=look.entries,
-        findings=_bounded(remote, look.findings),
-        theirs=theirs,
-        heavy=look.heavy,
-        off=frozenset(look.off),
-        spoilt=look.spoilt,
-        untaken=frozenset(look.untaken),
+        entries=verifier.entries,
+        findings=_truncate_findings(remote, verifier.findings),
+        remote_tips=remote_tips,
+        oversized=verifier.oversized,
+        diverged=frozenset(verifier.diverged),
+        invalid_refs=verifier.invalid_refs,
+        rejected=frozenset(verifier.rejected),
     )
 
 
-def entry_bytes(space: LocalSpace) -> int:
-    """How much an entry may bring along."""
-    return BROUGHT_FILES * space.config.content_bytes_max
+def get_entry_bytes_max(space: LocalSpace) -> int:
+    """Return the size limit for the objects that are attached to one entry."""
+    return ATTACHED_FILES_MAX * space.config.content_bytes_max
 
 
-class _MirrorReader:
-    """One look at a remote's logs, log by log; the caller holds the sealing lock."""
+class _MirrorVerifier:
+    """Verifies a remote's logs one by one. The caller must hold the commit lock."""
 
-    def __init__(self, space: LocalSpace, remote: Remote, bad: Mapping[str, RefusedRef]) -> None:
+    def __init__(
+        self, space: LocalSpace, remote: Remote, refused_refs: Mapping[str, RejectedRef]
+    ) -> None:
         self.space = space
         self.remote = remote
-        self.logs = Logs(space.objects)
-        self.judged = Refusals(space.journal, space.objects, space.name)
-        self.moves = Moves(space.journal)
-        self.heavy: dict[str, RefusedRef] = {}
+        self.logs = SegmentReader(space.objects)
+        self.refusals = RefusalCache(space.journal, space.objects, space.name)
+        self.moves = TipMoveBatch(space.journal)
+        self.oversized: dict[str, RejectedRef] = {}
         self.entries: dict[str, int] = {}
-        self.findings = [_untaken(remote, name, one.trouble) for name, one in bad.items()]
-        self.ours = {self.own, *space.journal.former()}
-        """Who writes and wrote here: nobody else minds what stands in the places of their logs."""
-        self.spoilt = {name: one.oid for name, one in bad.items() if name in self.ours}
-        self.off = set(bad) - self.ours
-        self.untaken = {name for name in self.off if _verified(space, name)}
-        self.cut: tuple[str, list[PendingLine]] | None = None
-        """This replica, where something was cut out of its log, and what is left of it."""
+        self.findings = [
+            _make_rejected_finding(remote, name, refused.trouble)
+            for name, refused in refused_refs.items()
+        ]
+        self.own_replicas = {self.own_replica, *space.journal.list_former_replicas()}
+        """This store's current and former replica ids. No other device repairs their refs."""
+        self.invalid_refs = {
+            name: refused.oid for name, refused in refused_refs.items() if name in self.own_replicas
+        }
+        self.diverged = set(refused_refs) - self.own_replicas
+        self.rejected = {name for name in self.diverged if _get_verified_seq(space, name)}
+        self.cut_log: tuple[str, list[PendingLine]] | None = None
+        """If parts were cut out of this replica's log, its id and the lines that remain."""
 
     @property
-    def own(self) -> str:
+    def own_replica(self) -> str:
         return self.space.journal.replica
 
-    def weigh(self, news: Mapping[str, str]) -> dict[str, str | None]:
-        """Logs of which an entry brings too much, and their newest frame before it.
+    def find_oversized_logs(self, changed_tips: Mapping[str, str]) -> dict[str, str | None]:
+        """Return the logs that have an oversized entry, each with the last segment before it.
 
-        Whoever makes a key may push: one line could bring any number of megabytes into each clone.
+        Anyone who creates a key can push, so one line could otherwise add any number of megabytes
+        to every clone.
         """
-        logs = {name: oid for name, oid in news.items() if is_replica(name) and name != self.own}
-        most = entry_bytes(self.space)
-        if not logs or _fits(self.space.objects.weight(list(logs.values())), most):
+        logs = {
+            name: oid
+            for name, oid in changed_tips.items()
+            if is_replica_id(name) and name != self.own_replica
+        }
+        bytes_max = get_entry_bytes_max(self.space)
+        if not logs or _is_within_limit(
+            self.space.objects.measure_new_objects(list(logs.values())), bytes_max
+        ):
             return {}
-        found: dict[str, str | None] = {}
+        acceptable_tips: dict[str, str | None] = {}
         for name, oid in logs.items():
-            frames = self._new_frames(name, oid)
-            count = _fitting(self.space.objects, frames, most)
-            if count == len(frames):
+            segments = self._list_new_segments(name, oid)
+            count = _count_segments_within_limit(self.space.objects, segments, bytes_max)
+            if count == len(segments):
                 continue
-            found[name] = frames[count - 1][0] if count else None
-            self.off.add(name)
-            if _verified(self.space, name):
-                self.untaken.add(name)
-            why = (
-                f"an entry brings more than {most} bytes along; three times `content_bytes_max` of"
-                " config.toml may come with each"
+            acceptable_tips[name] = segments[count - 1][0] if count else None
+            self.diverged.add(name)
+            if _get_verified_seq(self.space, name):
+                self.rejected.add(name)
+            reason = (
+                f"an entry has more than {bytes_max} bytes of attached content; the limit is "
+                "three times `content_bytes_max` in config.toml"
             )
-            self.heavy[name] = RefusedRef(oid, trouble("large", why))
-            self.findings.append(_untaken(self.remote, name, self.heavy[name].trouble))
-        return found
+            self.oversized[name] = RejectedRef(oid, make_remote_failure("large", reason))
+            self.findings.append(
+                _make_rejected_finding(self.remote, name, self.oversized[name].trouble)
+            )
+        return acceptable_tips
 
-    def _new_frames(self, name: str, oid: str) -> list[_Span]:
-        """Frames that are new here, oldest first; what is no chain of frames is one."""
-        tips = {tip for tip, _, _ in self.space.journal.tips_of(self.space.name, name)}
-        frames: list[_Span] = []
+    def _list_new_segments(self, name: str, oid: str) -> list[_SegmentSpan]:
+        """Return a log's new segments, oldest first. An invalid chain counts as one segment."""
+        tips = {tip for tip, _, _ in self.space.journal.get_tips(self.space.name, name)}
+        segments: list[_SegmentSpan] = []
         try:
-            for here, stated in self.logs.back(oid):
-                if here in tips:
+            for commit, statement in self.logs.walk_backward(oid):
+                if commit in tips:
                     break
-                frames.append((here, stated.first, stated.last))
-        except (BadFrameError, MissingObjectError):
+                segments.append((commit, statement.first, statement.last))
+        except (InvalidSegmentError, MissingObjectError):
             return [(oid, 1, 1)]
-        return frames[::-1]
+        return segments[::-1]
 
-    def judge(self, name: str, oid: str, was: str | None) -> None:
-        """Verify a log's chain, and say what is to become of it, here and there."""
-        seq = _verified(self.space, name)
-        step, known = self._examine(name, oid)
-        fate: Fate = "kept"
-        if known:
-            fate = "cut" if step.findings[0].what == CUT else "kept"
-        elif step.how == "stopped" and (step.final or not step.findings):
-            # Where git lost what it fetched a moment ago, nothing is known of what stands there.
-            fate = self._outcome_there(name, oid)
-        if fate == "kept":
-            self._take(name, oid, step, seq, known=known)
-            self.findings += _rewound(self.space, self.remote, name, step, (was, oid))
+    def verify_log(self, name: str, oid: str, previous_oid: str | None) -> None:
+        """Verify a log's chain and decide what to do with it, locally and on the remote."""
+        seq = _get_verified_seq(self.space, name)
+        update, was_refused = self._verify_chain(name, oid)
+        disposition: Disposition = "kept"
+        if was_refused:
+            disposition = "cut" if update.findings[0].what == CUT_MESSAGE else "kept"
+        elif update.status == "stopped" and (update.final or not update.findings):
+            # If git has lost what it just fetched, nothing is known about the remote's ref.
+            disposition = self._decide_disposition(name, oid)
+        if disposition == "kept":
+            self._accept_verified(name, oid, update, seq, was_refused=was_refused)
+            self.findings += _detect_rollback(
+                self.space, self.remote, name, update, (previous_oid, oid)
+            )
             return
-        if fate == "replaced":
-            self.spoilt[name] = oid
-            what = f"{self.remote.name} had something else in this log's place; it gets it again"
+        if disposition == "replaced":
+            self.invalid_refs[name] = oid
+            message = (
+                f"{self.remote.name} had something else in place of this log; the log will be "
+                "pushed again"
+            )
         else:
-            self.off.add(name)
-            what = f"{self.remote.name}: {CUT}"
-            if name != self.own and not known:
-                found = Finding(replica=name, seq=seq, what=CUT, kind="refused")
-                self.judged.note(oid, found, final=True)
-        self.findings.append(Finding(replica=name, seq=seq, what=what, kind="rewound"))
+            self.diverged.add(name)
+            message = f"{self.remote.name}: {CUT_MESSAGE}"
+            if name != self.own_replica and not was_refused:
+                finding = Finding(replica=name, seq=seq, what=CUT_MESSAGE, kind="refused")
+                self.refusals.add_refusal(oid, finding, final=True)
+        self.findings.append(Finding(replica=name, seq=seq, what=message, kind="rewound"))
 
-    def _take(self, name: str, oid: str, step: TipUpdate, seq: int, *, known: bool) -> None:
-        """Take what verifies, and note what does not; `seq` was verified before."""
-        for one in step.findings:
-            if one.kind == "refused":
-                if seq and name != self.own:
-                    self.untaken.add(name)
-                if not known:
-                    self.judged.note(oid, one, final=step.final)
-        if step.move is not None and step.move.end[1] > seq:
-            self.entries[name] = step.move.end[1] - seq
-        self.moves.add(step)
-        self.findings += step.findings
-        if step.how in {"stopped", "forked"}:
-            self.off.add(name)
+    def _accept_verified(
+        self, name: str, oid: str, update: TipUpdate, seq: int, *, was_refused: bool
+    ) -> None:
+        """Accept what verifies and record what does not. `seq` was already verified."""
+        for finding in update.findings:
+            if finding.kind == "refused":
+                if seq and name != self.own_replica:
+                    self.rejected.add(name)
+                if not was_refused:
+                    self.refusals.add_refusal(oid, finding, final=update.final)
+        if update.move is not None and update.move.end[1] > seq:
+            self.entries[name] = update.move.end[1] - seq
+        self.moves.add(update)
+        self.findings += update.findings
+        if update.status in {"stopped", "forked"}:
+            self.diverged.add(name)
 
-    def _examine(self, name: str, oid: str) -> tuple[TipUpdate, bool]:
-        """Verify a chain, unless it was refused before and nothing changed; tell whether it was."""
-        before = self.judged.find(name, oid)
-        if before is not None:
-            return TipUpdate(how="stopped", findings=(before,), final=True), True
-        return examine(self.space.journal, self.logs, (self.space.name, name), oid), False
+    def _verify_chain(self, name: str, oid: str) -> tuple[TipUpdate, bool]:
+        """Verify a chain unless it was refused before, and also return whether it was."""
+        earlier_refusal = self.refusals.get_cached_refusal(name, oid)
+        if earlier_refusal is not None:
+            return TipUpdate(status="stopped", findings=(earlier_refusal,), final=True), True
+        return plan_tip_update(self.space.journal, self.logs, (self.space.name, name), oid), False
 
-    def _outcome_there(self, name: str, oid: str) -> Fate:
-        """Say what becomes, there, of something in a log's place that does not verify.
+    def _decide_disposition(self, name: str, oid: str) -> Disposition:
+        """Decide what to do on the remote with a log ref that does not verify.
 
-        The own log takes the place of anything but itself with parts cut out; another's only that
-        of itself without signatures, since it is not for us to say what its owner meant.
+        Our own log replaces anything except a copy of itself with parts cut out. Another replica's
+        log replaces only a copy of itself without signatures, because we cannot know what its owner
+        intended.
         """
-        tips = self.space.journal.tips_of(self.space.name, name)
+        tips = self.space.journal.get_tips(self.space.name, name)
         if len(tips) != 1:
-            return "replaced" if name == self.own and not tips else "kept"
-        how = compare(self.logs, tips[0][0], oid)
-        if how == "cut":
-            if name == self.own:
+            return "replaced" if name == self.own_replica and not tips else "kept"
+        comparison = classify_rewrite(self.logs, tips[0][0], oid)
+        if comparison == "cut":
+            if name == self.own_replica:
                 log = (self.space.name, name)
-                self.cut = name, remains(self.logs, tips[0][0], oid, log)
+                self.cut_log = name, collect_surviving_entries(self.logs, tips[0][0], oid, log)
             return "cut"
-        return "replaced" if how == "bare" or name in self.ours else "kept"
+        return "replaced" if comparison == "bare" or name in self.own_replicas else "kept"
 
 
-_Span = tuple[str, int, int]
-"""A frame's commit, and its first and last seq."""
+_SegmentSpan = tuple[str, int, int]
+"""A segment's commit, and its first and last sequence numbers."""
 
 
-def _fits(weight: int | None, most: int) -> bool:
-    return weight is not None and weight <= most
+def _is_within_limit(size: int | None, bytes_max: int) -> bool:
+    return size is not None and size <= bytes_max
 
 
-def _fitting(objects: Objects, frames: Sequence[_Span], most: int, older: str = "") -> int:
-    """Count the leading frames that bring no more than `most` bytes for each of their entries.
+def _count_segments_within_limit(
+    objects: Objects, segments: Sequence[_SegmentSpan], bytes_max: int, base: str = ""
+) -> int:
+    """Count the leading segments that attach at most `bytes_max` bytes per entry.
 
-    Frames that bring no more than that together are weighed together.
+    Segments whose total is within that limit are measured together.
     """
-    if not frames:
+    if not segments:
         return 0
-    oid, first, last = frames[-1]
-    weight = objects.weight([oid], [older] if older else []) or 0  # or else judging says why
-    if weight <= most:
-        return len(frames)
-    if len(frames) == 1:
-        return int(weight <= most * (last - first + 1))
-    half = len(frames) // 2
-    count = _fitting(objects, frames[:half], most, older)
+    oid, first, last = segments[-1]
+    size = (
+        objects.measure_new_objects([oid], [base] if base else []) or 0
+    )  # if unreadable, verification reports it
+    if size <= bytes_max:
+        return len(segments)
+    if len(segments) == 1:
+        return int(size <= bytes_max * (last - first + 1))
+    half = len(segments) // 2
+    count = _count_segments_within_limit(objects, segments[:half], bytes_max, base)
     if count < half:
         return count
-    return half + _fitting(objects, frames[half:], most, frames[half - 1][0])
+    return half + _count_segments_within_limit(
+        objects, segments[half:], bytes_max, segments[half - 1][0]
+    )
 
 
-def _untaken(remote: Remote, name: str, why: Trouble) -> Finding:
-    who = "it was not taken" if why.kind == "large" else "git does not take it"
+def _make_rejected_finding(remote: Remote, name: str, failure: Trouble) -> Finding:
+    summary = "the log was rejected" if failure.kind == "large" else "git rejected the log"
     return Finding(
-        replica=name[:80], seq=0, what=f"{remote.name}: {who}: {why.text}", kind="refused"
+        replica=name[:80], seq=0, what=f"{remote.name}: {summary}: {failure.text}", kind="refused"
     )
 
 
-def _waiting(remote: Remote, count: int) -> Finding:
-    what = (
-        f"{remote.name}: {count} more of strangers wait for their turn; a sync looks at"
-        f" {STRANGERS_MAX} of them, and at all logs known here"
+def _make_deferred_finding(remote: Remote, count: int) -> Finding:
+    message = (
+        f"{remote.name}: {count} more logs from unknown devices were deferred; each sync checks "
+        f"{UNKNOWN_REFS_MAX} of them, plus all known logs"
     )
-    return Finding(replica="", seq=0, what=what, kind="stray")
+    return Finding(replica="", seq=0, what=message, kind="stray")
 
 
-def _verified(space: LocalSpace, replica: str) -> int:
-    return max((seq for _, seq, _ in space.journal.tips_of(space.name, replica)), default=0)
+def _get_verified_seq(space: LocalSpace, replica: str) -> int:
+    return max((seq for _, seq, _ in space.journal.get_tips(space.name, replica)), default=0)
 
 
-def _rewound(
-    space: LocalSpace, remote: Remote, replica: str, step: TipUpdate, refs: tuple[str | None, str]
+def _detect_rollback(
+    space: LocalSpace, remote: Remote, replica: str, update: TipUpdate, refs: tuple[str | None, str]
 ) -> list[Finding]:
-    """Finding that a remote shows less of a log than it did, if it does."""
-    was, now = refs
-    if step.how != "behind" or was is None or was == now:
+    """Return a finding if the remote has less of a log than it had before."""
+    previous_oid, current_oid = refs
+    if update.status != "behind" or previous_oid is None or previous_oid == current_oid:
         return []
-    if space.objects.is_ancestor(was, now):
+    if space.objects.is_ancestor(previous_oid, current_oid):
         return []
-    what = f"{remote.name} went back to an older commit of this log; ours is kept"
-    seq = _verified(space, replica)
-    return [Finding(replica=replica, seq=seq, what=what, kind="rewound")]
+    message = (
+        f"{remote.name} was rolled back to an older commit of this log; the local copy is kept"
+    )
+    seq = _get_verified_seq(space, replica)
+    return [Finding(replica=replica, seq=seq, what=message, kind="rewound")]
 
 
-def _adopt(space: LocalSpace, here: Mapping[str, str]) -> None:
-    """Let each foreign replica's ref follow its tip, in one transaction of git's.
+def _update_replica_refs(space: LocalSpace, local_refs: Mapping[str, str]) -> None:
+    """Move every other replica's ref to its verified tip, in one git transaction.
 
-    It holds the objects when a remote drops them. A crash between tip and ref is mended here too.
+    The refs keep the objects alive if a remote drops them. This also repairs a crash between
+    updating a tip and its ref.
     """
     moves = []
-    for replica, tips in space.journal.tips(space.name).items():
-        name, tip = ref_name(space.name, replica), tips[0][0]
-        if len(tips) == 1 and replica != space.journal.replica and here.get(name) != tip:
-            moves.append((name, tip, here.get(name)))
-    space.objects.refs.move_all(moves)
+    for replica, tips in space.journal.get_all_tips(space.name).items():
+        name, tip = format_log_ref(space.name, replica), tips[0][0]
+        if len(tips) == 1 and replica != space.journal.replica and local_refs.get(name) != tip:
+            moves.append((name, tip, local_refs.get(name)))
+    space.objects.refs.compare_and_swap_all(moves)
 
 
-def _bounded(remote: Remote, findings: list[Finding]) -> tuple[Finding, ...]:
-    """Leave out what a remote shows too many of, and say how many that were."""
+def _truncate_findings(remote: Remote, findings: list[Finding]) -> tuple[Finding, ...]:
+    """Limit the findings of each kind, and add one that says how many were omitted."""
     shown: list[Finding] = []
     for kind in KINDS:
-        these = [one for one in findings if one.kind == kind]
-        shown += these[:FINDINGS_MAX]
-        if (more := len(these) - FINDINGS_MAX) > 0:
-            what = f"{remote.name}: {more} more are {kind}"
-            shown.append(Finding(replica="", seq=0, what=what, kind=kind))
+        of_kind = [finding for finding in findings if finding.kind == kind]
+        shown += of_kind[:FINDINGS_MAX]
+        if (omitted := len(of_kind) - FINDINGS_MAX) > 0:
+            message = f"{remote.name}: {omitted} more findings of kind '{kind}'"
+            shown.append(Finding(replica="", seq=0, what=message, kind=kind))
     return tuple(shown)

@@ -1,7 +1,7 @@
-"""How far a store's own log has spread: which entries are on how many remotes and devices.
+"""How far this store's log has been replicated: which entries are on how many remotes and devices.
 
-A remote is known by how the last sync with it went. A replica is known by what its node said on the
-live path. Both are written down here, for commands that ask later.
+A remote's state comes from the last sync with it. A replica's state comes from what its daemon
+announced live. Both are saved here for later commands.
 """
 
 from __future__ import annotations
@@ -15,30 +15,30 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_note
-from waggle.base.shape import Shape
+from waggle.base.files import read_cache_file, write_cache_file
+from waggle.base.shape import Model
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
-SEEN_DIR = "seen"
-EXCHANGES_DIR = "synced"
-LEFT_MS = 7 * 24 * 3600 * 1000
-"""A remote that syncs left alone for so long is none of this store's any more."""
-NODES_MAX = 4096
-"""Replicas that are kept in mind."""
+ACKNOWLEDGEMENTS_DIR = "seen"
+REMOTE_STATUS_DIR = "synced"
+REMOTE_EXPIRY_MS = 7 * 24 * 3600 * 1000
+"""A remote that has not been synced for this long is forgotten."""
+REPLICAS_MAX = 4096
+"""The number of replicas whose acknowledgements are kept."""
 
 
 class Acknowledgement(Struct, frozen=True, kw_only=True):
-    """What another replica's node last said: it holds this store's log up to `seq`."""
+    """Another replica's latest announcement that it has this store's log up to `seq`."""
 
     seq: int
     at_ms: int
-    """When it was heard, by this machine's clock, in milliseconds since 1970."""
+    """When it arrived, by this machine's clock, in milliseconds since the epoch."""
 
 
-class Part(Shape, frozen=True, kw_only=True):
-    """A run of own entries, all on equally many remotes and replicas."""
+class Part(Model, frozen=True, kw_only=True):
+    """A range of this replica's entries that are all on the same number of remotes and replicas."""
 
     first: int
     last: int
@@ -46,105 +46,145 @@ class Part(Shape, frozen=True, kw_only=True):
     replicas: int
 
 
-def _path(store_dir: str, what: str, space: str) -> str:
-    return os.path.join(store_dir, what, f"{space}.json")
+def _get_status_path(store_dir: str, subdir: str, space: str) -> str:
+    return os.path.join(store_dir, subdir, f"{space}.json")
 
 
-def seen_by(store_dir: str, space: str) -> dict[str, Acknowledgement]:
-    """What other replicas' nodes said, by replica; nothing where no node ever ran here."""
-    return read_note(_path(store_dir, SEEN_DIR, space), dict[str, Acknowledgement]) or {}
+def load_acknowledgements(store_dir: str, space: str) -> dict[str, Acknowledgement]:
+    """Return the acknowledgements by replica. There are none if no daemon ever ran here."""
+    return (
+        read_cache_file(
+            _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space), dict[str, Acknowledgement]
+        )
+        or {}
+    )
 
 
-def note_seen(store_dir: str, space: str, seen: Mapping[str, Acknowledgement]) -> None:
-    """Write down what other replicas' nodes said. Never raises OSError: they say it again."""
-    newest = sorted(seen.items(), key=lambda item: item[1].at_ms)[-NODES_MAX:]
-    write_note(_path(store_dir, SEEN_DIR, space), msgspec.json.encode(dict(newest)))
+def save_acknowledgements(
+    store_dir: str, space: str, acknowledgements: Mapping[str, Acknowledgement]
+) -> None:
+    """Save the acknowledgements. `OSError` is ignored, because the daemons repeat them."""
+    newest = sorted(acknowledgements.items(), key=lambda item: item[1].at_ms)[-REPLICAS_MAX:]
+    write_cache_file(
+        _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space), msgspec.json.encode(dict(newest))
+    )
 
 
-def parts(head: int, remotes: Iterable[int], replicas: Iterable[int]) -> list[Part]:
-    """Runs of own entries 1 to `head`, oldest first, by how far they have spread.
+def compute_replication_ranges(
+    head: int, remotes: Iterable[int], replicas: Iterable[int]
+) -> list[Part]:
+    """Split this replica's entries 1 to `head` into ranges by replication, oldest first.
 
-    `remotes` and `replicas` hold, for each of them, up to which seq it has the log.
+    `remotes` and `replicas` give, for each one, the sequence number up to which it has the log.
     """
-    there, others = list(remotes), list(replicas)
-    ends = sorted({min(seq, head) for seq in [*there, *others, head] if seq > 0})
-    found, first = [], 1
+    remote_seqs, replica_seqs = list(remotes), list(replicas)
+    ends = sorted({min(seq, head) for seq in [*remote_seqs, *replica_seqs, head] if seq > 0})
+    ranges, first = [], 1
     for last in ends:
-        found.append(
-            Part(first=first, last=last, remotes=_count(there, last), replicas=_count(others, last))
+        ranges.append(
+            Part(
+                first=first,
+                last=last,
+                remotes=_count_holders(remote_seqs, last),
+                replicas=_count_holders(replica_seqs, last),
+            )
         )
         first = last + 1
-    return found
+    return ranges
 
 
-def _count(held: Sequence[int], seq: int) -> int:
-    return sum(one >= seq for one in held)
+def _count_holders(held_seqs: Sequence[int], seq: int) -> int:
+    return sum(held_seq >= seq for held_seq in held_seqs)
 
 
-# --- how syncs went ------------------------------------------------------------------------------
+# --- --- Sync status of remotes --- --------------------------------------------------------------
 
 
 class RemoteStatus(Struct, frozen=True, kw_only=True):
-    """A remote as it showed itself last. Times are milliseconds since 1970, by this machine."""
+    """A remote's last known state. Times are local milliseconds since the epoch."""
 
     tried_ms: int
     done_ms: int = 0
-    """When it last did all that was asked of it; 0 for never."""
+    """When a sync with it last succeeded completely, or 0 if none has."""
     trouble: str | None = None
-    """What kind of trouble there was at the last try."""
+    """The kind of failure at the last attempt."""
     replica: str = ""
-    """Who wrote here then; empty where an earlier version did not note it."""
+    """This store's replica id at that time. Empty in records from earlier versions."""
     own: int = 0
-    """Up to which seq it has that replica's log."""
+    """The sequence number up to which it has that replica's log."""
     logs: int = 0
     """How many logs it has."""
     takes: bool = True
-    """Whether logs are brought there."""
+    """Whether logs are pushed to it."""
 
 
-def remembered(space: LocalSpace) -> dict[str, RemoteStatus]:
-    """What is remembered of remotes, whatever version noted it."""
-    known = exchanges(space.store_dir, space.name)
-    return {name: one if one.replica else _whole(space, name, one) for name, one in known.items()}
+def load_remote_statuses(space: LocalSpace) -> dict[str, RemoteStatus]:
+    """Return the saved status of each remote, upgrading records from earlier versions."""
+    saved = read_saved_statuses(space.store_dir, space.name)
+    return {
+        name: status if status.replica else _upgrade_status(space, name, status)
+        for name, status in saved.items()
+    }
 
 
-def exchanges(store_dir: str, space: str) -> dict[str, RemoteStatus]:
-    """What is noted of remotes, by their names; nothing before the first sync."""
-    return read_note(_path(store_dir, EXCHANGES_DIR, space), dict[str, RemoteStatus]) or {}
+def read_saved_statuses(store_dir: str, space: str) -> dict[str, RemoteStatus]:
+    """Return the saved statuses by remote name, as stored. There are none before the first sync."""
+    return (
+        read_cache_file(
+            _get_status_path(store_dir, REMOTE_STATUS_DIR, space), dict[str, RemoteStatus]
+        )
+        or {}
+    )
 
 
-def _whole(space: LocalSpace, name: str, last: RemoteStatus) -> RemoteStatus:
-    """Complete an earlier version's note by what it kept elsewhere: the refs that a remote had."""
-    from waggle.git.private import MIRRORS
-    from waggle.git.remote import below, load_mirror  # here: such a note goes with the next sync
-    from waggle.history.tips import held
+def _upgrade_status(space: LocalSpace, name: str, status: RemoteStatus) -> RemoteStatus:
+    """Complete an earlier version's record from the remote's refs, which it stored elsewhere."""
+    from waggle.git.private import LEGACY_MIRROR_PREFIX
+    from waggle.git.remote import (  # lazy, as the next sync replaces such records
+        load_mirror,
+        select_refs_under,
+    )
+    from waggle.history.tips import get_verified_seq
 
     try:
-        (remote,) = space.remotes([name], space.repository.common_dir)
-    except WaggleError:  # it is no remote any more
-        return last
-    theirs = load_mirror(space.store_dir, remote, space.name).below(remote.folder(space.name))
-    if not theirs:
-        theirs = below(f"{MIRRORS}{remote.track}/{space.name}/", space.objects.refs.rare(MIRRORS))
+        (remote,) = space.resolve_remotes([name], space.repository.common_dir)
+    except WaggleError:  # the remote no longer exists
+        return status
+    remote_tips = load_mirror(space.store_dir, remote, space.name).get_refs_under(
+        remote.get_ref_dir(space.name)
+    )
+    if not remote_tips:
+        remote_tips = select_refs_under(
+            f"{LEGACY_MIRROR_PREFIX}{remote.cache_key}/{space.name}/",
+            space.objects.refs.list_rare_refs(LEGACY_MIRROR_PREFIX),
+        )
     log = (space.name, space.journal.replica)
-    oid = theirs.get(log[1])
-    own = held(space.journal, space.objects, log, oid) if oid else 0
-    return replace(last, replica=log[1], own=own, logs=len(theirs))
+    oid = remote_tips.get(log[1])
+    own = get_verified_seq(space.journal, space.objects, log, oid) if oid else 0
+    return replace(status, replica=log[1], own=own, logs=len(remote_tips))
 
 
-def noted(
-    known: Mapping[str, RemoteStatus], new: Mapping[str, RemoteStatus]
+def merge_statuses(
+    saved: Mapping[str, RemoteStatus], new: Mapping[str, RemoteStatus]
 ) -> dict[str, RemoteStatus]:
-    """What is remembered after one more sync."""
-    now_ms = max((one.tried_ms for one in new.values()), default=0)
-    kept = {name: one for name, one in known.items() if one.tried_ms > now_ms - LEFT_MS}
-    for name, one in new.items():
-        before = known.get(name)
-        kept[name] = replace(one, done_ms=before.done_ms) if before and one.trouble else one
-    return kept
+    """Return the statuses to keep after another sync."""
+    now_ms = max((status.tried_ms for status in new.values()), default=0)
+    merged = {
+        name: status
+        for name, status in saved.items()
+        if status.tried_ms > now_ms - REMOTE_EXPIRY_MS
+    }
+    for name, status in new.items():
+        previous = saved.get(name)
+        merged[name] = (
+            replace(status, done_ms=previous.done_ms) if previous and status.trouble else status
+        )
+    return merged
 
 
-def note_exchanges(store_dir: str, space: str, new: Mapping[str, RemoteStatus]) -> None:
-    """Write down how one sync went. Never raises OSError: what was exchanged is exchanged."""
-    kept = noted(exchanges(store_dir, space), new)
-    write_note(_path(store_dir, EXCHANGES_DIR, space), msgspec.json.encode(kept))
+def save_remote_statuses(store_dir: str, space: str, new: Mapping[str, RemoteStatus]) -> None:
+    """Save the outcome of a sync. `OSError` is ignored, because the sync itself has happened."""
+    merged = merge_statuses(read_saved_statuses(store_dir, space), new)
+    write_cache_file(
+        _get_status_path(store_dir, REMOTE_STATUS_DIR, space), msgspec.json.encode(merged)
+    )

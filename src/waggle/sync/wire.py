@@ -1,10 +1,9 @@
-"""Messages of the live path as bytes, and back; the sender may be anybody.
+"""Encode and decode the messages of live sync, whose senders are untrusted.
 
-A message is a version byte, a byte for its type, and the fields as one msgpack array. A receiver
-skips versions and types that it does not know, and fields that a later version added at the end.
-Sizes are checked before anything is decoded, and what the bytes claim after: a decoded message
-has values of the right form within the limits, but nothing in it is believed yet - signatures,
-running hashes and object ids are for the caller.
+A message is a version byte, a type byte, and the fields as one msgpack array. A receiver skips
+unknown versions and types, and trailing fields that a later version added. The size is checked
+before decoding and the contents afterwards. A decoded message is well-formed and within the limits,
+but not yet trusted: the caller must verify signatures, running hashes and object ids.
 """
 
 from __future__ import annotations
@@ -16,186 +15,194 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import FRAME_BYTES_MAX, FRAME_ENTRIES_MAX
+from waggle.base.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.base.errors import WaggleError
-from waggle.base.ids import check_space, is_hex, is_replica
-from waggle.log.beat import SignedBeats, Space
-from waggle.log.signed_lines import SEQ_MAX, Replica, Seq, SignedLines, check_run
+from waggle.base.ids import is_hex, is_replica_id, validate_space_name
+from waggle.log.beat import SignedHeartbeats, Space
+from waggle.log.signed_lines import SEQ_MAX, Replica, Seq, SignedLines, check_message_limits
 
 ROOT = "waggle/1"
 SPACE_KEY_CHARS = 32
-SAID: Final = "said"
-FRAME: Final = "frame"
-HELLO: Final = "hello"
-BEAT: Final = "beat"
-KINDS = (SAID, FRAME, HELLO, BEAT)
-"""What is published; `wire` has a message for each."""
-ASK = "ask"
-"""Where a node is asked for what it holds."""
-HERE = "here"
-"""The token that stands as long as a node does."""
+TOPIC_LINES: Final = "said"
+TOPIC_SEGMENT: Final = "frame"
+TOPIC_HELLO: Final = "hello"
+TOPIC_HEARTBEAT: Final = "beat"
+PUBLISHED_TOPICS = (TOPIC_LINES, TOPIC_SEGMENT, TOPIC_HELLO, TOPIC_HEARTBEAT)
+"""The topics that are published. Each has its own message type."""
+TOPIC_REQUEST = "ask"
+"""The topic on which a daemon receives requests for log entries."""
+TOPIC_PRESENCE = "here"
+"""The liveliness token that exists while a daemon is running."""
 PROJECT_CHARS = range(16, 65)
 
 
 class Key(Struct, frozen=True):
-    """The name under which a message travels: `waggle/1/<space key>/<replica>/<what>`.
+    """The key under which a message is sent: `waggle/1/<space key>/<replica>/<topic>`.
 
-    The replica is the node that speaks or is asked, as it says itself.
+    The replica is the claimed identity of the daemon that publishes or is being queried.
 
-    The space key is a digest of project and space. Two projects on one network never mix, although
-    both have a space `main`, and a bystander reads neither name off the wire. It is no secret:
-    whoever is let into the network can listen to everything.
+    The space key is a digest of the project and the space. Two projects on one network therefore
+    never mix, even though both have a space `main`, and neither name appears on the wire. It is not
+    a secret: anyone admitted to the network can listen to everything.
     """
 
     space: str
     """A space key."""
     replica: str
-    what: str
+    topic: str
 
-    def text(self) -> str:
-        """Key as Zenoh writes it."""
-        return f"{ROOT}/{self.space}/{self.replica}/{self.what}"
+    def to_key_expr(self) -> str:
+        """Return the key as a Zenoh key expression."""
+        return f"{ROOT}/{self.space}/{self.replica}/{self.topic}"
 
 
-def space_key(project: str, space: str) -> str:
-    """Key of a project's space as 32 hex digits; raise `invalid` on a bad name.
+def compute_space_key(project: str, space: str) -> str:
+    """Return the key of a project's space as 32 hex digits, or raise `invalid` for a bad name.
 
-    `project` is 16 to 64 lower-case hex digits that all clones of one project share.
+    `project` is the 16 to 64 lowercase hex digits that all clones of a project share.
     """
     if len(project) not in PROJECT_CHARS or not is_hex(project, len(project)):
         raise WaggleError(
-            "invalid", f"{project!r} is no project id", "Give 16 to 64 lower-case hex digits."
+            "invalid", f"{project!r} is not a project id", "Use 16 to 64 lowercase hex digits."
         )
-    name = f"waggle live\0{project}\0{check_space(space)}"
+    name = f"waggle live\0{project}\0{validate_space_name(space)}"
     return blake2b(name.encode(), digest_size=SPACE_KEY_CHARS // 2).hexdigest()
 
 
-def everyone(space: str, what: str) -> str:
-    """Expression that all nodes' keys for `what` in one space match."""
-    return f"{ROOT}/{space}/*/{what}"
+def build_wildcard_key(space: str, topic: str) -> str:
+    """Return the key expression that matches all daemons' keys for `topic` in one space."""
+    return f"{ROOT}/{space}/*/{topic}"
 
 
-def parse(text: str) -> Key | None:
-    """Parts of a key, None where it is not of our form: a stranger may write anything.
+def parse_key(text: str) -> Key | None:
+    """Parse a key from an untrusted sender, and return None if it is malformed.
 
-    A publisher may also use an expression with wildcards, which is refused likewise.
+    A publisher can also use an expression with wildcards, which is rejected too.
     """
     parts = text.split("/")
     if len(parts) != 5 or f"{parts[0]}/{parts[1]}" != ROOT:
         return None
-    space, replica, what = parts[2:]
-    if not (is_hex(space, SPACE_KEY_CHARS) and is_replica(replica)):
+    space, replica, topic = parts[2:]
+    if not (is_hex(space, SPACE_KEY_CHARS) and is_replica_id(replica)):
         return None
-    return Key(space, replica, what) if what in (*KINDS, ASK, HERE) else None
+    return (
+        Key(space, replica, topic)
+        if topic in (*PUBLISHED_TOPICS, TOPIC_REQUEST, TOPIC_PRESENCE)
+        else None
+    )
 
 
 VERSION = 1
-MESSAGE_BYTES_MAX = FRAME_BYTES_MAX + 1024 * 1024
-"""A whole run of lines or frame fits, with what belongs to it. Larger frames come by git only."""
-ANSWER_BYTES_MAX = 1024 * 1024
-"""All messages of one answer. Whoever asked goes on asking from where the answer ended."""
-OBJECTS_MAX = 2 * FRAME_ENTRIES_MAX
-"""Trees, and blobs, in one frame's message."""
-HELD_MAX = 4096
-"""Logs that one hello names; a node that holds more says several hellos."""
-HELD_ID_CHARS = 16
-"""How much of an id tells two histories apart; nothing is proved by it."""
+MESSAGE_BYTES_MAX = SEGMENT_BYTES_MAX + 1024 * 1024
+"""Enough for a full batch of lines or a segment, with overhead. Larger segments go through git."""
+RESPONSE_BYTES_MAX = 1024 * 1024
+"""The total size of one response. The requester then continues from where it ended."""
+OBJECTS_MAX = 2 * SEGMENT_ENTRIES_MAX
+"""The number of trees, and of blobs, in one segment message."""
+HELLO_LOGS_MAX = 4096
+"""The number of logs in one hello. A daemon that has more sends several."""
+HELLO_ID_CHARS = 16
+"""The length of the id prefix that distinguishes two histories. It proves nothing."""
 
 Objects = Annotated[tuple[bytes, ...], Meta(max_length=OBJECTS_MAX)]
 
 
-class FrameMessage(Struct, frozen=True, kw_only=True, array_like=True):
-    """A sealed frame, verbatim: a receiver that writes these objects has what git would bring.
+class SegmentMessage(Struct, frozen=True, kw_only=True, array_like=True):
+    """A committed log segment, verbatim. Writing these objects gives what git would deliver.
 
-    Commits of candidates that the frame carries as further parents are not in it.
+    The commits of candidates that the segment has as additional parents are not included.
     """
 
     space: Space
     replica: Replica
-    """Whose log it belongs to."""
+    """The replica whose log it belongs to."""
     commit: bytes
-    """The signed commit object, without git's header, as are the trees and blobs."""
+    """The signed commit object. Like the trees and blobs, it has no git object header."""
     trees: Objects
     blobs: Objects
 
 
-class Ask(Struct, frozen=True, kw_only=True, array_like=True):
-    """A question to a node: what it holds of a log after a seq."""
+class LogRequest(Struct, frozen=True, kw_only=True, array_like=True):
+    """A request to a daemon for the entries of a log after a sequence number."""
 
     space: Space
     replica: Replica
-    """Whose log is asked for; the node that is asked may be another's."""
+    """The replica whose log is requested, which may differ from the daemon that is asked."""
     after: Annotated[int, Meta(ge=0, le=SEQ_MAX)]
-    limit: Annotated[int, Meta(ge=1, le=FRAME_ENTRIES_MAX)]
-    """How many lines at most."""
+    limit: Annotated[int, Meta(ge=1, le=SEGMENT_ENTRIES_MAX)]
+    """The maximum number of lines."""
 
 
 class LogPosition(Struct, frozen=True, array_like=True):
-    """How far a node holds one log."""
+    """How much of one log a daemon has."""
 
     replica: Replica
     seq: Seq
     id: Annotated[str, Meta(pattern=r"^[0-9a-f]{16}\Z")]
-    """The first HELD_ID_CHARS digits of the id at `seq`."""
+    """The first `HELLO_ID_CHARS` digits of the id at `seq`."""
 
 
 class Hello(Struct, frozen=True, kw_only=True, array_like=True):
-    """What a node holds of a space, so that others know what to ask it for, and what it lacks.
+    """A daemon's log heads in a space, which show others what it has and what it lacks.
 
-    It may be a part: of logs that it does not name, nothing is said.
+    The list may be partial. It says nothing about logs that it does not name.
     """
 
     space: Space
     replica: Replica
-    """The node's own."""
-    held: Annotated[tuple[LogPosition, ...], Meta(max_length=HELD_MAX)]
+    """The sending daemon's replica."""
+    held: Annotated[tuple[LogPosition, ...], Meta(max_length=HELLO_LOGS_MAX)]
 
 
-Message = SignedLines | FrameMessage | Ask | Hello | SignedBeats
+Message = SignedLines | SegmentMessage | LogRequest | Hello | SignedHeartbeats
 _TYPES: dict[int, type[Message]] = {
     1: SignedLines,
-    2: FrameMessage,
-    3: Ask,
+    2: SegmentMessage,
+    3: LogRequest,
     4: Hello,
-    5: SignedBeats,
+    5: SignedHeartbeats,
 }
-"""The type bytes. They are the wire format: never renumbered, never used again."""
-_codes = {kind: bytes((VERSION, code)) for code, kind in _TYPES.items()}
+"""The type bytes. They are part of the wire format, so never renumber or reuse them."""
+_headers = {kind: bytes((VERSION, code)) for code, kind in _TYPES.items()}
 _decoders = {code: msgspec.msgpack.Decoder(kind) for code, kind in _TYPES.items()}
 _encoder = msgspec.msgpack.Encoder()
 
 
 class WireError(ValueError):
-    """Bytes that are no message. The only error that hostile bytes can cause."""
+    """The bytes are not a valid message. This is the only error that hostile input can cause."""
 
 
-def encode(message: Message) -> bytes:
-    """Message as bytes; raise `limit` where no receiver would take it."""
-    data = _codes[type(message)] + _encoder.encode(message)
+def encode_message(message: Message) -> bytes:
+    """Encode a message, or raise `limit` if it is too large for any receiver."""
+    data = _headers[type(message)] + _encoder.encode(message)
     if len(data) > MESSAGE_BYTES_MAX:
         raise WaggleError(
             "limit",
             f"the message would have {len(data)} bytes; the limit is {MESSAGE_BYTES_MAX}",
-            "Nothing is lost: `waggle sync` carries it by git.",
+            "Nothing is lost: `waggle sync` sends it through git.",
         )
     return data
 
 
-def decode(data: bytes) -> Message | None:
-    """Message in `data`, None where its version or type is not known here.
+def decode_message(data: bytes) -> Message | None:
+    """Decode a message, or return None if its version or type is unknown.
 
-    Raises WireError where it is no message or breaks a limit, and nothing else.
+    Raises only `WireError`, if `data` is malformed or exceeds a limit.
     """
     if not 2 <= len(data) <= MESSAGE_BYTES_MAX:
-        raise WireError(f"{len(data)} bytes are no message; the limit is {MESSAGE_BYTES_MAX}")
+        raise WireError(
+            f"{len(data)} bytes is not a valid message size; the limit is {MESSAGE_BYTES_MAX}"
+        )
     decoder = _decoders.get(data[1])
     if data[0] != VERSION or decoder is None:
         return None
     try:
         message = decoder.decode(memoryview(data)[2:])
         if isinstance(message, SignedLines):
-            check_run(message)
-        check_space(message.head.space if isinstance(message, SignedLines) else message.space)
+            check_message_limits(message)
+        validate_space_name(
+            message.head.space if isinstance(message, SignedLines) else message.space
+        )
     except WaggleError as error:
         raise WireError(error.message) from error
     except (ValueError, RecursionError) as error:  # msgspec.DecodeError is a ValueError
@@ -203,17 +210,17 @@ def decode(data: bytes) -> Message | None:
     return message
 
 
-def is_frame(data: bytes) -> bool:
-    """Tell whether bytes claim to be a frame: taking one is slow and goes its own way."""
-    return data[:2] == _codes[FrameMessage]
+def is_segment_message(data: bytes) -> bool:
+    """Return whether `data` claims to be a segment, which is slow and handled separately."""
+    return data[:2] == _headers[SegmentMessage]
 
 
-def fit(messages: Iterable[bytes], bytes_max: int = ANSWER_BYTES_MAX) -> list[bytes]:
-    """Leading messages that together have at most `bytes_max` bytes: one answer."""
-    taken: list[bytes] = []
+def truncate_to_size(messages: Iterable[bytes], bytes_max: int = RESPONSE_BYTES_MAX) -> list[bytes]:
+    """Return the leading messages whose total size is at most `bytes_max`, for one response."""
+    response: list[bytes] = []
     for message in messages:
         bytes_max -= len(message)
         if bytes_max < 0:
             break
-        taken.append(message)
-    return taken
+        response.append(message)
+    return response

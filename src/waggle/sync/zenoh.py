@@ -1,7 +1,7 @@
-"""One Zenoh session; the only module that knows Zenoh.
+"""A Zenoh session. This is the only module that imports Zenoh.
 
-Callbacks run in Zenoh's own threads (`indirect=False`): a thread of Python's for each would keep
-the interpreter from ending when a session was not closed. They do nothing but hand over.
+Callbacks run on Zenoh's own threads (`indirect=False`), because a Python thread for each would keep
+the interpreter from exiting if a session was not closed. They only pass the data on.
 """
 
 from __future__ import annotations
@@ -17,91 +17,120 @@ from msgspec import Struct
 from zenoh.handlers import Callback
 
 from waggle.base.errors import WaggleError
-from waggle.sync.wire import ASK, FRAME, HERE, KINDS, MESSAGE_BYTES_MAX, Key, everyone, parse
+from waggle.sync.wire import (
+    MESSAGE_BYTES_MAX,
+    PUBLISHED_TOPICS,
+    TOPIC_PRESENCE,
+    TOPIC_REQUEST,
+    TOPIC_SEGMENT,
+    Key,
+    build_wildcard_key,
+    parse_key,
+)
 
 ANY_PORT = "[::]:0"
-"""Where a node listens that discovers others and named no endpoint: all addresses, a free port."""
-SEALED = ("tls", "quic")
-"""Protocols that keep what they carry from others on the network."""
-PROTOCOLS = ("tcp", *SEALED)
+"""Where a daemon listens if it uses discovery without an endpoint: all addresses, any free port."""
+ENCRYPTED_PROTOCOLS = ("tls", "quic")
+"""The protocols that encrypt their traffic."""
+PROTOCOLS = ("tcp", *ENCRYPTED_PROTOCOLS)
 PEERS_MAX = 1000
-"""Sessions that one node accepts."""
+"""The number of sessions that one daemon accepts."""
 
-Config = Mapping[str, object]
-"""Zenoh's settings: path within its configuration to value."""
+ZenohConfig = Mapping[str, object]
+"""Zenoh's settings, as a map from configuration path to value."""
 
 
 class LiveSettings(Struct, frozen=True, kw_only=True):
-    """Where a node listens and whom it finds.
+    """Where a sync daemon listens and how it finds others.
 
-    Whoever sets nothing is on this machine only: no port is open, and no message of another node
-    can make this one connect to anything, since the protocols that a session may use are listed.
+    By default it is confined to this machine: no port is open, and no message from another daemon
+    can make it connect anywhere, because each session has a list of allowed protocols.
     """
 
     meeting: str | None = None
-    """A folder of this user's, where the nodes on one machine meet; None: they do not meet."""
+    """A private directory through which local daemons find each other. None disables that."""
     mode: Literal["peer", "client", "router"] = "peer"
-    """On the network. Peers reach only those whom they can connect to themselves. Across networks
-    one node that all can reach is the router, and the others are its clients."""
+    """The network mode. Peers reach only those that they can connect to directly.
+
+    Across networks, one daemon that all can reach is the router, and the others are its clients.
+    """
     listen: tuple[str, ...] = ()
-    """Endpoints on the network, such as `tcp/[::]:7447` or `tls/0.0.0.0:0`."""
+    """The network endpoints to listen on, such as `tcp/[::]:7447` or `tls/0.0.0.0:0`."""
     connect: tuple[str, ...] = ()
-    """Endpoints of others, such as `tls/hub.example.org:7447`; tried again until they answer."""
+    """The endpoints to connect to, such as `tls/hub.example.org:7447`. Retried until they respond.
+    """
     discover: bool = False
-    """Find peers on the same network by multicast, and be found."""
+    """Whether to find peers on the local network by multicast, and be found by them."""
     ca: str | None = None
-    """Path of the certificates (PEM) that sign everybody's; with it, only TLS and QUIC are used."""
+    """The path of the CA certificates (PEM). If it is set, only TLS and QUIC are used."""
     certificate: str | None = None
-    """Path of this node's certificate (PEM). With it, others have to show theirs."""
+    """The path of this daemon's certificate (PEM). If it is set, others must present theirs."""
     key: str | None = None
-    """Path of the certificate's private key (PEM)."""
+    """The path of the certificate's private key (PEM)."""
     open: bool = False
-    """Let whoever reaches this node write and vote here: without certificates nobody is kept out,
-    since what tells a project's nodes from others stands in its first commits."""
+    """Whether anyone who can reach this daemon may write and vote here.
+
+    Without certificates nobody is excluded, because a project's id comes from its first commits.
+    """
 
     @property
-    def networked(self) -> bool:
-        """Whether anything beyond this machine is wanted."""
+    def is_networked(self) -> bool:
+        """Whether the settings involve other machines."""
         return bool(self.listen or self.connect or self.discover)
 
 
-def check(settings: LiveSettings) -> None:
-    """Raise `invalid` where settings contradict one another or promise what would not be so."""
+def validate_settings(settings: LiveSettings) -> None:
+    """Raise `invalid` if the settings are inconsistent or less secure than they appear."""
     for endpoint in (*settings.listen, *settings.connect):
         protocol, _, address = endpoint.partition("/")
         if protocol not in PROTOCOLS or ":" not in address:
-            raise _invalid(
-                f"{endpoint!r} is no endpoint", f"Write {'|'.join(PROTOCOLS)}/HOST:PORT."
+            raise _make_settings_error(
+                f"{endpoint!r} is not a valid endpoint", f"Use {'|'.join(PROTOCOLS)}/HOST:PORT."
             )
-        if settings.ca and protocol not in SEALED:
-            raise _invalid(
-                f"{endpoint} would carry entries in the clear beside TLS",
-                f"Write tls/{address}, or leave `ca` away.",
+        if settings.ca and protocol not in ENCRYPTED_PROTOCOLS:
+            raise _make_settings_error(
+                f"{endpoint} would send entries unencrypted although TLS is configured",
+                f"Use tls/{address}, or remove `ca`.",
             )
-        if protocol in SEALED and not settings.ca:
-            raise _invalid(f"{endpoint} needs certificates", "Set `ca`, `certificate` and `key`.")
+        if protocol in ENCRYPTED_PROTOCOLS and not settings.ca:
+            raise _make_settings_error(
+                f"{endpoint} needs certificates", "Set `ca`, `certificate` and `key`."
+            )
     if bool(settings.certificate) != bool(settings.key) or (settings.key and not settings.ca):
-        raise _invalid("a certificate goes with its key and a ca", "Set all three of them.")
+        raise _make_settings_error(
+            "`certificate` and `key` need each other and `ca`", "Set all three."
+        )
     if settings.listen and settings.ca and not settings.certificate:
-        raise _invalid("listening with TLS needs a certificate", "Set `certificate` and `key`.")
+        raise _make_settings_error(
+            "listening with TLS needs a certificate", "Set `certificate` and `key`."
+        )
     if settings.mode == "router" and not settings.listen:
-        raise _invalid("a router listens", "Set `listen` to where its clients can reach it.")
+        raise _make_settings_error(
+            "a router needs an endpoint to listen on",
+            "Set `listen` to an endpoint that its clients can reach.",
+        )
     if settings.mode == "client" and not settings.connect:
-        raise _invalid("a client needs a router", "Set `connect` to the router's endpoint.")
+        raise _make_settings_error(
+            "a client needs a router", "Set `connect` to the router's endpoint."
+        )
     if settings.mode == "client" and (settings.listen or settings.discover):
-        raise _invalid("a client neither listens nor discovers", "Set `mode` to peer or router.")
-    _check_closed(settings)
+        raise _make_settings_error(
+            "a client cannot use `listen` or `discover`", "Set `mode` to peer or router."
+        )
+    _check_access_control(settings)
 
 
-def _check_closed(settings: LiveSettings) -> None:
-    """Raise `invalid` where strangers could take part and the user has not said that they may."""
+def _check_access_control(settings: LiveSettings) -> None:
+    """Raise `invalid` if untrusted devices could join and the user has not allowed that."""
     if settings.ca or settings.open:
         return
     endpoints = (*settings.listen, *settings.connect)
     if settings.discover or not all(map(_is_loopback, endpoints)):
-        raise _invalid(
-            "without certificates whoever reaches this node writes, votes and counts here",
-            "Set `ca`, `certificate` and `key`; or `open = true`, if all on that network may.",
+        raise _make_settings_error(
+            "without certificates, anyone who can reach this daemon can write entries and votes "
+            "that are accepted here",
+            "Set `ca`, `certificate` and `key`, or set `open = true` if you trust everyone on "
+            "that network.",
         )
 
 
@@ -113,20 +142,20 @@ def _is_loopback(endpoint: str) -> bool:
         return host == "localhost"
 
 
-def _invalid(what: str, next_step: str) -> WaggleError:
-    return WaggleError("invalid", f"live path: {what}", next_step)
+def _make_settings_error(problem: str, next_step: str) -> WaggleError:
+    return WaggleError("invalid", f"live sync: {problem}", next_step)
 
 
-def on_machine(endpoint: str, others: Sequence[str]) -> Config:
-    """Configuration of the session with this user's other nodes on this machine.
+def build_local_config(endpoint: str, peers: Sequence[str]) -> ZenohConfig:
+    """Return the configuration of the session with this user's other daemons on this machine.
 
-    Every node is told of all that were there before it, so there is nothing to gossip about.
+    Each daemon is given all that started before it, so Zenoh's gossip scouting is not needed.
     """
     return {
-        **_common([endpoint.partition("/")[0]], handshake_ms=1000),
+        **_build_common_config([endpoint.partition("/")[0]], handshake_ms=1000),
         "mode": "peer",
         "listen/endpoints": [endpoint],
-        "connect/endpoints": list(others),
+        "connect/endpoints": list(peers),
         "connect/retry": {
             "period_init_ms": 100, "period_max_ms": 1000, "period_increase_factor": 2,
         },
@@ -135,15 +164,15 @@ def on_machine(endpoint: str, others: Sequence[str]) -> Config:
     }  # fmt: skip
 
 
-def on_network(settings: LiveSettings) -> Config:
-    """Configuration of the session with nodes on other machines."""
+def build_network_config(settings: LiveSettings) -> ZenohConfig:
+    """Return the configuration of the session with daemons on other machines."""
     endpoints = (*settings.listen, *settings.connect)
     protocols = {endpoint.partition("/")[0] for endpoint in endpoints}
     listen = list(settings.listen)
     if settings.discover:
-        found = "tls" if settings.ca else "tcp"
-        protocols.add(found)
-        listen = listen or [f"{found}/{ANY_PORT}"]
+        discovery_protocol = "tls" if settings.ca else "tcp"
+        protocols.add(discovery_protocol)
+        listen = listen or [f"{discovery_protocol}/{ANY_PORT}"]
     tls: dict[str, object] = {}
     if settings.ca:
         tls["root_ca_certificate"] = settings.ca
@@ -152,7 +181,7 @@ def on_network(settings: LiveSettings) -> Config:
         tls |= {f"{side}_private_key": settings.key for side in ("listen", "connect")}
         tls["enable_mtls"] = True
     return {
-        **_common(sorted(protocols), handshake_ms=5000),
+        **_build_common_config(sorted(protocols), handshake_ms=5000),
         "mode": settings.mode,
         "listen/endpoints": listen,
         "connect/endpoints": list(settings.connect),
@@ -162,28 +191,29 @@ def on_network(settings: LiveSettings) -> Config:
     }
 
 
-def _common(protocols: Sequence[str], *, handshake_ms: int) -> dict[str, object]:
+def _build_common_config(protocols: Sequence[str], *, handshake_ms: int) -> dict[str, object]:
     queue = "transport/link/tx/queue"
     return {
         "transport/link/protocols": list(protocols),
         "transport/unicast/max_sessions": PEERS_MAX,
-        # Closing waits for a handshake that is under way.
+        # Closing waits for any handshake in progress.
         "transport/unicast/open_timeout": handshake_ms,
         "transport/unicast/accept_timeout": handshake_ms,
-        # A message in fragments is put together in memory; the default takes 1 GiB.
+        # A fragmented message is reassembled in memory, and the default limit is 1 GiB.
         "transport/link/rx/max_message_size": MESSAGE_BYTES_MAX + 64 * 1024,
-        # A killed process would leave its segments behind.
+        # A killed process would leak its shared memory segments.
         "transport/shared_memory/enabled": False,
-        # For each link and priority: 16 batches of 64 KiB, the most there can be.
+        # For each link and priority, 16 batches of 64 KiB, which is the maximum.
         f"{queue}/size/data": 16,
         f"{queue}/size/data_low": 16,
-        # How long a publisher waits for a link that cannot keep up, in microseconds; while it
-        # cannot, later messages are dropped at once. Only Zenoh's own declarations may block.
+        # How long a publisher waits for a congested link, in microseconds. While the link stays
+        # congested, later messages are dropped immediately. Only Zenoh's own declarations may
+        # block.
         f"{queue}/congestion_control/drop/wait_before_drop": 1000,
         f"{queue}/congestion_control/drop/max_wait_before_drop_fragments": 20_000,
         f"{queue}/congestion_control/block/wait_before_close": 100_000,
-        # An answer takes over its question's way of handling congestion, and one that may block
-        # holds all messages of its priority.
+        # A response inherits its query's congestion control, and one that blocks would stall all
+        # messages of its priority.
         "qos/network": [
             {
                 "messages": ["query"],
@@ -192,7 +222,7 @@ def _common(protocols: Sequence[str], *, handshake_ms: int) -> dict[str, object]
                 "overwrite": {"congestion_control": "drop", "priority": "data_low"},
             }
         ],
-        # Opening does not wait for others to answer.
+        # Opening does not wait for other daemons to respond.
         "open/return_conditions/connect_scouted": False,
     }
 
@@ -202,110 +232,116 @@ _DROP = zenoh.CongestionControl.DROP
 _LOW = zenoh.Priority.DATA_LOW
 
 
-class Handler(Protocol):
-    """Who gets what comes. Called on Zenoh's threads, so every method returns at once."""
+class SessionHandler(Protocol):
+    """Receives a session's events. Its methods run on Zenoh's threads and must not block."""
 
-    def hear(self, session: ZenohSession, key: Key, data: bytes) -> None:
-        """Take a message that was published."""
+    def on_message(self, session: ZenohSession, key: Key, data: bytes) -> None:
+        """Handle a published message."""
 
-    def asked(self, key: Key, question: IncomingQuery) -> None:
-        """Take a question to this node; it has to be answered or dropped."""
+    def on_query(self, key: Key, request: IncomingQuery) -> None:
+        """Handle a request to this daemon, which must be responded to or dropped."""
 
-    def met(self, session: ZenohSession, key: Key, *, here: bool) -> None:
-        """Learn that a node came or went."""
+    def on_presence_change(self, session: ZenohSession, key: Key, *, is_present: bool) -> None:
+        """Handle a daemon connecting or disconnecting."""
 
-    def stray(self) -> None:
-        """Count something that is not of our form."""
+    def on_malformed(self) -> None:
+        """Count a malformed message."""
 
 
 class IncomingQuery:
-    """A question from another node, until it is answered."""
+    """A request from another daemon that awaits a response."""
 
     def __init__(self, query: zenoh.Query, key: str) -> None:
         self.data = query.payload.to_bytes() if query.payload else b""
         self._query = query
         self._key = key
 
-    def answer(self, messages: Iterable[bytes]) -> None:
-        """Send the messages and end the answer; what the asker is too slow for is dropped.
+    def send_response(self, messages: Iterable[bytes]) -> None:
+        """Send the messages and end the response. If the requester is slow, some are dropped.
 
-        Takes up to 20 ms for each message, so it has no place on an event loop.
+        This takes up to 20 ms per message, so do not call it on an event loop.
         """
         try:
             for message in messages:
                 self._query.reply(self._key, message)
         except zenoh.ZError:
-            pass  # whoever asked is gone, and wants no answer any more
+            pass  # the requester is gone
         finally:
             self.drop()
 
     def drop(self) -> None:
-        """End the answer without another message: the asker does not wait any longer."""
+        """End the response without further messages, so that the requester stops waiting."""
         self._query.drop()  # type: ignore[no-untyped-call]
 
 
 class ZenohSession:
-    """A session, from opening to closing. Its methods may be called from any thread."""
+    """An open Zenoh session. Its methods are thread-safe."""
 
-    def __init__(self, config: Mapping[str, object], handler: Handler) -> None:
-        """Open a session; raise `environment` where Zenoh cannot, as when a port is taken."""
+    def __init__(self, config: Mapping[str, object], handler: SessionHandler) -> None:
+        """Open a session, or raise `environment` if Zenoh cannot, such as for a used port."""
         self._handler = handler
         self._lock = threading.Lock()
         self._declared: list[Any] = []
-        """What has to be undeclared, in the order in which it was declared."""
+        """The entities that must be undeclared, in the order of their declaration."""
         self._publishers: dict[Key, zenoh.Publisher] = {}
-        """By what this node says in the spaces that it joined."""
-        whole = zenoh.Config()
+        """The publisher for each topic in each joined space."""
+        zenoh_config = zenoh.ZenohConfig()
         try:
             for path, value in config.items():
-                whole.insert_json5(path, json.dumps(value))
-            self._zenoh = zenoh.open(whole)
+                zenoh_config.insert_json5(path, json.dumps(value))
+            self._zenoh = zenoh.open(zenoh_config)
         except zenoh.ZError as error:
             raise WaggleError(
                 "environment",
-                f"the live path does not open: {_brief(error)}",
-                "Correct its endpoints or certificates; without it, `waggle sync` does the rest.",
+                f"cannot start live sync: {_format_zenoh_error(error)}",
+                "Correct its endpoints or certificates. `waggle sync` works without live sync.",
             ) from error
 
-    def join(self, space: str, replica: str) -> None:
-        """Hear a space (its key), answer for `replica` in it, and be seen there.
+    def join_space(self, space: str, replica: str) -> None:
+        """Subscribe to a space by key, serve requests for `replica`, and announce it.
 
-        Others learn of it on one link in this order, so whoever sees this node can speak to it.
-        Raises `environment` where the session was closed meanwhile.
+        Others learn of these steps in this order on each link, so anyone who sees this daemon can
+        also reach it. Raises `environment` if the session has been closed.
         """
-        ask = Key(space, replica, ASK).text()
-        live = self._zenoh.liveliness()
+        request_key = Key(space, replica, TOPIC_REQUEST).to_key_expr()
+        liveliness = self._zenoh.liveliness()
         try:
-            for what in KINDS:
-                self._publish_on(Key(space, replica, what))
-                self._declare(
+            for topic in PUBLISHED_TOPICS:
+                self._declare_publisher(Key(space, replica, topic))
+                self._track_declaration(
                     self._zenoh.declare_subscriber(
-                        everyone(space, what),
+                        build_wildcard_key(space, topic),
                         Callback(self._on_sample, indirect=False),
                         allowed_origin=_REMOTE,
                     )
                 )
-            self._declare(
+            self._track_declaration(
                 self._zenoh.declare_queryable(
-                    ask, Callback(self._on_query, indirect=False), allowed_origin=_REMOTE
+                    request_key, Callback(self._on_query, indirect=False), allowed_origin=_REMOTE
                 )
             )
-            self._declare(live.declare_token(Key(space, replica, HERE).text()))
-            self._declare(
-                live.declare_subscriber(
-                    everyone(space, HERE), Callback(self._on_token, indirect=False), history=True
+            self._track_declaration(
+                liveliness.declare_token(Key(space, replica, TOPIC_PRESENCE).to_key_expr())
+            )
+            self._track_declaration(
+                liveliness.declare_subscriber(
+                    build_wildcard_key(space, TOPIC_PRESENCE),
+                    Callback(self._on_token, indirect=False),
+                    history=True,
                 )
             )
         except zenoh.ZError as error:
             raise WaggleError(
-                "environment", f"the live path was closed: {_brief(error)}", "Open it again."
+                "environment",
+                f"live sync was closed: {_format_zenoh_error(error)}",
+                "Start it again.",
             ) from error
 
     def publish(self, key: Key, data: bytes) -> bool:
-        """Hand a message to all who hear its space; False where this session did not join it.
+        """Publish a message in its space. Return False if this session has not joined it.
 
-        Waits at most a millisecond for each link that cannot keep up (20 ms for messages beyond
-        64 KiB), once: while it cannot, messages to it are dropped at once.
+        This waits once for each congested link, for at most 1 ms (20 ms for messages over 64 KiB).
+        While a link stays congested, messages to it are dropped immediately.
         """
         publisher = self._publishers.get(key)
         if publisher is None:
@@ -313,29 +349,32 @@ class ZenohSession:
         try:
             publisher.put(data)
         except zenoh.ZError:
-            return False  # closed meanwhile, which is what the answer says
+            return False  # the session has been closed
         return True
 
-    def ask(self, key: Key, data: bytes, *, timeout_s: float, bytes_max: int) -> list[bytes]:
-        """Messages with which nodes answer, up to `bytes_max` bytes of them.
+    def send_request(
+        self, key: Key, data: bytes, *, timeout_s: float, bytes_max: int
+    ) -> list[bytes]:
+        """Send a request and return the response messages, up to `bytes_max` bytes.
 
-        Empty where nobody is there, or nobody answers within `timeout_s`. Whoever claims the same
-        replica is asked too: an impostor can add to an answer, but not take it away.
+        The result is empty if no daemon is there or none responds within `timeout_s`. Every daemon
+        that claims the replica is queried, so an impostor can add to a response but cannot suppress
+        it.
         """
-        answers: list[bytes] = []
-        ended = threading.Event()
-        left = bytes_max
+        responses: list[bytes] = []
+        finished = threading.Event()
+        bytes_left = bytes_max
 
         def on_reply(reply: zenoh.Reply) -> None:
-            nonlocal left
-            if reply.ok is not None and len(reply.ok.payload) <= left:
-                left -= len(reply.ok.payload)
-                answers.append(reply.ok.payload.to_bytes())
+            nonlocal bytes_left
+            if reply.ok is not None and len(reply.ok.payload) <= bytes_left:
+                bytes_left -= len(reply.ok.payload)
+                responses.append(reply.ok.payload.to_bytes())
 
         try:
             self._zenoh.get(
-                key.text(),
-                Callback(on_reply, drop=ended.set, indirect=False),
+                key.to_key_expr(),
+                Callback(on_reply, drop=finished.set, indirect=False),
                 target=zenoh.QueryTarget.ALL,
                 consolidation=zenoh.ConsolidationMode.NONE,
                 timeout=timeout_s,
@@ -345,74 +384,79 @@ class ZenohSession:
                 allowed_destination=_REMOTE,
             )
         except zenoh.ZError:
-            return []  # closed meanwhile: nobody is there
-        ended.wait(timeout_s)
-        return list(answers)
+            return []  # the session has been closed
+        finished.wait(timeout_s)
+        return list(responses)
 
-    def links(self) -> int:
+    def count_links(self) -> int:
         try:
             return len(self._zenoh.info.transports())
         except zenoh.ZError:
-            return 0  # closed meanwhile
+            return 0  # the session has been closed
 
-    def undeclare(self) -> None:
-        """End everything that was declared: nobody is called back any more."""
+    def undeclare_all(self) -> None:
+        """Undeclare all entities, so that no further callbacks run."""
         with self._lock:
             declared, self._declared = self._declared, []
-        for one in reversed(declared):
+        for entity in reversed(declared):
             try:
-                one.undeclare()
+                entity.undeclare_all()
             except zenoh.ZError:
-                continue  # the session was closed already, which undeclares
+                continue  # the session was already closed, which undeclares everything
 
     def close(self) -> None:
-        """Undeclare, then close; the other order can hang. Takes seconds beside a stopped peer."""
-        self.undeclare()
+        """Undeclare, then close, since the reverse order can hang.
+
+        This takes seconds if a peer is suspended.
+        """
+        self.undeclare_all()
         try:
             self._zenoh.close()  # type: ignore[no-untyped-call]
         except zenoh.ZError:
-            return  # Zenoh gave up waiting for a link; the session is closed all the same
+            return  # Zenoh timed out on a link, but the session is closed anyway
 
-    def _declare(self, one: Any) -> None:  # noqa: ANN401 (what Zenoh declares has no common type)
+    def _track_declaration(self, entity: Any) -> None:  # noqa: ANN401 (what Zenoh declares has no common type)
         with self._lock:
-            self._declared.append(one)
+            self._declared.append(entity)
 
-    def _publish_on(self, key: Key) -> None:
+    def _declare_publisher(self, key: Key) -> None:
         publisher = self._zenoh.declare_publisher(
-            key.text(),
+            key.to_key_expr(),
             congestion_control=_DROP,
-            # Lines overtake frames, which are large and hurry nobody.
-            priority=_LOW if key.what == FRAME else zenoh.Priority.DATA,
+            # Lines take priority over segments, which are large and not urgent.
+            priority=_LOW if key.topic == TOPIC_SEGMENT else zenoh.Priority.DATA,
             express=False,
             allowed_destination=_REMOTE,
         )
-        self._declare(publisher)
+        self._track_declaration(publisher)
         self._publishers[key] = publisher
 
     def _on_sample(self, sample: zenoh.Sample) -> None:
-        key = parse(str(sample.key_expr))
-        put = sample.kind == zenoh.SampleKind.PUT
-        if key is None or not put or len(sample.payload) > MESSAGE_BYTES_MAX:
-            self._handler.stray()
+        key = parse_key(str(sample.key_expr))
+        is_put = sample.kind == zenoh.SampleKind.PUT
+        if key is None or not is_put or len(sample.payload) > MESSAGE_BYTES_MAX:
+            self._handler.on_malformed()
         else:
-            self._handler.hear(self, key, sample.payload.to_bytes())
+            self._handler.on_message(self, key, sample.payload.to_bytes())
 
     def _on_query(self, query: zenoh.Query) -> None:
-        key = parse(str(query.key_expr))
+        key = parse_key(str(query.key_expr))
         if key is None or (query.payload and len(query.payload) > MESSAGE_BYTES_MAX):
-            self._handler.stray()
+            self._handler.on_malformed()
             query.drop()  # type: ignore[no-untyped-call]
         else:
-            self._handler.asked(key, IncomingQuery(query, key.text()))
+            self._handler.on_query(key, IncomingQuery(query, key.to_key_expr()))
 
     def _on_token(self, sample: zenoh.Sample) -> None:
-        key = parse(str(sample.key_expr))
+        key = parse_key(str(sample.key_expr))
         if key is None:
-            self._handler.stray()
+            self._handler.on_malformed()
         else:
-            self._handler.met(self, key, here=sample.kind == zenoh.SampleKind.PUT)
+            self._handler.on_presence_change(
+                self, key, is_present=sample.kind == zenoh.SampleKind.PUT
+            )
 
 
-def _brief(error: zenoh.ZError) -> str:
-    """Zenoh's words without the place in its source."""
+def _format_zenoh_error(error: zenoh.ZError) -> str:
+    """Return Zenoh's error message without its source location."""
     return str(error).partition(" at /")[0]

@@ -1,9 +1,9 @@
-"""Texts that several write, as pure values: what each writer changed, and what comes of all.
+"""Pure functions that merge concurrent edits to a text file.
 
-lines      how lines are compared, and what belongs to the file rather than to a line
-front      front matter, by its keys
-paragraphs wrapped paragraphs that two changed
-merging    the change from one text to another, applied to a third
-base       which text a writer began with; which of the texts read here are saves
-twice      lines that two changed at once
+lines.py         how lines are compared, and the properties of a file as a whole
+front_matter.py  merges front matter by key
+paragraphs.py    merges wrapped paragraphs that both sides changed
+merge.py         applies the change between two texts to a third
+base_version.py  infers which text a writer started from, and which readings are saves
+conflicts.py     finds lines that two writers changed concurrently
 """

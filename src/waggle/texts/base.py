@@ -1,8 +1,9 @@
-"""Which text a writer began with, and which of the texts that were read here are saves.
+"""Infer which text a writer started from, and which of the texts read from disk are saves.
 
-Nobody says so: it is the text that the file held here within a day from which the writer's differs
-least. One that came from elsewhere and went before anybody read it is none. What is exactly an
-older text is an old copy that somebody wrote again, and changes nothing.
+Editors do not report their base. It is taken to be the version that the file had on this device
+within the last day that differs least from the writer's text. A version that came from another
+device and was replaced before anyone read it does not qualify. A text that exactly equals an older
+version is a stale copy that was written again, and changes nothing.
 """
 
 from __future__ import annotations
@@ -14,170 +15,194 @@ from typing import Literal
 
 from msgspec import Struct, structs
 
-from waggle.texts.lines import edited, keyed, split
+from waggle.texts.lines import compute_line_keys, is_edit_of, split_lines
 from waggle.texts.merging import Text
 
 DAY_S = 24 * 3600
-UNDO_S = 120
-"""How long the last save can be taken back by writing the text before it."""
-_EDITED = 0.5
-"""What an edited line weighs, where an added or a removed one weighs 1."""
+UNDO_WINDOW_S = 120
+"""How long the last save can be undone by writing the version before it."""
+_EDITED_LINE_WEIGHT = 0.5
+"""The weight of an edited line. An added or removed line weighs 1."""
 _PAIRS_MAX = 100
-Why = Literal["changed", "new", "deleted", "old copy", "undone", "stale", "cut"]
-"""How a text came about: `old copy` began with an older text; `stale` is exactly one, and `cut`
-broke off: these two are no saves."""
+ChangeKind = Literal["changed", "new", "deleted", "old copy", "undone", "stale", "cut"]
+"""How a text came about.
+
+`old copy` was edited from an older version. `stale` equals an older version and `cut` is truncated,
+and those two are not saves.
+"""
 
 
-class Held(Struct, frozen=True, dict=True):
-    """A text that the file held here."""
+class FileVersion(Struct, frozen=True, dict=True):
+    """A text that the file had on this device."""
 
     at: float
-    """Seconds since 1970."""
+    """In seconds since the epoch."""
     text: Text
-    known: bool = True
-    """Whether anybody here can have begun with it: they wrote it, or it was read."""
+    was_seen: bool = True
+    """Whether someone here could have started from it, because they wrote or read it."""
 
     @cached_property
-    def lines(self) -> frozenset[tuple[str, str, int]]:
-        """What identifies its lines, but the empty ones."""
-        return frozenset(key for key in keyed(split(self.text or "")[0]) if key[0])
+    def line_keys(self) -> frozenset[tuple[str, str, int]]:
+        """The keys of its non-empty lines."""
+        return frozenset(
+            key for key in compute_line_keys(split_lines(self.text or "")[0]) if key[0]
+        )
 
 
 class Reading(Struct, frozen=True):
-    """Another text than before, as it was read."""
+    """A new text that was read from a file."""
 
     at: float
     text: Text
     was_read: bool = False
-    """Whether anybody read the text before it, as far as the disk tells."""
+    """Whether anyone read the previous text, as far as the file system can tell."""
 
 
 class TextChange(Struct, frozen=True):
-    """What a writer did."""
+    """A change that a writer made."""
 
     at: float
     base: Text
     text: Text
-    why: Why
+    kind: ChangeKind
 
     @property
     def is_save(self) -> bool:
-        """Whether it is to be told to all; else the newer lines come back."""
-        return self.why not in {"stale", "cut"}
+        """Whether it is published to all devices. If not, the newer lines are restored."""
+        return self.kind not in {"stale", "cut"}
 
 
-def settle(held: list[Held], readings: Sequence[Reading]) -> Iterator[TextChange]:
-    """Changes that these texts are, in order; `held` grows by them.
+def classify_readings(
+    history: list[FileVersion], readings: Sequence[Reading]
+) -> Iterator[TextChange]:
+    """Yield the change that each reading represents, in order, and append them to `history`.
 
-    A text that the next one only continues was half-written and is no change. Somebody may have
-    read it, so it can be a base, but only after what continues it: before that nobody has its
-    lines, and as a base they would count as deleted by all others.
+    A text that the next one merely extends was partially written and is not a change. Someone may
+    have read it, so it can be a base, but only after its continuation has been added. Before that,
+    no other device has its lines, and as a base they would count as deleted by everyone else.
     """
-    begun: list[Held] = []
-    for at, reading in enumerate(readings):
+    partial_writes: list[FileVersion] = []
+    for index, reading in enumerate(readings):
         text = reading.text
-        if held and reading.was_read and not held[-1].known:
-            held[-1] = structs.replace(held[-1], known=True)
-        if at + 1 < len(readings) and _goes_on(text, readings[at + 1].text):
+        if history and reading.was_read and not history[-1].was_seen:
+            history[-1] = structs.replace(history[-1], was_seen=True)
+        if index + 1 < len(readings) and _is_partial_write(text, readings[index + 1].text):
             if text:
-                begun.append(Held(reading.at, text))
+                partial_writes.append(FileVersion(reading.at, text))
             continue
-        last = held[-1].text if held else None
-        if text != last:
-            change = find_change(held, reading)
+        last_text = history[-1].text if history else None
+        if text != last_text:
+            change = infer_change(history, reading)
             yield change
             if change.is_save:
-                held += [*begun, Held(reading.at, text)]
+                history += [*partial_writes, FileVersion(reading.at, text)]
             else:
-                held[-1:-1] = [*begun, Held(reading.at, text)]
-        begun = []
+                history[-1:-1] = [*partial_writes, FileVersion(reading.at, text)]
+        partial_writes = []
 
 
-def _goes_on(text: Text, after: Text) -> bool:
-    return not text or (after is not None and after.startswith(text))
+def _is_partial_write(text: Text, next_text: Text) -> bool:
+    return not text or (next_text is not None and next_text.startswith(text))
 
 
-def find_change(held: Sequence[Held], reading: Reading) -> TextChange:
-    """What a writer did, by the texts that the file held, the oldest first."""
+def infer_change(history: Sequence[FileVersion], reading: Reading) -> TextChange:
+    """Return the change that a reading represents, given the file's versions, oldest first."""
     text, at = reading.text, reading.at
-    last = held[-1] if held else Held(at, None)
+    last = history[-1] if history else FileVersion(at, None)
     if text is None:
         return TextChange(at, last.text, None, "deleted")
-    if last.text and _is_cut(last.text, text):
+    if last.text and _is_truncated(last.text, text):
         return TextChange(at, text, text, "cut")
-    recent = [one for one in held if at - one.at <= DAY_S or one is last]
-    near = _nearest([one for one in recent if one.known] or recent, text)
-    if near is None:
+    recent = [version for version in history if at - version.at <= DAY_S or version is last]
+    nearest = _find_nearest_version(
+        [version for version in recent if version.was_seen] or recent, text
+    )
+    if nearest is None:
         return TextChange(at, None, text, "new")
-    if near.text != text:
-        return TextChange(at, near.text, text, "changed" if near.text == last.text else "old copy")
-    if reading.was_read and _is_undo(held, Held(at, text)):
+    if nearest.text != text:
+        return TextChange(
+            at, nearest.text, text, "changed" if nearest.text == last.text else "old copy"
+        )
+    if reading.was_read and _is_intentional_undo(history, FileVersion(at, text)):
         return TextChange(at, last.text, text, "undone")
     return TextChange(at, text, text, "stale")
 
 
-def _is_cut(last: str, text: str) -> bool:
-    """Tell whether a text broke off: it is empty, or ends within a line that was there."""
+def _is_truncated(last_text: str, text: str) -> bool:
+    """Return whether a text is truncated: it is empty, or ends inside a previous line."""
     if not text.strip():
         return True
     tail = text.rpartition("\n")[2]
-    if not tail or not last.endswith("\n"):
+    if not tail or not last_text.endswith("\n"):
         return False
-    return any(line.startswith(tail) and line != tail for line in last.splitlines())
+    return any(line.startswith(tail) and line != tail for line in last_text.splitlines())
 
 
-def _nearest(held: Sequence[Held], text: str) -> Held | None:
-    """The text with the fewest lines added or removed; of several the same one, or the latest."""
-    wanted = Held(0, text)
+def _find_nearest_version(history: Sequence[FileVersion], text: str) -> FileVersion | None:
+    """Return the version with the fewest changed lines. Ties go to an equal one, then the latest."""
+    target = FileVersion(0, text)
     rows = [
-        (len(one.lines ^ wanted.lines), one.text != text, -at, one)
-        for at, one in enumerate(held)
-        if one.text is not None
+        (len(version.line_keys ^ target.line_keys), version.text != text, -index, version)
+        for index, version in enumerate(history)
+        if version.text is not None
     ]
-    best: Held | None = None
-    least = (float("inf"), True, 0, 0)
-    for apart, differs, order, one in sorted(rows, key=lambda row: row[:3]):
-        if apart * _EDITED / 2 > least[0]:
+    best: FileVersion | None = None
+    best_weight = (float("inf"), True, 0, 0)
+    for distance, differs, order, version in sorted(rows, key=lambda row: row[:3]):
+        if distance * _EDITED_LINE_WEIGHT / 2 > best_weight[0]:
             break
-        weight = (_weight(one, wanted, apart), differs, -_likeness(one, wanted), order)
-        if weight < least:
-            best, least = one, weight
+        weight = (
+            _compute_edit_distance(version, target, distance),
+            differs,
+            -_count_shared_tokens(version, target),
+            order,
+        )
+        if weight < best_weight:
+            best, best_weight = version, weight
     return best
 
 
-def _weight(one: Held, other: Held, apart: int) -> float:
-    gone, new = one.lines - other.lines, other.lines - one.lines
-    if not gone or not new or len(gone) * len(new) >= _PAIRS_MAX:
-        return apart
-    return apart - (2 - _EDITED) * _count_edited(gone, new)
+def _compute_edit_distance(first: FileVersion, second: FileVersion, distance: int) -> float:
+    removed, added = first.line_keys - second.line_keys, second.line_keys - first.line_keys
+    if not removed or not added or len(removed) * len(added) >= _PAIRS_MAX:
+        return distance
+    return distance - (2 - _EDITED_LINE_WEIGHT) * _count_edited_lines(removed, added)
 
 
-def _likeness(one: Held, other: Held) -> int:
-    """How many words what is gone has in common with what is new; decides between equals alone."""
-    gone, new = (
+def _count_shared_tokens(first: FileVersion, second: FileVersion) -> int:
+    """Count the tokens common to the removed and the added lines. It only breaks ties."""
+    removed, added = (
         Counter(word for key in keys for word in key[0].split())
-        for keys in (one.lines - other.lines, other.lines - one.lines)
+        for keys in (first.line_keys - second.line_keys, second.line_keys - first.line_keys)
     )
-    return (gone & new).total()
+    return (removed & added).total()
 
 
-def _count_edited(
-    gone: frozenset[tuple[str, str, int]], new: frozenset[tuple[str, str, int]]
+def _count_edited_lines(
+    removed: frozenset[tuple[str, str, int]], added: frozenset[tuple[str, str, int]]
 ) -> int:
-    left, count = sorted(new), 0
-    for key in sorted(gone):
-        match = next((one for one in left if edited(key[0], one[0])), None)
+    unmatched, count = sorted(added), 0
+    for key in sorted(removed):
+        match = next(
+            (added_key for added_key in unmatched if is_edit_of(key[0], added_key[0])), None
+        )
         if match is not None:
-            left.remove(match)
+            unmatched.remove(match)
             count += 1
     return count
 
 
-def _is_undo(held: Sequence[Held], back: Held) -> bool:
-    """Tell whether an older text was meant: it edits lines, or takes back the last save at once."""
-    last = held[-1]
-    gone, new = last.lines - back.lines, back.lines - last.lines
-    if _count_edited(gone, new) == len(gone):
+def _is_intentional_undo(history: Sequence[FileVersion], restored: FileVersion) -> bool:
+    """Return whether an older text was intended: it edits lines, or promptly undoes a save."""
+    last = history[-1]
+    removed, added = last.line_keys - restored.line_keys, restored.line_keys - last.line_keys
+    if _count_edited_lines(removed, added) == len(removed):
         return True
-    before = next((one for one in reversed(held[:-1]) if one.text != last.text), None)
-    return before is not None and before.text == back.text and back.at - last.at <= UNDO_S
+    previous = next(
+        (version for version in reversed(history[:-1]) if version.text != last.text), None
+    )
+    return (
+        previous is not None
+        and previous.text == restored.text
+        and restored.at - last.at <= UNDO_WINDOW_S
+    )

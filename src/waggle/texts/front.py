@@ -1,6 +1,6 @@
-"""Front matter: of each key the latest value stands, whole, whether it is a line or a list.
+"""Merge front matter by key. A key's latest value wins as a whole, whether a scalar or a list.
 
-Only what is indented below a key and has keys itself is told apart further.
+Only a nested mapping under a key is merged further.
 """
 
 from __future__ import annotations
@@ -10,101 +10,126 @@ from collections.abc import Mapping, Sequence
 
 Lines = Sequence[str]
 Key = tuple[str, int]
-"""A key, and which one of this name it is."""
+"""A key, and its occurrence number among the keys of that name."""
 _LINES_MAX = 100
 _DEPTH_MAX = 8
 
 
-def front_end(lines: Lines) -> int:
-    """Index of the line that closes the front matter; -1 where there is none."""
+def find_front_matter_end(lines: Lines) -> int:
+    """Return the index of the line that closes the front matter, or -1 if there is none."""
     if lines and lines[0].strip() == "---":
-        for at, line in enumerate(lines[1:_LINES_MAX], 1):
+        for index, line in enumerate(lines[1:_LINES_MAX], 1):
             if line.strip() == "---":
-                return at
+                return index
     return -1
 
 
-def merge_front(base: Lines, ours: Lines, theirs: Lines) -> list[str]:
-    """Front matter with what changed from `base` to `theirs`, with the lines around it."""
+def merge_front_matter(base: Lines, ours: Lines, theirs: Lines) -> list[str]:
+    """Return `ours` with the changes from `base` to `theirs`, including the delimiter lines."""
     if theirs == base or (ours and not theirs and ours != base):
         return [*ours]
     if ours == base or not ours:
         return [*theirs]
-    return [ours[0], *_merged(base[1:-1], ours[1:-1], theirs[1:-1]), ours[-1]]
+    return [ours[0], *_merge_mappings(base[1:-1], ours[1:-1], theirs[1:-1]), ours[-1]]
 
 
-def _merged(base: Lines, ours: Lines, theirs: Lines, depth: int = 0) -> list[str]:
-    old, here, there = _fields(base), _fields(ours), _fields(theirs)
+def _merge_mappings(base: Lines, ours: Lines, theirs: Lines, depth: int = 0) -> list[str]:
+    base_fields, our_fields, their_fields = (
+        _split_into_fields(base),
+        _split_into_fields(ours),
+        _split_into_fields(theirs),
+    )
     lines: list[str] = []
-    for key in _order([*here], [*there]):
-        before, mine, other = old.get(key, ()), here.get(key, ()), there.get(key, ())
-        # A key that one deleted and the other changed meanwhile stays.
-        if other == before or (not other and mine != before):
-            lines += mine
+    for key in _merge_key_order([*our_fields], [*their_fields]):
+        base_field, our_field, their_field = (
+            base_fields.get(key, ()),
+            our_fields.get(key, ()),
+            their_fields.get(key, ()),
+        )
+        # A key that one side deleted and the other changed is kept.
+        if their_field == base_field or (not their_field and our_field != base_field):
+            lines += our_field
         else:
-            inside = None if mine in (before, other) else _both(before, mine, other, depth + 1)
-            lines += other if inside is None else inside
+            nested = (
+                None
+                if our_field in (base_field, their_field)
+                else _merge_nested_mapping(base_field, our_field, their_field, depth + 1)
+            )
+            lines += their_field if nested is None else nested
     return lines
 
 
-def _both(before: Lines, mine: Lines, other: Lines, depth: int) -> Lines | None:
-    """What comes of a key that both changed, where both have keys below it."""
-    ours, theirs = _inside(mine), _inside(other)
+def _merge_nested_mapping(
+    base_field: Lines, our_field: Lines, their_field: Lines, depth: int
+) -> Lines | None:
+    """Merge a key that both sides changed, or return None unless both have a mapping under it."""
+    ours, theirs = _get_nested_lines(our_field), _get_nested_lines(their_field)
     if ours is None or theirs is None or depth > _DEPTH_MAX:
         return None
-    if ours and theirs and _indent(ours[0]) != _indent(theirs[0]):
+    if ours and theirs and _get_indent_width(ours[0]) != _get_indent_width(theirs[0]):
         return None
-    return [other[0], *_merged(_inside(before) or (), ours, theirs, depth)]
+    return [
+        their_field[0],
+        *_merge_mappings(_get_nested_lines(base_field) or (), ours, theirs, depth),
+    ]
 
 
-def _fields(lines: Lines) -> Mapping[Key, Lines]:
-    """The lines of each key; what is no key is known by its words."""
-    found: dict[Key, list[str]] = {}
+def _split_into_fields(lines: Lines) -> Mapping[Key, Lines]:
+    """Return the lines of each key. A line that is not a key is identified by its text."""
+    fields: dict[Key, list[str]] = {}
     counts: Counter[str] = Counter()
-    here: list[str] = []
+    current: list[str] = []
     for line in lines:
-        if here and _goes_on(here[0], line):
-            here.append(line)
+        if current and _is_continuation(current[0], line):
+            current.append(line)
             continue
-        here = [line]
-        name = _name(line)
+        current = [line]
+        name = _get_field_name(line)
         counts[name] += 1
-        found[name, counts[name]] = here
-    return found
+        fields[name, counts[name]] = current
+    return fields
 
 
-def _goes_on(head: str, line: str) -> bool:
-    """Tell whether a line belongs to the key above it: a list may stand as far left as its key."""
-    indent = _indent(line) - _indent(head)
-    listed = line.lstrip().startswith("- ") and not head.lstrip().startswith("- ")
-    return not line.strip() or indent > 0 or (indent == 0 and listed and _name(head).endswith(":"))
+def _is_continuation(key_line: str, line: str) -> bool:
+    """Return whether a line belongs to the key above it. A list need not be indented."""
+    indent = _get_indent_width(line) - _get_indent_width(key_line)
+    is_list_item = line.lstrip().startswith("- ") and not key_line.lstrip().startswith("- ")
+    return (
+        not line.strip()
+        or indent > 0
+        or (indent == 0 and is_list_item and _get_field_name(key_line).endswith(":"))
+    )
 
 
-def _name(line: str) -> str:
+def _get_field_name(line: str) -> str:
     name, colon, value = line.strip().partition(":")
     is_key = colon and not name.startswith("#") and (not value or value[0].isspace())
     return f"{name.rstrip()}:" if is_key else line.strip()
 
 
-def _inside(field: Lines) -> Lines | None:
-    """The lines below a key where these are keys again, or where there are none."""
+def _get_nested_lines(field: Lines) -> Lines | None:
+    """Return the lines under a key if they are a mapping or empty, and None otherwise."""
     if not field or not field[0].rstrip().endswith(":"):
         return None
     is_list = len(field) > 1 and field[1].lstrip().startswith("- ")
-    return field[1:] if len(field) == 1 or (_name(field[1]).endswith(":") and not is_list) else None
+    return (
+        field[1:]
+        if len(field) == 1 or (_get_field_name(field[1]).endswith(":") and not is_list)
+        else None
+    )
 
 
-def _order(ours: Sequence[Key], theirs: Sequence[Key]) -> list[Key]:
-    """All keys: new ones follow the key that they followed."""
-    order, last = [*ours], -1
+def _merge_key_order(ours: Sequence[Key], theirs: Sequence[Key]) -> list[Key]:
+    """Return all keys, with each new key after the key that it followed in `theirs`."""
+    order, position = [*ours], -1
     for key in theirs:
         if key in ours:
-            last = order.index(key)
+            position = order.index(key)
         else:
-            last += 1
-            order.insert(last, key)
+            position += 1
+            order.insert(position, key)
     return order
 
 
-def _indent(line: str) -> int:
+def _get_indent_width(line: str) -> int:
     return len(line) - len(line.lstrip())

@@ -1,6 +1,6 @@
-"""Lines as they are compared: without bullet, number and spacing; a wrapped paragraph is one line.
+"""Line comparison, ignoring bullets, numbers and spacing. A wrapped paragraph is one line.
 
-Lines that occur more than once are told apart by the heading above them, and by their count.
+Duplicate lines are distinguished by the heading above them and by their occurrence number.
 """
 
 from __future__ import annotations
@@ -11,128 +11,146 @@ from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from waggle.texts.front import front_end
+from waggle.texts.front import find_front_matter_end
 
 Key = tuple[str, str, int]
-"""A line as it is compared, what tells it from others like it, and which one of these it is."""
-_LEAD = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])(?:\s+|$))?")
-_STARTS = re.compile(r"\s*([-*+] |\d{1,9}[.)] |#|\||>|```|~~~|</?\w|---|===|\[\^?\w{1,80}\]:)")
-"""What never goes on with the paragraph above it."""
-_ALONE = re.compile(r"\s*(#|\||```|~~~|---)")
+"""A normalized line, the context that distinguishes it from equal lines, and its occurrence."""
+_LIST_MARKER = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])(?:\s+|$))?")
+_BLOCK_START = re.compile(r"\s*([-*+] |\d{1,9}[.)] |#|\||>|```|~~~|</?\w|---|===|\[\^?\w{1,80}\]:)")
+"""Matches a line that never continues the paragraph above it."""
+_STANDALONE_LINE = re.compile(r"\s*(#|\||```|~~~|---)")
 _PROSE_CHARS = 45
-"""Lines of a wrapped paragraph are at least so long on average, but the last."""
+"""The minimum average length of a wrapped paragraph's lines, excluding the last."""
 
 
 class Layout(NamedTuple):
-    """What belongs to a file rather than to its lines."""
+    """The properties of a file as a whole, as opposed to its lines."""
 
-    mark: bool
-    """Whether a byte order mark begins it."""
+    has_bom: bool
+    """Whether it starts with a byte order mark."""
     crlf: bool
 
 
 @lru_cache(64)
-def split(text: str) -> tuple[Sequence[str], Layout]:
-    """Lines of a text, wrapped paragraphs joined, and its layout."""
-    mark = text.startswith("\ufeff")
+def split_lines(text: str) -> tuple[Sequence[str], Layout]:
+    """Return the lines of a text, with wrapped paragraphs joined, and its layout."""
+    has_bom = text.startswith("\ufeff")
     crlf = text.count("\r\n") * 2 > text.count("\n")
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
-    return tuple(_joined(text.split("\n"))) if text else (), Layout(mark, crlf)
+    return tuple(_join_wrapped_paragraphs(text.split("\n"))) if text else (), Layout(has_bom, crlf)
 
 
-def join(lines: Sequence[str], layout: Layout) -> str:
-    """Text of lines; it ends with a newline."""
+def join_lines(lines: Sequence[str], layout: Layout) -> str:
+    """Join lines into a text that ends with a newline."""
     text = "".join(f"{line}\n" for line in lines)
     if layout.crlf:
         text = text.replace("\n", "\r\n")
-    return f"\ufeff{text}" if layout.mark else text
+    return f"\ufeff{text}" if layout.has_bom else text
 
 
-def may_touch(above: str, below: str) -> bool:
-    """Tell whether two lines can stand together without becoming one paragraph."""
-    if not above.strip() or not below.strip() or _ALONE.match(above) or _STARTS.match(below):
+def can_be_adjacent(above: str, below: str) -> bool:
+    """Return whether two lines can be adjacent without merging into one paragraph."""
+    if (
+        not above.strip()
+        or not below.strip()
+        or _STANDALONE_LINE.match(above)
+        or _BLOCK_START.match(below)
+    ):
         return True
-    return not _is_prose(f"{above}\n{below}".split("\n")[:-1])
+    return not _is_wrapped_prose(f"{above}\n{below}".split("\n")[:-1])
 
 
-def _is_prose(lines: Sequence[str]) -> bool:
-    """Tell whether lines are so long that they were wrapped, and go on in the next one."""
+def _is_wrapped_prose(lines: Sequence[str]) -> bool:
+    """Return whether lines are long enough to be wrapped text that continues on the next line."""
     return sum(map(len, lines)) >= _PROSE_CHARS * len(lines)
 
 
-def _joined(lines: list[str]) -> list[str]:
-    found: list[str] = []
-    front, fenced, at = front_end(lines), False, 0
-    while at < len(lines):
-        line = lines[at]
+def _join_wrapped_paragraphs(lines: list[str]) -> list[str]:
+    joined: list[str] = []
+    front_matter_end, fenced, index = find_front_matter_end(lines), False, 0
+    while index < len(lines):
+        line = lines[index]
         if line.lstrip().startswith(("```", "~~~")):
             fenced = not fenced
-        end = at + 1
-        if not (fenced or at <= front or not line.strip() or _ALONE.match(line)):
-            while end < len(lines) and lines[end].strip() and not _STARTS.match(lines[end]):
+        end = index + 1
+        if not (
+            fenced or index <= front_matter_end or not line.strip() or _STANDALONE_LINE.match(line)
+        ):
+            while end < len(lines) and lines[end].strip() and not _BLOCK_START.match(lines[end]):
                 end += 1
-        part = lines[at:end]
-        found += ["\n".join(part)] if _is_prose(part[:-1]) else part
-        at = end
-    return found
+        block = lines[index:end]
+        joined += ["\n".join(block)] if _is_wrapped_prose(block[:-1]) else block
+        index = end
+    return joined
 
 
 @lru_cache(16384)
-def plain(line: str) -> str:
-    """A line as it is compared."""
+def normalize_line(line: str) -> str:
+    """Return the form in which a line is compared."""
     if "|" in line and "-" in line:
         cells = [cell.strip().strip(":") for cell in line.strip().strip("|").split("|")]
         if all(cell and not cell.strip("-") for cell in cells):
-            return f"|---|{len(cells)}"  # of a table, whatever its length
-    lead = _LEAD.match(line)
-    return " ".join(line[lead.end() if lead else 0 :].split())
+            return f"|---|{len(cells)}"  # a table's separator row, of any width
+    marker = _LIST_MARKER.match(line)
+    return " ".join(line[marker.end() if marker else 0 :].split())
 
 
-def repeated(texts: Iterable[Sequence[str]]) -> set[str]:
-    """Lines, as compared, that occur more than once in one of some texts."""
-    found: set[str] = set()
+def find_repeated_lines(texts: Iterable[Sequence[str]]) -> set[str]:
+    """Return the normalized lines that occur more than once in any of `texts`."""
+    repeated: set[str] = set()
     for lines in texts:
-        counts = Counter(map(plain, lines))
-        found |= {line for line, count in counts.items() if count > 1 and line}
-    return found
+        counts = Counter(map(normalize_line, lines))
+        repeated |= {line for line, count in counts.items() if count > 1 and line}
+    return repeated
 
 
-def keyed(lines: Sequence[str], again: Collection[str] = ()) -> list[Key]:
-    """What identifies each line; those of `again` do together with the heading above them."""
-    found: list[Key] = []
-    met: Counter[tuple[str, str]] = Counter()
-    above, head = "", ""
+def compute_line_keys(lines: Sequence[str], repeated: Collection[str] = ()) -> list[Key]:
+    """Return the key of each line. For the lines in `repeated`, it includes their heading."""
+    keys: list[Key] = []
+    occurrences: Counter[tuple[str, str]] = Counter()
+    above, heading = "", ""
     for line in lines:
-        same = plain(line)
-        if same.startswith("#"):
-            head = same
-        known = (same, above if not same else head if same in again and same != head else "")
-        met[known] += 1
-        found.append((*known, met[known]))
-        above = same or above
-    return found
+        normalized = normalize_line(line)
+        if normalized.startswith("#"):
+            heading = normalized
+        identity = (
+            normalized,
+            above
+            if not normalized
+            else heading
+            if normalized in repeated and normalized != heading
+            else "",
+        )
+        occurrences[identity] += 1
+        keys.append((*identity, occurrences[identity]))
+        above = normalized or above
+    return keys
 
 
-_LONG_WORDS, _LIKE = 25, 0.7
-_BOX = re.compile(r"\[.\] ")
-_NAME = re.compile(r"[^:|]{1,40}:\s")
+_LONG_PARAGRAPH_TOKENS, _SIMILARITY_MIN = 25, 0.7
+_CHECKBOX = re.compile(r"\[.\] ")
+_KEY_PREFIX = re.compile(r"[^:|]{1,40}:\s")
 
 
-def edited(one: str, other: str) -> bool:
-    """Tell whether one line, as compared, is another one edited.
+def is_edit_of(first: str, second: str) -> bool:
+    """Return whether one normalized line is an edited version of the other.
 
-    One begins the other, both have the same `key:`, only the check box differs, or it is a long
-    paragraph with most of its words. In short ones that is no sign: lines of a log are alike.
+    That is so if one is a prefix of the other, both have the same `key:`, only the checkbox
+    differs, or they are long paragraphs that are mostly the same. Overlap proves nothing for short
+    lines, because the lines of a log are all similar.
     """
-    if not one or not other:
+    if not first or not second:
         return False
-    if one.startswith(other) or other.startswith(one):
+    if first.startswith(second) or second.startswith(first):
         return True
-    name = _NAME.match(one)
-    if name and other.startswith(name[0]):
+    key_prefix = _KEY_PREFIX.match(first)
+    if key_prefix and second.startswith(key_prefix[0]):
         return True
-    if _BOX.sub("", one, count=1) == _BOX.sub("", other, count=1):
+    if _CHECKBOX.sub("", first, count=1) == _CHECKBOX.sub("", second, count=1):
         return True
-    words = Counter(one.split()), Counter(other.split())
-    least, most = sorted(each.total() for each in words)
-    return least >= _LONG_WORDS and (words[0] & words[1]).total() > _LIKE * most
+    token_counts = Counter(first.split()), Counter(second.split())
+    shorter, longer = sorted(counts.total() for counts in token_counts)
+    return (
+        shorter >= _LONG_PARAGRAPH_TOKENS
+        and (token_counts[0] & token_counts[1]).total() > _SIMILARITY_MIN * longer
+    )

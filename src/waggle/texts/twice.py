@@ -1,4 +1,4 @@
-"""Lines that two changed at once: both versions stand below one another, and a person decides."""
+"""Find lines that two writers changed concurrently, which a person has to resolve."""
 
 from __future__ import annotations
 
@@ -8,50 +8,61 @@ from difflib import SequenceMatcher
 
 from msgspec import Struct
 
-from waggle.texts.lines import plain
+from waggle.texts.lines import normalize_line
 from waggle.texts.merging import Text
 
 _LINES_MAX = 2000
 
 
 class SavedChange(Struct, frozen=True):
-    """Who made what of which text."""
+    """A save: its author, its base and its text."""
 
     by: str
     base: Text
     text: Text
 
 
-class LineTwice(Struct, frozen=True):
-    """Versions of one line that all stand."""
+class LineConflict(Struct, frozen=True):
+    """Several versions of one line that were all kept."""
 
     lines: tuple[int, ...]
-    """Their numbers, from 1."""
+    """Their line numbers, starting at 1."""
     by: tuple[str, ...]
-    """Who wrote them, in the same order."""
+    """Their authors, in the same order."""
 
 
-def both_stand(present: Text, changes: Iterable[SavedChange]) -> list[LineTwice]:
-    """Lines of a text that several made of one and the same line."""
-    there: dict[str, int] = {}
-    for number, line in enumerate((present or "").splitlines(), 1):
-        there.setdefault(plain(line), number)
+def find_line_conflicts(current: Text, changes: Iterable[SavedChange]) -> list[LineConflict]:
+    """Return the groups of lines in `current` that are concurrent edits of the same line."""
+    line_numbers: dict[str, int] = {}
+    for number, line in enumerate((current or "").splitlines(), 1):
+        line_numbers.setdefault(normalize_line(line), number)
     versions: dict[str, dict[int, str]] = defaultdict(dict)
-    for one in changes:
-        for old, new in _replaced((one.base or "").splitlines(), (one.text or "").splitlines()):
-            if plain(new) in there and plain(old) not in there:
-                versions[plain(old)].setdefault(there[plain(new)], one.by)
-    found = [sorted(numbers.items()) for numbers in versions.values() if len(numbers) > 1]
+    for item in changes:
+        for old, new in _iter_replaced_lines(
+            (item.base or "").splitlines(), (item.text or "").splitlines()
+        ):
+            if normalize_line(new) in line_numbers and normalize_line(old) not in line_numbers:
+                versions[normalize_line(old)].setdefault(line_numbers[normalize_line(new)], item.by)
+    conflicts = [sorted(numbers.items()) for numbers in versions.values() if len(numbers) > 1]
     return sorted(
-        (LineTwice(tuple(n for n, _ in one), tuple(by for _, by in one)) for one in found),
-        key=lambda one: one.lines,
+        (
+            LineConflict(tuple(n for n, _ in item), tuple(by for _, by in item))
+            for item in conflicts
+        ),
+        key=lambda item: item.lines,
     )
 
 
-def _replaced(old: Sequence[str], new: Sequence[str]) -> Iterable[tuple[str, str]]:
-    """Pairs of lines of which one took the other's place."""
+def _iter_replaced_lines(old: Sequence[str], new: Sequence[str]) -> Iterable[tuple[str, str]]:
+    """Yield the pairs of lines in which the second replaced the first."""
     if len(old) > _LINES_MAX or len(new) > _LINES_MAX:
         return
-    for how, a, b, c, d in SequenceMatcher(None, old, new).get_opcodes():
-        if how == "replace" and b - a == d - c:
-            yield from (pair for pair in zip(old[a:b], new[c:d], strict=True) if all(pair))
+    for operation, old_start, old_end, new_start, new_end in SequenceMatcher(
+        None, old, new
+    ).get_opcodes():
+        if operation == "replace" and old_end - old_start == new_end - new_start:
+            yield from (
+                pair
+                for pair in zip(old[old_start:old_end], new[new_start:new_end], strict=True)
+                if all(pair)
+            )

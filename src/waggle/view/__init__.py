@@ -1,7 +1,7 @@
-"""The folded state of a space: view = fold(version, admitted). Disposable.
+"""The view: the disposable state of a space, computed by folding its accepted entries.
 
-view       the tables, and the folds that fill them
-glance     how far it is folded, for whoever has no time to open it
-folding    bringing them up to date
-trust      whose logs count here, and how far: the operator's word
+view       the tables, and the interface of the folds that fill them
+fast_read  minimal queries for callers that cannot afford to open the view
+updater    bring the tables up to date
+trust      which logs are accepted and how far, according to the operator's decisions
 """

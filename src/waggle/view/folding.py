@@ -1,9 +1,9 @@
-"""Bringing the view to what is here: the journal, and the logs that were verified.
+"""Update the view from the journal and the verified logs.
 
-view = fold(version, admitted). Usually the new entries are folded on top. When the past itself
-changed - a fork was proved, a log was distrusted, or it turned out that entries were appended again
-under a new replica (`was`) - everything is folded again; that is rare, and it keeps every fold
-simple. Every entry is looked through for decrees, too, whether it counts or not.
+The view is a function of its version and the accepted entries. New entries are normally folded on
+top of it. It is rebuilt from scratch if history changes: a fork is proven, a log is distrusted, or
+entries turn out to have been appended again under a new replica (`was`). That is rare, and it keeps
+every fold simple. Every entry, accepted or not, is also scanned for trust decisions.
 """
 
 from __future__ import annotations
@@ -13,430 +13,492 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.clock import from_the_future
+from waggle.base.clock import is_in_future
 from waggle.base.errors import WaggleError
-from waggle.history.logs import Ends, LogReader, PastChangedError, end_of
+from waggle.history.logs import HistoryChangedError, LogEnds, LogReader, get_head_after
 from waggle.log.chain import Head, Link
-from waggle.log.entry import Entry, follow
+from waggle.log.entry import Entry, resolve_references
 from waggle.view import trust
-from waggle.view.trust import Decrees, Scan, TrustLimits, bounds, count, settle_fork
+from waggle.view.trust import (
+    LogScan,
+    TrustDecisions,
+    TrustLimits,
+    compute_trust_limits,
+    count_accepted,
+    resolve_fork,
+)
 from waggle.view.view import Decoders, FaultyEntryError, View
 
-# --- the entries that count ----------------------------------------------------------------------
-# The view holds what folds made of entries. This gives the entries themselves, read again from
-# where they are kept and verified once more.
+# --- accepted entries ----------------------------------------------------------------------------
+# The view contains only what the folds derived. This class returns the entries themselves, which it
+# rereads from storage and verifies again.
 
 
-class CountedEntries:
-    """Reads what counts of one space's logs, by what the view knows of the operator's word."""
+class AcceptedEntries:
+    """Reads the accepted entries of a space's logs, using the trust decisions in the view."""
 
     def __init__(
         self,
-        reading: LogReader,
+        reader: LogReader,
         view: View,
         now_ms: Callable[[], int],
         decoders: Decoders,
     ) -> None:
-        self._reading = reading
+        self._reader = reader
         self._view = view
         self._now_ms = now_ms
         self._decoders = decoders
 
-    def bounds(self, known: Decrees, replica: str) -> TrustLimits:
-        """How far a log may count at most."""
-        return bounds(self._view.policy, known, replica, self._reading.journal.replica)
+    def get_trust_limits(self, decisions: TrustDecisions, replica: str) -> TrustLimits:
+        """Return the limits on how much of a replica's log may be accepted."""
+        return compute_trust_limits(
+            self._view.policy, decisions, replica, self._reader.journal.replica
+        )
 
-    def batches(
-        self, replica: str, ends: Ends, limits: TrustLimits, after: Head
+    def read_history_batches(
+        self, replica: str, ends: LogEnds, limits: TrustLimits, after: Head
     ) -> Iterable[list[Link]]:
-        """What follows `after` on the history that counts, as `admission.count` needs it."""
+        """Return batches of the chosen history after `after`, for `trust.count_accepted`."""
         if len(ends) > 1:
-            histories = self._reading.histories(replica)
-            rest = settle_fork(histories, limits.admits)[0][after.seq :]
+            histories = self._reader.read_histories(replica)
+            rest = resolve_fork(histories, limits.admits)[0][after.seq :]
         elif limits.admits:
-            found = self._reading.stored(replica, ends[0][0], after)
-            rest = [link for links in found for link in links]
+            stored_batches = self._reader.read_batches(replica, ends[0][0], after)
+            rest = [link for links in stored_batches for link in links]
         else:
-            return self._reading.stored(replica, ends[0][0], after)
+            return self._reader.read_batches(replica, ends[0][0], after)
         return [rest] if rest else []
 
-    def after(self, replica: str, head: Head) -> Iterator[list[Link]]:
-        """Links after `head` that count, in batches."""
-        ends, wall_ms = self._reading.ends()[replica], self._now_ms()
-        limits = self.bounds(trust.decrees(self._view.db), replica)
-        for links in self.batches(replica, ends, limits, head):
-            n = count(links, limits, wall_ms)
-            if n:
-                yield links[:n]
-            if n < len(links):
+    def iter_batches_after(self, replica: str, head: Head) -> Iterator[list[Link]]:
+        """Yield batches of the accepted entries that follow `head`."""
+        ends, wall_ms = self._reader.get_log_ends()[replica], self._now_ms()
+        limits = self.get_trust_limits(trust.load_decisions(self._view.db), replica)
+        for links in self.read_history_batches(replica, ends, limits, head):
+            accepted_count = count_accepted(links, limits, wall_ms)
+            if accepted_count:
+                yield links[:accepted_count]
+            if accepted_count < len(links):
                 return
 
-    def every(self, replica: str) -> Iterator[Link]:
-        """Links of a log that count, from the first."""
-        for links in self.after(replica, self._reading.start(replica)):
+    def iter_links(self, replica: str) -> Iterator[Link]:
+        """Yield all accepted entries of a log, oldest first."""
+        for links in self.iter_batches_after(replica, self._reader.get_initial_head(replica)):
             yield from links
 
-    def newest(self, replica: str, many: int) -> list[Link]:
-        """The last `many` that were admitted, reading no more frames than they need."""
-        admitted = self._view.admitted().get(replica)
+    def read_latest(self, replica: str, limit: int) -> list[Link]:
+        """Return the last `limit` accepted entries, reading only the segments that contain them."""
+        admitted = self._view.get_accepted_heads().get(replica)
         if admitted is None:
             return []
-        head = self._reading.late_head(replica, admitted.seq - many)
-        links = [link for part in self.after(replica, head) for link in part]
-        return links[-many:]
+        head = self._reader.find_segment_boundary(replica, admitted.seq - limit)
+        links = [link for batch in self.iter_batches_after(replica, head) for link in batch]
+        return links[-limit:]
 
-    def id_at(self, replica: str, seq: int) -> str | None:
-        """Id of an entry that counts, reading no more frames than that takes."""
-        head = self._reading.late_head(replica, seq)
+    def get_id_at(self, replica: str, seq: int) -> str | None:
+        """Return the id of the accepted entry at `seq`, reading as few segments as possible."""
+        head = self._reader.find_segment_boundary(replica, seq)
         if head.seq == seq:
             return head.id
-        for links in self.after(replica, head):
+        for links in self.iter_batches_after(replica, head):
             if links[-1].seq >= seq:
                 return links[seq - links[0].seq].id
         return None
 
-    def fresh(self, seen: dict[str, Head]) -> list[Entry]:
-        """Entries that were admitted since `seen`, and move that on: log by log, in order.
+    def read_new_entries(self, seen: dict[str, Head]) -> list[Entry]:
+        """Return the entries accepted since `seen`, in order for each log, and advance `seen`.
 
-        What no fold could take, such as entries of kinds that are not known here, is left out.
+        Entries that no fold could handle, such as those of unknown kinds, are omitted.
         """
-        found: list[Entry] = []
-        for replica, head in self._view.admitted().items():
-            known = seen.get(replica, self._reading.start(replica))
-            if head.seq > known.seq:
-                links = [one for part in self.after(replica, known) for one in part]
-                found += self._decoded(replica, links[: head.seq - known.seq])
+        entries: list[Entry] = []
+        for replica, head in self._view.get_accepted_heads().items():
+            seen_head = seen.get(replica, self._reader.get_initial_head(replica))
+            if head.seq > seen_head.seq:
+                links = [
+                    link for batch in self.iter_batches_after(replica, seen_head) for link in batch
+                ]
+                entries += self._decode_entries(replica, links[: head.seq - seen_head.seq])
             seen[replica] = head
-        return found
+        return entries
 
-    def _decoded(self, replica: str, links: Sequence[Link]) -> list[Entry]:
-        found, skipped = [], self._view.skipped(replica)
+    def _decode_entries(self, replica: str, links: Sequence[Link]) -> list[Entry]:
+        entries, skipped = [], self._view.get_skipped(replica)
         for link in links:
             if link.seq in skipped:
                 continue
-            outer = link.envelope
-            body, entry = self._decoders[outer.kind](link.line), outer.was or link.id
-            found.append(
-                Entry(id=entry, replica=replica, seq=link.seq, at=outer.at, by=outer.by, body=body)
-            )
-        return found
-
-
-FOLDS_MAX = 64
-"""How often everything is folded again in a row; each time something else has come to light."""
-
-
-class _CopiedEntries(Struct, frozen=True):
-    """What was appended again under a new replica."""
-
-    known: Mapping[str, str]
-    """Id to first id."""
-    firsts: frozenset[str]
-    stand_ins: Mapping[str, str]
-    """First id to the id of the one entry that counts as it; empty where nothing is to be new."""
-
-
-class _LogStart(Struct, frozen=True):
-    """One log at the start of a look through it."""
-
-    replica: str
-    ends: Ends
-    bounds: TrustLimits
-    admitted: Head
-    seen: Scan | None
-    wall_ms: int
-
-    @property
-    def waits(self) -> bool:
-        """Whether the first entry that is not admitted yet was seen, and is from the future."""
-        seen = self.seen
-        return (
-            seen is not None
-            and from_the_future(seen.wakes, self.wall_ms)
-            and not self.bounds.admits
-        )
-
-
-class _KnownLogs(Struct, frozen=True):
-    """What the view says about logs."""
-
-    decrees: Decrees
-    moved: Mapping[str, str]
-    scans: dict[str, Scan]
-    admitted: dict[str, Head]
-
-
-class ViewUpdater:
-    """Folds one space's logs into its view."""
-
-    def __init__(self, reading: LogReader, view: View, now_ms: Callable[[], int]) -> None:
-        self.reading = reading
-        self.journal = reading.journal
-        self.view = view
-        self._now_ms = now_ms
-        self.forked = False
-        """Whether a log had histories at odds when the view was last brought up to date."""
-        self._waiting = False
-        """Whether an entry was from the future then."""
-        self._done: tuple[int, ...] = ()
-        """The state of all files when nothing was left to fold; empty while something may be."""
-        self._known: _KnownLogs | None = None
-        """Kept up to date from fold to fold; None where it has to be read anew."""
-        self._left: tuple[int, int] | None = None
-        """The state of the view when it held what is known."""
-        self._fold_batch = view.fold
-        self.decoders = Decoders(view.folds)
-        self.counted = CountedEntries(reading, view, now_ms, self.decoders)
-        """What counts of each log as of the last time this was brought up to date."""
-
-    def ends(self) -> dict[str, Ends]:
-        return self.reading.ends()
-
-    def catch_up(self) -> None:
-        """Fold what is here and admissible but not folded yet."""
-        arrived, view = self._arrived(), self.view.state()
-        if (*arrived, *view) == self._done:
-            return
-        # Where the view is as this has left it, and the logs are not, it lacks what they have now.
-        if self._done[len(arrived) :] == view or self._behind():
-            # What others do to the view from here on is news; what this has done to it is not.
-            view = self._fold_all()
-        # Time alone may admit more of what waits.
-        self._done = () if self._waiting else (*arrived, *view)
-
-    def _arrived(self) -> tuple[int, ...]:
-        """What changes whenever anybody writes to the journal, or to what is heard."""
-        return *self.journal.state(), *self.reading.heard.state()
-
-    def _behind(self) -> bool:
-        """Tell whether the view may lack something that is here."""
-        if not self.view.current():
-            return True
-        scans, known = trust.scanned(self.view.db), trust.decrees(self.view.db)
-        self._judge(scans)
-        wall_ms, logs = self._now_ms(), self.ends()
-        return not scans.keys() <= logs.keys() or any(
-            replica not in scans
-            or not scans[replica].holds(ends, self.counted.bounds(known, replica), wall_ms)
-            for replica, ends in logs.items()
-        )
-
-    def _judge(self, scans: Mapping[str, Scan]) -> None:
-        self.forked = any(scan.forked for scan in scans.values())
-        self._waiting = any(scan.wakes for scan in scans.values())
-
-    def rebuild(self) -> int:
-        self._done = ()
-        self._fold_all(anew=True)
-        return sum(head.seq for head in self.view.admitted().values())
-
-    def _fold_all(self, *, anew: bool = False, carefully: bool = False) -> tuple[int, int]:
-        """Fold in one transaction; give the view's state as it ends.
-
-        Only where an entry turns out to be at fault it begins again, ready to set such aside.
-        """
-        self._fold_batch = self.view.fold_carefully if carefully else self.view.fold
-        try:
-            with self.view.transaction():
-                if anew:
-                    self.view.clear()
-                if self.view.state() != self._left:
-                    self._known = None
-                self._fold_new()
-                self._judge(self._logs().scans)
-                left = self.view.state()
-        except FaultyEntryError:
-            return self._fold_all(anew=anew, carefully=True)
-        self._left = left
-        return left
-
-    def _fold_new(self) -> None:
-        """Fold what is not folded yet, or all of it again where the past changed."""
-        moved: dict[str, str] = {}
-        for _ in range(FOLDS_MAX):
-            try:
-                news = self._fold(moved)
-                if self.view.tables.hear():
-                    raise PastChangedError(self.journal.replica)  # what was no word may be one now
-                if not news:
-                    return
-                # A decree came to light: what it lets in is folded as any news is.
-                moved, self._known = {}, None
-            except PastChangedError:
-                # Once, as a rule; again if more came to light while everything was read.
-                self.view.clear()
-                self._scan()
-                if self.view.tables.hear():
-                    self._scan()  # their decrees count, too
-                moved = self._aliases()
-                self.view.note_moved(moved)
-                self._known = None
-        raise WaggleError(
-            "internal",
-            f"the logs do not come to rest: folded {FOLDS_MAX} times, and the past changed again",
-            "Run `waggle verify`, then `waggle rebuild`; no entry is lost. Please report it.",
-        )
-
-    def _scan(self) -> None:
-        """Look through all logs for decrees alone, before anything is folded."""
-        for replica, ends in self.ends().items():
-            if len(ends) > 1:
-                batches: Iterable[list[Link]] = self.reading.histories(replica)
-            else:
-                batches = self.reading.stored(replica, ends[0][0], self.reading.start(replica))
-            for links in batches:
-                self._note(replica, links)
-
-    def _note(self, replica: str, links: Sequence[Link]) -> bool:
-        """Note who wrote some entries and what they decree; tell whether a decree is new here."""
-        to = self.view.tables
-        return trust.note_scanned(to.db, to.space, to.operators, replica, links)
-
-    def _aliases(self) -> dict[str, str]:
-        """New id to first id for all that was appended again under a new replica."""
-        return {
-            link.id: link.envelope.was
-            for replica in self.ends()
-            for link in self.counted.every(replica)
-            if link.envelope.was is not None
-        }
-
-    def _logs(self) -> _KnownLogs:
-        """What the view says about logs, within a transaction."""
-        if self._known is None:
-            db, view = self.view.db, self.view
-            self._known = _KnownLogs(
-                trust.decrees(db), view.moved(), trust.scanned(db), view.admitted()
-            )
-        return self._known
-
-    def _fold(self, moved: Mapping[str, str]) -> bool:
-        """Look through all logs once and fold what counts; tell whether a decree is new."""
-        known = self._logs()
-        moves, scans = known.moved, known.scans
-        copies = _CopiedEntries(moves, frozenset(moves.values()), self._stand_ins(moved))
-        wall_ms, logs = self._now_ms(), self.ends()
-        news = False
-        for replica in scans.keys() - logs.keys():
-            raise PastChangedError(replica)  # what was heard of it is gone again
-        for replica, ends in logs.items():
-            limits, seen = self.counted.bounds(known.decrees, replica), scans.get(replica)
-            head = known.admitted.get(replica, self.reading.start(replica))
-            if head.seq > limits.limit:
-                raise PastChangedError(replica)
-            if seen is not None and seen.holds(ends, limits, wall_ms):
-                continue
-            if not self.reading.holds(replica, ends, head):
-                raise PastChangedError(replica)
-            if seen and seen.head != head and not self.reading.holds(replica, ends, seen.head):
-                seen = None
-            look = _LogStart(replica, ends, limits, head, seen, wall_ms)
-            fold = self._fold_one if len(ends) == 1 else self._fold_forked
-            news = fold(look, copies) or news
-        return news
-
-    def _stand_ins(self, moved: Mapping[str, str]) -> dict[str, str]:
-        """Give, for each first id, the id of the one entry that counts as it.
-
-        It is the first itself where it is here. Otherwise one of its copies: a store may have
-        been copied more than once, and each copy has appended it again.
-        """
-        stand_ins: dict[str, str] = {}
-        for copy, first in moved.items():
-            stand_ins[first] = min(copy, stand_ins.get(first, copy))
-        if stand_ins:
-            for replica in self.ends():
-                here = (link.id for link in self.counted.every(replica) if link.id in stand_ins)
-                stand_ins.update((entry, entry) for entry in here)
-        return stand_ins
-
-    def _entries(self, replica: str, links: Sequence[Link], copies: _CopiedEntries) -> list[Entry]:
-        entries: list[Entry] = []
-        decoders = {kind: self.decoders.get(kind) for kind in {one.envelope.kind for one in links}}
-        for link in links:
-            outer = link.envelope
-            decode = decoders[outer.kind]
-            if decode is None:
-                self.view.set_aside(replica, link.seq, outer.kind, None)
-                continue
-            try:
-                value = decode(link.line)
-            except msgspec.DecodeError as error:
-                self.view.set_aside(replica, link.seq, outer.kind, error)
-                continue
-            if outer.was is not None:
-                if outer.was not in copies.stand_ins:
-                    raise PastChangedError(link.id)
-                if copies.stand_ins[outer.was] != link.id:
-                    continue
-            elif link.id in copies.firsts and link.id not in copies.stand_ins:
-                raise PastChangedError(link.id)
+            envelope = link.envelope
+            body, entry_id = self._decoders[envelope.kind](link.line), envelope.was or link.id
             entries.append(
                 Entry(
-                    id=outer.was or link.id,
+                    id=entry_id,
                     replica=replica,
                     seq=link.seq,
-                    at=outer.at,
-                    by=outer.by,
-                    body=follow(value, copies.known) if copies.known else value,
+                    at=envelope.at,
+                    by=envelope.by,
+                    body=body,
                 )
             )
         return entries
 
-    def _fold_one(self, look: _LogStart, copies: _CopiedEntries) -> bool:
-        """Look through a log with one end, and fold what counts; tell whether a decree is new.
 
-        What was seen and cannot count yet is not read again.
+FOLD_PASSES_MAX = 64
+"""The most consecutive passes over the logs. Each further one follows a new discovery."""
+
+
+class _ReappendedEntries(Struct, frozen=True):
+    """The entries that were appended again under a new replica."""
+
+    original_by_copy: Mapping[str, str]
+    """Maps the id of each copy to the original id."""
+    original_ids: frozenset[str]
+    representatives: Mapping[str, str]
+    """Maps each original id to the one entry that represents it. Empty in incremental passes."""
+
+
+class _LogCursor(Struct, frozen=True):
+    """The state of one log at the start of a pass."""
+
+    replica: str
+    ends: LogEnds
+    limits: TrustLimits
+    admitted: Head
+    last_scan: LogScan | None
+    wall_ms: int
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the first unaccepted entry has been scanned and is still in the future."""
+        last_scan = self.last_scan
+        return (
+            last_scan is not None
+            and is_in_future(last_scan.wake_timestamp, self.wall_ms)
+            and not self.limits.admits
+        )
+
+
+class _LogBookkeeping(Struct, frozen=True):
+    """The view's bookkeeping about the logs."""
+
+    decisions: TrustDecisions
+    moved: Mapping[str, str]
+    scans: dict[str, LogScan]
+    admitted: dict[str, Head]
+
+
+class ViewUpdater:
+    """Folds the logs of one space into its view."""
+
+    def __init__(self, reader: LogReader, view: View, now_ms: Callable[[], int]) -> None:
+        self.reader = reader
+        self.journal = reader.journal
+        self.view = view
+        self._now_ms = now_ms
+        self.forked = False
+        """Whether any log had an unresolved fork at the last update."""
+        self._has_future_entries = False
+        """Whether any entry was in the future at the last update."""
+        self._settled_version: tuple[int, ...] = ()
+        """The versions of all files when nothing was left to fold, or empty if something may be."""
+        self._bookkeeping: _LogBookkeeping | None = None
+        """Cached across updates, or None if it must be reloaded."""
+        self._bookkeeping_version: tuple[int, int] | None = None
+        """The version of the view that the cached bookkeeping matches."""
+        self._fold_batch = view.fold_entries
+        self.decoders = Decoders(view.folds)
+        self.accepted = AcceptedEntries(reader, view, now_ms, self.decoders)
+        """The accepted entries of each log as of the last update."""
+
+    def get_log_ends(self) -> dict[str, LogEnds]:
+        return self.reader.get_log_ends()
+
+    def update_view(self) -> None:
+        """Fold the entries that are available and acceptable but not folded yet."""
+        source_version, view_version = self._get_source_version(), self.view.get_data_version()
+        if (*source_version, *view_version) == self._settled_version:
+            return
+        # If the view is unchanged since the last update, the logs must have changed.
+        if self._settled_version[len(source_version) :] == view_version or self._is_stale():
+            # Remember the version after this update, so that only others' changes trigger the next.
+            view_version = self._fold_in_transaction()
+        # The passage of time alone can make future entries acceptable.
+        self._settled_version = () if self._has_future_entries else (*source_version, *view_version)
+
+    def _get_source_version(self) -> tuple[int, ...]:
+        """Return a value that changes whenever the journal or the live buffer is written."""
+        return *self.journal.get_version(), *self.reader.live_buffer.get_version()
+
+    def _is_stale(self) -> bool:
+        """Return whether the view may be missing entries that are available locally."""
+        if not self.view.is_schema_current():
+            return True
+        scans, decisions = trust.load_scans(self.view.db), trust.load_decisions(self.view.db)
+        self._update_flags(scans)
+        wall_ms, logs = self._now_ms(), self.get_log_ends()
+        return not scans.keys() <= logs.keys() or any(
+            replica not in scans
+            or not scans[replica].is_current(
+                ends, self.accepted.get_trust_limits(decisions, replica), wall_ms
+            )
+            for replica, ends in logs.items()
+        )
+
+    def _update_flags(self, scans: Mapping[str, LogScan]) -> None:
+        self.forked = any(scan.forked for scan in scans.values())
+        self._has_future_entries = any(scan.wake_timestamp for scan in scans.values())
+
+    def rebuild_view(self) -> int:
+        self._settled_version = ()
+        self._fold_in_transaction(from_scratch=True)
+        return sum(head.seq for head in self.view.get_accepted_heads().values())
+
+    def _fold_in_transaction(
+        self, *, from_scratch: bool = False, skip_faulty: bool = False
+    ) -> tuple[int, int]:
+        """Fold in one transaction and return the view's resulting version.
+
+        If a fold fails on an entry, start again in the slower mode that skips faulty entries.
         """
-        replica, limit = look.replica, look.bounds.limit
-        seen = look.seen.head if look.seen else self.reading.start(replica)
-        closed = look.waits or look.admitted.seq >= limit
-        wakes = look.seen.wakes if look.seen and look.waits else 0
-        news = False
-        after = seen if closed else look.admitted
-        for links in self.counted.batches(replica, look.ends, look.bounds, after):
-            fresh = links[max(0, seen.seq + 1 - links[0].seq) :]
-            if fresh:
-                news = self._note(replica, fresh) or news
-                seen = end_of(fresh)
-            if closed:
-                continue
-            n = count(links, look.bounds, look.wall_ms)
-            self._take(replica, links[:n], copies)
-            closed = n < len(links)
-            if closed and links[n].seq <= limit:
-                wakes = links[n].envelope.at
-        self._keep(look, seen, wakes)
-        return news
+        self._fold_batch = self.view.fold_skipping_faulty if skip_faulty else self.view.fold_entries
+        try:
+            with self.view.transaction():
+                if from_scratch:
+                    self.view.clear()
+                if self.view.get_data_version() != self._bookkeeping_version:
+                    self._bookkeeping = None
+                self._fold_until_stable()
+                self._update_flags(self._get_bookkeeping().scans)
+                view_version = self.view.get_data_version()
+        except FaultyEntryError:
+            return self._fold_in_transaction(from_scratch=from_scratch, skip_faulty=True)
+        self._bookkeeping_version = view_version
+        return view_version
 
-    def _fold_forked(self, look: _LogStart, copies: _CopiedEntries) -> bool:
-        """Look through all histories of a log, and fold what counts of them; tell as above."""
-        head, limit = look.admitted, look.bounds.limit
-        histories = self.reading.histories(look.replica)
-        known = [self._note(look.replica, links) for links in histories]
-        links, forked = settle_fork(histories, look.bounds.admits)
+    def _fold_until_stable(self) -> None:
+        """Fold the new entries, or all entries again if history has changed."""
+        moved: dict[str, str] = {}
+        for _ in range(FOLD_PASSES_MAX):
+            try:
+                has_new_decision = self._fold_all_logs(moved)
+                if self.view.tables.refresh_operators():
+                    raise HistoryChangedError(
+                        self.journal.replica
+                    )  # ignored decisions may now be valid
+                if not has_new_decision:
+                    return
+                # A new trust decision was found. The next pass folds the entries that it allows.
+                moved, self._bookkeeping = {}, None
+            except HistoryChangedError:
+                # This normally happens once, and again only if rereading reveals further changes.
+                self.view.clear()
+                self._scan_all_logs()
+                if self.view.tables.refresh_operators():
+                    self._scan_all_logs()  # the new operators' decisions apply too
+                moved = self._find_reappended_ids()
+                self.view.record_reappended_ids(moved)
+                self._bookkeeping = None
+        raise WaggleError(
+            "internal",
+            f"the view did not stabilize: history was still changing after {FOLD_PASSES_MAX} "
+            "passes",
+            "Run `waggle verify`, then `waggle rebuild`; no entries are lost. Please report this "
+            "as a bug.",
+        )
+
+    def _scan_all_logs(self) -> None:
+        """Scan all logs for trust decisions before anything is folded."""
+        for replica, ends in self.get_log_ends().items():
+            if len(ends) > 1:
+                batches: Iterable[list[Link]] = self.reader.read_histories(replica)
+            else:
+                batches = self.reader.read_batches(
+                    replica, ends[0][0], self.reader.get_initial_head(replica)
+                )
+            for links in batches:
+                self._record_scanned(replica, links)
+
+    def _record_scanned(self, replica: str, links: Sequence[Link]) -> bool:
+        """Record the authors and trust decisions in `links`. Return whether any decision is new."""
+        tables = self.view.tables
+        return trust.record_scanned_entries(
+            tables.db, tables.space, tables.operators, replica, links
+        )
+
+    def _find_reappended_ids(self) -> dict[str, str]:
+        """Map the id of each entry that was appended again to its original id."""
+        return {
+            link.id: link.envelope.was
+            for replica in self.get_log_ends()
+            for link in self.accepted.iter_links(replica)
+            if link.envelope.was is not None
+        }
+
+    def _get_bookkeeping(self) -> _LogBookkeeping:
+        """Return the view's bookkeeping about the logs. Call this within a transaction."""
+        if self._bookkeeping is None:
+            db, view = self.view.db, self.view
+            self._bookkeeping = _LogBookkeeping(
+                trust.load_decisions(db),
+                view.get_reappended_ids(),
+                trust.load_scans(db),
+                view.get_accepted_heads(),
+            )
+        return self._bookkeeping
+
+    def _fold_all_logs(self, moved: Mapping[str, str]) -> bool:
+        """Fold the accepted entries of all logs once. Return whether any decision is new."""
+        bookkeeping = self._get_bookkeeping()
+        moves, scans = bookkeeping.moved, bookkeeping.scans
+        copies = _ReappendedEntries(
+            moves, frozenset(moves.values()), self._choose_representatives(moved)
+        )
+        wall_ms, logs = self._now_ms(), self.get_log_ends()
+        has_new_decision = False
+        for replica in scans.keys() - logs.keys():
+            raise HistoryChangedError(replica)  # its buffered lines have been dropped
+        for replica, ends in logs.items():
+            limits, last_scan = (
+                self.accepted.get_trust_limits(bookkeeping.decisions, replica),
+                scans.get(replica),
+            )
+            head = bookkeeping.admitted.get(replica, self.reader.get_initial_head(replica))
+            if head.seq > limits.limit:
+                raise HistoryChangedError(replica)
+            if last_scan is not None and last_scan.is_current(ends, limits, wall_ms):
+                continue
+            if not self.reader.has_entry(replica, ends, head):
+                raise HistoryChangedError(replica)
+            if (
+                last_scan
+                and last_scan.head != head
+                and not self.reader.has_entry(replica, ends, last_scan.head)
+            ):
+                last_scan = None
+            cursor = _LogCursor(replica, ends, limits, head, last_scan, wall_ms)
+            fold = self._fold_linear_log if len(ends) == 1 else self._fold_forked_log
+            has_new_decision = fold(cursor, copies) or has_new_decision
+        return has_new_decision
+
+    def _choose_representatives(self, moved: Mapping[str, str]) -> dict[str, str]:
+        """Map each original id to the id of the one entry that represents it.
+
+        That is the original itself if it is present, and otherwise one of its copies. There can be
+        several, because each copy of a store appends the entry again.
+        """
+        representatives: dict[str, str] = {}
+        for copy_id, original_id in moved.items():
+            representatives[original_id] = min(copy_id, representatives.get(original_id, copy_id))
+        if representatives:
+            for replica in self.get_log_ends():
+                present_ids = (
+                    link.id
+                    for link in self.accepted.iter_links(replica)
+                    if link.id in representatives
+                )
+                representatives.update((entry_id, entry_id) for entry_id in present_ids)
+        return representatives
+
+    def _decode_entries(
+        self, replica: str, links: Sequence[Link], copies: _ReappendedEntries
+    ) -> list[Entry]:
+        entries: list[Entry] = []
+        decoders = {
+            kind: self.decoders.get(kind) for kind in {other.envelope.kind for other in links}
+        }
+        for link in links:
+            envelope = link.envelope
+            decode = decoders[envelope.kind]
+            if decode is None:
+                self.view.record_skipped(replica, link.seq, envelope.kind, None)
+                continue
+            try:
+                body = decode(link.line)
+            except msgspec.DecodeError as error:
+                self.view.record_skipped(replica, link.seq, envelope.kind, error)
+                continue
+            if envelope.was is not None:
+                if envelope.was not in copies.representatives:
+                    raise HistoryChangedError(link.id)
+                if copies.representatives[envelope.was] != link.id:
+                    continue
+            elif link.id in copies.original_ids and link.id not in copies.representatives:
+                raise HistoryChangedError(link.id)
+            entries.append(
+                Entry(
+                    id=envelope.was or link.id,
+                    replica=replica,
+                    seq=link.seq,
+                    at=envelope.at,
+                    by=envelope.by,
+                    body=resolve_references(body, copies.original_by_copy)
+                    if copies.original_by_copy
+                    else body,
+                )
+            )
+        return entries
+
+    def _fold_linear_log(self, cursor: _LogCursor, copies: _ReappendedEntries) -> bool:
+        """Fold the accepted entries of an unforked log. Return whether any decision is new.
+
+        Entries that were already scanned and cannot be accepted yet are not read again.
+        """
+        replica, limit = cursor.replica, cursor.limits.limit
+        scanned_head = (
+            cursor.last_scan.head if cursor.last_scan else self.reader.get_initial_head(replica)
+        )
+        is_blocked = cursor.is_waiting or cursor.admitted.seq >= limit
+        wake_timestamp = (
+            cursor.last_scan.wake_timestamp if cursor.last_scan and cursor.is_waiting else 0
+        )
+        has_new_decision = False
+        after = scanned_head if is_blocked else cursor.admitted
+        for links in self.accepted.read_history_batches(replica, cursor.ends, cursor.limits, after):
+            unscanned = links[max(0, scanned_head.seq + 1 - links[0].seq) :]
+            if unscanned:
+                has_new_decision = self._record_scanned(replica, unscanned) or has_new_decision
+                scanned_head = get_head_after(unscanned)
+            if is_blocked:
+                continue
+            accepted_count = count_accepted(links, cursor.limits, cursor.wall_ms)
+            self._accept_links(replica, links[:accepted_count], copies)
+            is_blocked = accepted_count < len(links)
+            if is_blocked and links[accepted_count].seq <= limit:
+                wake_timestamp = links[accepted_count].envelope.at
+        self._save_scan(cursor, scanned_head, wake_timestamp)
+        return has_new_decision
+
+    def _fold_forked_log(self, cursor: _LogCursor, copies: _ReappendedEntries) -> bool:
+        """Fold the accepted entries of a forked log. Return whether any decision is new."""
+        head, limit = cursor.admitted, cursor.limits.limit
+        histories = self.reader.read_histories(cursor.replica)
+        new_decision_flags = [self._record_scanned(cursor.replica, links) for links in histories]
+        links, forked = resolve_fork(histories, cursor.limits.admits)
         if head.seq and [link.id for link in links[head.seq - 1 : head.seq]] != [head.id]:
-            raise PastChangedError(look.replica)
+            raise HistoryChangedError(cursor.replica)
         rest = links[head.seq :]
-        n = count(rest, look.bounds, look.wall_ms)
-        self._take(look.replica, rest[:n], copies)
-        waits = n < len(rest) and rest[n].seq <= limit
-        self._keep(
-            look,
-            end_of(max(histories, key=len)),
-            rest[n].envelope.at if waits else 0,
+        accepted_count = count_accepted(rest, cursor.limits, cursor.wall_ms)
+        self._accept_links(cursor.replica, rest[:accepted_count], copies)
+        is_waiting = accepted_count < len(rest) and rest[accepted_count].seq <= limit
+        self._save_scan(
+            cursor,
+            get_head_after(max(histories, key=len)),
+            rest[accepted_count].envelope.at if is_waiting else 0,
             forked=forked,
         )
-        return any(known)
+        return any(new_decision_flags)
 
-    def _take(self, replica: str, links: Sequence[Link], copies: _CopiedEntries) -> None:
+    def _accept_links(
+        self, replica: str, links: Sequence[Link], copies: _ReappendedEntries
+    ) -> None:
         if links:
-            self._fold_batch(self._entries(replica, links, copies))
-            self.view.admit(replica, end_of(links))
-            self._logs().admitted[replica] = end_of(links)
+            self._fold_batch(self._decode_entries(replica, links, copies))
+            self.view.set_accepted_head(replica, get_head_after(links))
+            self._get_bookkeeping().admitted[replica] = get_head_after(links)
 
-    def _keep(self, look: _LogStart, head: Head, wakes: int, *, forked: bool = False) -> None:
-        ends, limits = trust.encode_ends(look.ends), look.bounds
-        scan = Scan(head=head, ends=ends, bounds=limits, wakes=wakes, forked=forked)
-        trust.keep(self.view.db, look.replica, scan)
-        self._logs().scans[look.replica] = scan
+    def _save_scan(
+        self, cursor: _LogCursor, head: Head, wake_timestamp: int, *, forked: bool = False
+    ) -> None:
+        ends, limits = trust.encode_ends(cursor.ends), cursor.limits
+        scan = LogScan(
+            head=head, ends=ends, limits=limits, wake_timestamp=wake_timestamp, forked=forked
+        )
+        trust.save_scan(self.view.db, cursor.replica, scan)
+        self._get_bookkeeping().scans[cursor.replica] = scan

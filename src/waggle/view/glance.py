@@ -1,7 +1,7 @@
-"""What a view tells at a glance: how far each log is folded, and which candidates there are.
+"""Minimal view queries: how far each log is folded, and which candidates exist.
 
-A vote reads this and no more, straight from the file as it was folded last: nothing is folded here,
-written or waited for, and no msgspec is loaded.
+The fast vote path uses only these, on the view as it was last updated. They do not fold, wait for
+locks or import msgspec.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 
-from waggle.base.files import leave_open
+from waggle.base.files import defer_close
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,24 +19,26 @@ VIEW_DIR = "view"
 SCHEMA = """
 CREATE TABLE admitted(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER) WITHOUT ROWID;
 """
-"""The admitted vector: for each replica, the end of the prefix that was folded."""
+"""The accepted vector: the end of the folded prefix of each replica's log."""
 
 
-def path_of(store_dir: str, space: str) -> str:
+def get_view_path(store_dir: str, space: str) -> str:
     return os.path.join(store_dir, VIEW_DIR, f"{space}.db")
 
 
-def candidates(query: str) -> str:
-    """Statement by which whoever keeps candidates shows their ids here."""
+def build_candidate_view_sql(query: str) -> str:
+    """Return the SQL with which the candidates' fold exposes their ids to this module."""
     return f"CREATE VIEW candidate_id AS {query};\n"
 
 
-def fitting(store_dir: str, space: str, prefix: str) -> tuple[list[str], int, dict[str, int]]:
-    """Candidates whose ids begin so; the latest stamp, and how far logs are folded.
+def find_candidates_by_prefix(
+    store_dir: str, space: str, prefix: str
+) -> tuple[list[str], int, dict[str, int]]:
+    """Return the matching candidate ids, the latest timestamp and the folded seq of each log.
 
-    Nothing where there is no view. Raises sqlite3.Error where it is another version's, or damaged.
+    All are empty if there is no view. Raise sqlite3.Error if it is corrupt or from another version.
     """
-    path = path_of(store_dir, space)
+    path = get_view_path(store_dir, space)
     if not os.path.exists(path):
         return [], 0, {}
     db = sqlite3.connect(path, isolation_level=None)
@@ -44,23 +46,27 @@ def fitting(store_dir: str, space: str, prefix: str) -> tuple[list[str], int, di
         rows = db.execute(
             "SELECT id FROM candidate_id WHERE id >= ? AND id < ?", (prefix, prefix + "g")
         ).fetchall()
-        folded = {replica: seq for replica, seq, _, _ in admitted(db)}
-        return [entry for (entry,) in rows], latest(db), folded
+        folded_seqs = {replica: seq for replica, seq, _, _ in read_accepted_vector(db)}
+        return [entry_id for (entry_id,) in rows], get_latest_timestamp(db), folded_seqs
     finally:
-        leave_open(db, path)
+        defer_close(db, path)
 
 
-def admitted(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
-    """Admitted vector: replica, seq, id and stamp."""
+def read_accepted_vector(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
+    """Return `(replica, seq, id, timestamp)` for the last accepted entry of each log."""
     return db.execute("SELECT replica, seq, id, at FROM admitted ORDER BY replica")
 
 
-def latest(db: sqlite3.Connection) -> int:
-    """The latest stamp among the ends of what was folded; 0 where nothing was."""
-    (found,) = db.execute("SELECT max(at) FROM admitted").fetchone()
-    return found or 0
+def get_latest_timestamp(db: sqlite3.Connection) -> int:
+    """Return the latest timestamp of any folded entry, or 0."""
+    (timestamp,) = db.execute("SELECT max(at) FROM admitted").fetchone()
+    return timestamp or 0
 
 
-def admit(db: sqlite3.Connection, replica: str, seq: int, entry: str, at: int) -> None:
-    """Move the admitted vector, within the transaction that folded up to there."""
-    db.execute("INSERT OR REPLACE INTO admitted VALUES(?,?,?,?)", (replica, seq, entry, at))
+def set_accepted_head(
+    db: sqlite3.Connection, replica: str, seq: int, entry_id: str, timestamp: int
+) -> None:
+    """Advance the accepted vector, in the same transaction that folded the entries."""
+    db.execute(
+        "INSERT OR REPLACE INTO admitted VALUES(?,?,?,?)", (replica, seq, entry_id, timestamp)
+    )

@@ -1,9 +1,9 @@
-"""Whose logs count here, and how far: by the operator's own entries, the decrees.
+"""Decide which logs are accepted, and how far, from the operator's trust decisions.
 
-A decree is signed by the operator and not only by the replica that appended it, so it counts
-whatever log carries it: one that is distrusted, forked or from the future, too. The set of decrees
-thus rests on the verified entries alone and only grows, and what is admitted rests on the decrees:
-nothing goes round in a circle, and equal entries give equal admission.
+A trust decision is signed by the operator and not only by the replica that appended it, so it is
+valid in any log, even one that is distrusted, forked or in the future. The set of decisions
+therefore depends only on the verified entries and only grows, and acceptance depends on the
+decisions. There is no circularity, and the same entries always give the same result.
 """
 
 from __future__ import annotations
@@ -15,143 +15,149 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import MILLIS_MAX, from_the_future
+from waggle.base.clock import MILLIS_MAX, is_in_future
 from waggle.base.ids import REPLICA_CHARS
 from waggle.log import chain
 from waggle.log.chain import Head, Link
-from waggle.log.entry import Count, Id, registry
-from waggle.log.statements import SignedStatement, rejection_reason
+from waggle.log.entry import Count, Id, build_decoders
+from waggle.log.statements import SignedStatement, find_rejection_reason
 
 if TYPE_CHECKING:
-    from waggle.history.logs import Ends
+    from waggle.history.logs import LogEnds
 
 
-# --- how far a log counts ------------------------------------------------------------------------
-# A log counts up to the first entry that is forked, distrusted or from the future. Decrees move
-# these bounds: `distrust` sets a last seq and `trust` lifts it; `admit` names an entry whose chain
-# counts, which settles a fork and lifts "from the future" up to there. Pure: equal entries,
-# operators and settings give equal answers, in whatever order everything came.
+# --- how much of a log is accepted ---------------------------------------------------------------
+# A log is accepted up to its first entry that is forked, distrusted or in the future. Trust
+# decisions move these limits: `distrust` sets a last seq and `trust` removes it. `admit` accepts
+# the chain up to an entry, which resolves a fork and overrides future timestamps up to there. These
+# functions are pure: the same entries, operators and settings give the same result in any order.
 
 
 class TrustPolicy(Struct, frozen=True, kw_only=True):
-    """Whose logs count before anything is decreed; from a store's settings."""
+    """Which logs are accepted in the absence of a trust decision, from the store's settings."""
 
     listed: bool = False
-    """Whether only trusted logs count; otherwise every log does that verifies."""
+    """Whether only trusted logs are accepted, rather than every valid log."""
     trusted: frozenset[str] = frozenset()
-    """Replicas that are trusted without a decree."""
+    """The replicas that are trusted without a trust decision."""
 
     @property
     def version(self) -> list[str] | None:
-        """What a view depends on."""
+        """The part of the view's version that depends on this policy."""
         return sorted(self.trusted) if self.listed else None
 
 
-FIRST_USE = TrustPolicy()
-"""Every log counts that verifies."""
+TRUST_ON_FIRST_USE = TrustPolicy()
+"""Accepts every valid log."""
 
 
 class TrustLimits(Struct, frozen=True):
-    """How far a log may count at most."""
+    """The limits on how much of a log may be accepted."""
 
     limit: int
-    """The last seq that is trusted."""
+    """The last trusted seq."""
     admits: tuple[str, ...]
-    """Entries whose chains count, those decreed last first."""
+    """The entries whose chains were explicitly admitted, most recent decision first."""
 
 
-def bounds(policy: TrustPolicy, decrees: Decrees, replica: str, own: str) -> TrustLimits:
-    """Bounds of a log; `own` is the replica that writes here, whose log is listed."""
-    standing = decrees.standings.get(replica)
-    if standing is not None:
-        limit = standing.limit
-    elif policy.listed and replica != own and replica not in policy.trusted:
+def compute_trust_limits(
+    policy: TrustPolicy, decisions: TrustDecisions, replica: str, own_replica: str
+) -> TrustLimits:
+    """Return the limits for `replica`. The log of `own_replica` is implicitly listed."""
+    decision = decisions.effective.get(replica)
+    if decision is not None:
+        limit = decision.limit
+    elif policy.listed and replica != own_replica and replica not in policy.trusted:
         limit = 0
     else:
-        limit = EVERYTHING
-    return TrustLimits(limit, decrees.admitted.get(replica, ()))
+        limit = UNLIMITED_SEQ
+    return TrustLimits(limit, decisions.admitted.get(replica, ()))
 
 
-def settle_fork(chains: Sequence[Sequence[Link]], admits: Sequence[str]) -> tuple[list[Link], bool]:
-    """What counts of the chains of one log, and whether they still are at odds.
+def resolve_fork(
+    chains: Sequence[Sequence[Link]], admits: Sequence[str]
+) -> tuple[list[Link], bool]:
+    """Return the accepted part of a log's histories, and whether they still conflict.
 
-    An admitted entry rules out the chains that lack it, as long as one is left; what the rest
-    shares counts.
+    Each admitted entry rules out the histories that lack it, unless none would remain. The common
+    prefix of the remaining histories is accepted.
     """
-    for entry in admits:
-        holding = [one for one in chains if any(link.id == entry for link in one)]
-        chains = holding or chains
-    end = chain.fork([[link.id for link in one] for one in chains])
+    for entry_id in admits:
+        containing = [history for history in chains if any(link.id == entry_id for link in history)]
+        chains = containing or chains
+    end = chain.count_ids_before_fork([[link.id for link in history] for history in chains])
     longest = max(chains, key=len)
     return list(longest[:end]), end < len(longest)
 
 
-def count(links: Sequence[Link], bounds: TrustLimits, wall_ms: int) -> int:
-    """Count the leading links that count: trusted, and ripe or lifted by an admitted entry.
+def count_accepted(links: Sequence[Link], limits: TrustLimits, wall_ms: int) -> int:
+    """Return the number of leading entries that are trusted and either due or admitted.
 
-    Where entries are admitted, `links` must reach to the end of the log.
+    If any entry is explicitly admitted, `links` must extend to the end of the log.
     """
-    found = chain.ripe(links, wall_ms)
-    if found < len(links) and bounds.admits:
-        found = max(found, _through(links, bounds.admits))
-    return min(found, max(0, bounds.limit + 1 - links[0].seq)) if links else 0
+    due_count = chain.count_due_links(links, wall_ms)
+    if due_count < len(links) and limits.admits:
+        due_count = max(due_count, _count_through_last(links, limits.admits))
+    return min(due_count, max(0, limits.limit + 1 - links[0].seq)) if links else 0
 
 
-def _through(links: Sequence[Link], entries: Collection[str]) -> int:
-    """Count the links up to the last one of some entries."""
-    return max((n for n, link in enumerate(links, 1) if link.id in entries), default=0)
+def _count_through_last(links: Sequence[Link], entry_ids: Collection[str]) -> int:
+    """Return the number of entries up to and including the last one in `entry_ids`."""
+    return max(
+        (position for position, link in enumerate(links, 1) if link.id in entry_ids), default=0
+    )
 
 
-EVERYTHING = 2**63 - 1
-"""How far a trusted log counts: no seq lies beyond it."""
+UNLIMITED_SEQ = 2**63 - 1
+"""The limit of a fully trusted log, which is above every seq."""
 Replica = Annotated[str, Meta(pattern=f"^[0-9a-f]{{{REPLICA_CHARS}}}\\Z")]
-Short = Annotated[str, Meta(max_length=1024)]
+ShortText = Annotated[str, Meta(max_length=1024)]
 
 
-class Decree(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
-    """What all decrees say: about which replica, why, when and by whom."""
+class TrustDecision(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """The fields of every trust decision: the replica, reason, time and operator."""
 
     SEAL: ClassVar[str] = "waggle-decree"
     TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
     replica: Replica
-    reason: Short = ""
+    reason: ShortText = ""
     made: Annotated[int, Meta(ge=0, le=MILLIS_MAX)]
 
     @property
     def detail(self) -> str:
-        """What this decree says besides, as it is signed."""
+        """The kind-specific part of the signed payload."""
         return ""
 
     def said(self, space: str) -> bytes:
-        """Bytes that the operator signs; only the last field may hold line breaks."""
+        """Return the bytes that the operator signs. Only the last field may contain newlines."""
         fields = (self.KIND, space, self.replica, self.detail, str(self.made), self.reason)
         return "\n".join(("waggle decree", *fields)).encode()
 
 
-class Trust(Decree, frozen=True, kw_only=True, omit_defaults=True):
-    """The whole log counts, whatever was decreed before."""
+class Trust(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Accepts a replica's whole log, overriding earlier decisions."""
 
     KIND: ClassVar[str] = "member.trust"
 
 
-class Distrust(Decree, frozen=True, kw_only=True, omit_defaults=True):
-    """Nothing of the log counts after an entry."""
+class Distrust(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Rejects everything in a replica's log after a given entry."""
 
     KIND: ClassVar[str] = "member.distrust"
     last: Count
-    """The last seq that still counts; 0 where nothing does."""
+    """The last seq that is still accepted, or 0 for none."""
 
     @property
     def detail(self) -> str:
-        """The last seq that still counts."""
+        """The last seq that is still accepted."""
         return str(self.last)
 
 
-class Admit(Decree, frozen=True, kw_only=True, omit_defaults=True):
-    """The chain of the log through an entry counts.
+class Admit(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Accepts a log's chain up to an entry.
 
-    So nothing up to that entry is from the future, and of the histories of a fork it is the one
-    that holds the entry. It lifts no distrust.
+    Future timestamps are ignored up to that entry, and a fork is resolved in favor of the history
+    that contains it. This does not override a distrust decision.
     """
 
     KIND: ClassVar[str] = "member.admit"
@@ -159,283 +165,306 @@ class Admit(Decree, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def detail(self) -> str:
-        """The entry's id."""
+        """The id of the admitted entry."""
         return self.entry
 
 
-class Hear(Decree, frozen=True, kw_only=True, omit_defaults=True):
-    """The replica's own operator is heard here as one of this store's, until it is distrusted.
+class Hear(TrustDecision, frozen=True, kw_only=True, omit_defaults=True):
+    """Makes a replica's operator an operator of this store until the replica is distrusted.
 
-    Only those who are operators here by the store's settings can say so: who is heard by such a
-    word lets nobody else be heard.
+    Only operators listed in the store's settings can delegate. Delegation is not transitive.
     """
 
     KIND: ClassVar[str] = "member.hear"
     signer: Annotated[str, Meta(max_length=1024)] = ""
-    """The operator's public key; empty: the first that signs anything in the replica's log."""
+    """The operator's public key. If empty, the first key that signs a decision in the log."""
 
     @property
     def detail(self) -> str:
-        """The key."""
+        """The operator's public key."""
         return self.signer
 
 
-KINDS: tuple[type[Decree], ...] = (Trust, Distrust, Admit, Hear)
-NAMES = frozenset(kind.KIND for kind in KINDS)
-_DECODERS = registry(KINDS)
-DECREES_SCHEMA = """
+DECISION_KINDS: tuple[type[TrustDecision], ...] = (Trust, Distrust, Admit, Hear)
+DECISION_KIND_NAMES = frozenset(kind.KIND for kind in DECISION_KINDS)
+_DECODERS = build_decoders(DECISION_KINDS)
+DECISIONS_SCHEMA = """
 CREATE TABLE decree(kind TEXT, replica TEXT, detail TEXT, made INTEGER, operator TEXT, reason TEXT,
   PRIMARY KEY(kind, replica, detail, made, operator, reason)) WITHOUT ROWID;
 CREATE TABLE signer(replica TEXT PRIMARY KEY, seq INTEGER NOT NULL, key TEXT NOT NULL)
   WITHOUT ROWID;
 """
-"""`signer` has who signed the first operator's word that stands in a log."""
+"""`signer` has the key that signed the first operator decision in each log."""
 
 
-def read(link: Link) -> Decree | None:
-    """Decree that an entry states, not verified; None where it states none."""
-    if link.envelope.kind not in NAMES:
+def decode_decision(link: Link) -> TrustDecision | None:
+    """Return the unverified trust decision in an entry, or None if it is not one."""
+    if link.envelope.kind not in DECISION_KIND_NAMES:
         return None
     try:
-        value = _DECODERS[link.envelope.kind](link.line)
+        body = _DECODERS[link.envelope.kind](link.line)
     except msgspec.DecodeError:
-        # Not of the kind's form: it is skipped like any such entry, and `waggle verify` shows it.
+        # A malformed entry is skipped like any other, and `waggle verify` reports it.
         return None
-    return value if isinstance(value, Decree) else None
+    return body if isinstance(body, TrustDecision) else None
 
 
-class DecreeInForce(Struct, frozen=True):
-    """The decree in force on whether a log counts."""
+class EffectiveDecision(Struct, frozen=True):
+    """The decision that currently determines whether a log is accepted."""
 
     limit: int
-    """The last seq that counts; EVERYTHING where the log is trusted."""
-    made: int
+    """The last accepted seq, or UNLIMITED_SEQ if the log is trusted."""
+    made_ms: int
     operator: str
     reason: str
 
 
-class Decrees(Struct, frozen=True):
-    """The decrees of a space's operators that are known here."""
+class TrustDecisions(Struct, frozen=True):
+    """The known trust decisions of a space's operators."""
 
-    standings: dict[str, DecreeInForce]
-    """By replica: the latest trust or distrust. Of two at one time the more cautious one counts."""
+    effective: dict[str, EffectiveDecision]
+    """The latest trust or distrust decision, by replica. In a tie the stricter one wins."""
     admitted: dict[str, tuple[str, ...]]
-    """By replica: the entries whose chains count, those decreed last first."""
+    """The explicitly admitted entries, by replica, most recent decision first."""
 
     @property
     def distrusted(self) -> frozenset[str]:
-        """Replicas of whose logs nothing counts, by decree."""
-        return frozenset(replica for replica, one in self.standings.items() if one.limit == 0)
+        """The replicas whose logs are rejected entirely."""
+        return frozenset(
+            replica for replica, decision in self.effective.items() if decision.limit == 0
+        )
 
 
-def note_decrees(
+def record_decisions(
     db: sqlite3.Connection, space: str, operators: frozenset[str], links: Sequence[Link]
 ) -> bool:
-    """Keep the decrees among these entries that count; tell whether one was not known yet."""
-    new = 0
+    """Store the valid trust decisions among `links` and return whether any was new."""
+    inserted = 0
     for link in links:
-        decree = read(link)
-        if decree is not None and rejection_reason(decree, decree.said(space), operators) is None:
-            row = (decree.KIND, decree.replica, decree.detail, decree.made, decree.operator,
-                   decree.reason)  # fmt: skip
-            new += db.execute("INSERT OR IGNORE INTO decree VALUES(?,?,?,?,?,?)", row).rowcount
-    return bool(new)
+        decision = decode_decision(link)
+        if (
+            decision is not None
+            and find_rejection_reason(decision, decision.said(space), operators) is None
+        ):
+            row = (
+                decision.KIND,
+                decision.replica,
+                decision.detail,
+                decision.made,
+                decision.operator,
+                decision.reason,
+            )
+            inserted += db.execute("INSERT OR IGNORE INTO decree VALUES(?,?,?,?,?,?)", row).rowcount
+    return bool(inserted)
 
 
-def decrees(db: sqlite3.Connection) -> Decrees:
-    """What is decreed, out of a view's table."""
-    return settle(db.execute("SELECT kind, replica, detail, made, operator, reason FROM decree"))
+def load_decisions(db: sqlite3.Connection) -> TrustDecisions:
+    """Return the trust decisions stored in the view."""
+    return resolve_decisions(
+        db.execute("SELECT kind, replica, detail, made, operator, reason FROM decree")
+    )
 
 
-def settle(rows: Iterable[tuple[str, str, str, int, str, str]]) -> Decrees:
-    """What a set of decrees comes to, in whatever order they stand."""
-    standings: dict[str, DecreeInForce] = {}
+def resolve_decisions(rows: Iterable[tuple[str, str, str, int, str, str]]) -> TrustDecisions:
+    """Combine trust decisions into their effective result, independent of their order."""
+    effective: dict[str, EffectiveDecision] = {}
     admits: dict[str, list[tuple[int, str]]] = {}
-    for kind, replica, detail, made, operator, reason in rows:
+    for kind, replica, detail, made_ms, operator, reason in rows:
         if kind == Hear.KIND:
             continue
         if kind == Admit.KIND:
-            admits.setdefault(replica, []).append((made, detail))
+            admits.setdefault(replica, []).append((made_ms, detail))
             continue
-        limit = int(detail) if kind == Distrust.KIND else EVERYTHING
-        one, other = DecreeInForce(limit, made, operator, reason), standings.get(replica)
-        if other is None or _rank(one) > _rank(other):
-            standings[replica] = one
+        limit = int(detail) if kind == Distrust.KIND else UNLIMITED_SEQ
+        decision, current = (
+            EffectiveDecision(limit, made_ms, operator, reason),
+            effective.get(replica),
+        )
+        if current is None or _get_precedence(decision) > _get_precedence(current):
+            effective[replica] = decision
     latest_first = {
-        replica: tuple(dict.fromkeys(entry for _, entry in sorted(found, reverse=True)))
-        for replica, found in admits.items()
+        replica: tuple(dict.fromkeys(entry_id for _, entry_id in sorted(admissions, reverse=True)))
+        for replica, admissions in admits.items()
     }
-    return Decrees(standings, latest_first)
+    return TrustDecisions(effective, latest_first)
 
 
-def _rank(one: DecreeInForce) -> tuple[int, int, str, str]:
-    return one.made, -one.limit, one.operator, one.reason
+def _get_precedence(decision: EffectiveDecision) -> tuple[int, int, str, str]:
+    return decision.made_ms, -decision.limit, decision.operator, decision.reason
 
 
-_SIGNER = """INSERT INTO signer VALUES(?,?,?) ON CONFLICT(replica) DO UPDATE
+_UPSERT_SIGNER = """INSERT INTO signer VALUES(?,?,?) ON CONFLICT(replica) DO UPDATE
   SET seq=excluded.seq, key=excluded.key WHERE (excluded.seq, excluded.key) < (seq, key)"""
-_SIGNED = b'"signature":'
+_SIGNATURE_FIELD = b'"signature":'
 
 
 class _SignedFields(Struct):
-    """What every operator's word has."""
+    """The field that every operator decision has."""
 
     operator: str = ""
 
 
-_signed = msgspec.json.Decoder(_SignedFields)
+_signed_fields_decoder = msgspec.json.Decoder(_SignedFields)
 
 
-def _note_signers(db: sqlite3.Connection, replica: str, links: Sequence[Link]) -> None:
-    """Keep who signed the first operator's word of a log: that is its device's operator."""
+def _record_first_signer(db: sqlite3.Connection, replica: str, links: Sequence[Link]) -> None:
+    """Store the key that signed the log's first operator decision, as its device's operator."""
     for link in links:
-        if _SIGNED in link.line and (key := _operator_in(link.line)):
-            db.execute(_SIGNER, (replica, link.seq, key))
+        if _SIGNATURE_FIELD in link.line and (key := _parse_operator_key(link.line)):
+            db.execute(_UPSERT_SIGNER, (replica, link.seq, key))
             return
 
 
-def _operator_in(line: bytes) -> str:
+def _parse_operator_key(line: bytes) -> str:
     try:
-        return _signed.decode(line).operator
-    except msgspec.DecodeError:  # another kind of entry, which only mentions one
+        return _signed_fields_decoder.decode(line).operator
+    except msgspec.DecodeError:  # another kind of entry that merely contains the field name
         return ""
 
 
-def first_signer(db: sqlite3.Connection, replica: str) -> str:
-    """Key of a device's operator, as its log tells it; empty where it does not yet."""
+def get_first_signer(db: sqlite3.Connection, replica: str) -> str:
+    """Return the key of a device's operator according to its log, or "" if it is not known yet."""
     row = db.execute("SELECT key FROM signer WHERE replica=?", (replica,)).fetchone()
     return row[0] if row else ""
 
 
-def lent(db: sqlite3.Connection, own: frozenset[str]) -> dict[str, str]:
-    """Devices whose operator is heard by the word of a store's `own`, each with the key.
+def get_delegated_operators(
+    db: sqlite3.Connection, configured_operators: frozenset[str]
+) -> dict[str, str]:
+    """Return the operator key of each device to which `configured_operators` have delegated.
 
-    It is empty where the device's log does not tell it yet.
+    The key is "" if the device's log does not reveal it yet.
     """
-    last: dict[str, tuple[int, bool, str]] = {}
+    latest_by_replica: dict[str, tuple[int, bool, str]] = {}
     rows = db.execute(
         "SELECT replica, made, kind, detail, operator FROM decree WHERE kind IN (?,?)",
         (Hear.KIND, Distrust.KIND),
     )
-    for replica, made, kind, detail, operator in rows:
-        if operator in own:
-            is_over = kind == Distrust.KIND
-            said = (made, is_over, "" if is_over else detail)
-            last[replica] = max(said, last.get(replica, said))
+    for replica, made_ms, kind, detail, operator in rows:
+        if operator in configured_operators:
+            is_revoked = kind == Distrust.KIND
+            decision = (made_ms, is_revoked, "" if is_revoked else detail)
+            latest_by_replica[replica] = max(decision, latest_by_replica.get(replica, decision))
     return {
-        replica: key or first_signer(db, replica)
-        for replica, (_, is_over, key) in last.items()
-        if not is_over
+        replica: key or get_first_signer(db, replica)
+        for replica, (_, is_revoked, key) in latest_by_replica.items()
+        if not is_revoked
     }
 
 
-def heard(db: sqlite3.Connection, own: frozenset[str]) -> frozenset[str]:
-    """All operators who are heard: a store's `own`, and those whom they let be heard."""
-    return own | ({*lent(db, own).values()} - {""})
+def get_effective_operators(
+    db: sqlite3.Connection, configured_operators: frozenset[str]
+) -> frozenset[str]:
+    """Return the configured operators together with those to whom they have delegated."""
+    return configured_operators | (
+        {*get_delegated_operators(db, configured_operators).values()} - {""}
+    )
 
 
-def believed(db: sqlite3.Connection, own: str) -> frozenset[str]:
-    """Devices whose exams are evidence for one: itself, and those that are trusted.
+def get_trusted_replicas(db: sqlite3.Connection, own_replica: str) -> frozenset[str]:
+    """Return the replicas whose test results are accepted: this one and the trusted ones.
 
-    By the operator's signed word, that is: a log that merely counts, since none is listed or it
-    was the first of its name, is a stranger's.
+    This requires the operator's signed decision. A log that is accepted only by the
+    trust-on-first-use policy still belongs to an untrusted device.
     """
-    standings = decrees(db).standings
-    trusted = (replica for replica, one in standings.items() if one.limit == EVERYTHING)
-    return frozenset((own, *trusted))
+    effective = load_decisions(db).effective
+    trusted = (
+        replica for replica, decision in effective.items() if decision.limit == UNLIMITED_SEQ
+    )
+    return frozenset((own_replica, *trusted))
 
 
-def latest(db: sqlite3.Connection, replica: str) -> int:
-    """When the last decree on a replica was made, in milliseconds; 0 where there is none."""
+def get_last_decision_time(db: sqlite3.Connection, replica: str) -> int:
+    """Return the time of the last trust decision on `replica` in milliseconds, or 0."""
     row = db.execute("SELECT max(made) FROM decree WHERE replica=?", (replica,)).fetchone()
     return int(row[0] or 0)
 
 
-# --- how far each log was looked through ---------------------------------------------------------
-# Decrees count wherever they stand, so every verified entry is looked at once, whether it counts or
-# not. What was found is kept in the view beside the rows of the folds: the decrees, the names of
-# agents, and how far each log was read and why no further. None of it is part of the digest: it
-# depends on what is here, not on what is admitted.
+# --- scan progress -------------------------------------------------------------------------------
+# Trust decisions are valid in any log, so every verified entry is scanned once, accepted or not.
+# The view stores the results next to the folds' tables: the decisions, the agent names, and how far
+# each log was read and why it stopped. None of this is part of the digest, because it depends on
+# what is available locally and not on what is accepted.
 
-SCANNED_SCHEMA = f"""{DECREES_SCHEMA}
+SCANNED_SCHEMA = f"""{DECISIONS_SCHEMA}
 CREATE TABLE agent(replica TEXT, name TEXT, PRIMARY KEY(replica, name)) WITHOUT ROWID;
 CREATE TABLE scanned(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER, ends TEXT,
   reach INTEGER, admits TEXT, wakes INTEGER, forked INTEGER) WITHOUT ROWID;
 """
 
 
-class Scan(Struct, frozen=True, kw_only=True):
-    """A look through one log: up to where, what it rested on, and what it found."""
+class LogScan(Struct, frozen=True, kw_only=True):
+    """The result of scanning one log: how far it got, its inputs and its findings."""
 
     head: Head
-    """The last entry that was looked at; of a forked log, the last of its longest history."""
+    """The last scanned entry. For a forked log, the end of its longest history."""
     ends: str
-    """Where the log ended then; see `text`."""
-    bounds: TrustLimits
-    """The bounds that held then."""
-    wakes: int
-    """The stamp of the first entry that is from the future and not admitted; 0 where none is."""
+    """The log's ends at that time; see `encode_ends`."""
+    limits: TrustLimits
+    """The trust limits at that time."""
+    wake_timestamp: int
+    """The timestamp of the first unaccepted entry that is in the future, or 0."""
     forked: bool
-    """Whether the log has histories that are at odds, and no decree has settled it."""
+    """Whether the log has a fork that no trust decision has resolved."""
 
     @property
-    def several(self) -> bool:
-        """Whether the log has more than one history, settled or not."""
+    def has_multiple_histories(self) -> bool:
+        """Whether the log has more than one history, resolved or not."""
         return " " in self.ends
 
-    def holds(self, ends: Ends, bounds: TrustLimits, wall_ms: int) -> bool:
-        """Tell whether another look would find the same."""
-        due = self.wakes and not from_the_future(self.wakes, wall_ms)
-        return not due and self.bounds == bounds and self.ends == encode_ends(ends)
+    def is_current(self, ends: LogEnds, limits: TrustLimits, wall_ms: int) -> bool:
+        """Return whether scanning the log again would give the same result."""
+        is_due = self.wake_timestamp and not is_in_future(self.wake_timestamp, wall_ms)
+        return not is_due and self.limits == limits and self.ends == encode_ends(ends)
 
 
-def encode_ends(ends: Ends) -> str:
-    """Ends of a log as they are kept: newest frame and last seq, of each history."""
+def encode_ends(ends: LogEnds) -> str:
+    """Encode a log's ends for storage: the newest segment and last seq of each history."""
     return " ".join(f"{oid or ''}:{seq}" for oid, seq in ends)
 
 
-def scanned(db: sqlite3.Connection) -> dict[str, Scan]:
-    """The last look through each log, by replica."""
+def load_scans(db: sqlite3.Connection) -> dict[str, LogScan]:
+    """Return the latest scan of each log, by replica."""
     rows = db.execute(
         "SELECT replica, seq, id, at, ends, reach, admits, wakes, forked FROM scanned"
     )
     return {
-        replica: Scan(
-            head=Head(seq, entry, at),
+        replica: LogScan(
+            head=Head(seq, entry_id, timestamp),
             ends=ends,
-            bounds=TrustLimits(reach, tuple(admits.split())),
-            wakes=wakes,
+            limits=TrustLimits(limit, tuple(admits.split())),
+            wake_timestamp=wake_timestamp,
             forked=bool(forked),
         )
-        for replica, seq, entry, at, ends, reach, admits, wakes, forked in rows
+        for replica, seq, entry_id, timestamp, ends, limit, admits, wake_timestamp, forked in rows
     }
 
 
-def agents(db: sqlite3.Connection) -> dict[str, list[str]]:
-    """Names that stand in each log, sorted, by replica."""
-    found: dict[str, list[str]] = {}
+def load_agent_names(db: sqlite3.Connection) -> dict[str, list[str]]:
+    """Return the sorted agent names that appear in each log, by replica."""
+    names_by_replica: dict[str, list[str]] = {}
     for replica, name in db.execute("SELECT replica, name FROM agent ORDER BY replica, name"):
-        found.setdefault(replica, []).append(name)
-    return found
+        names_by_replica.setdefault(replica, []).append(name)
+    return names_by_replica
 
 
-def keep(db: sqlite3.Connection, replica: str, scan: Scan) -> None:
-    """Keep a look through a log, within the transaction that folds what it found."""
-    head, bounds = scan.head, scan.bounds
-    row = (replica, head.seq, head.id, head.at, scan.ends, bounds.limit, " ".join(bounds.admits),
-           scan.wakes, scan.forked)  # fmt: skip
+def save_scan(db: sqlite3.Connection, replica: str, scan: LogScan) -> None:
+    """Store a log's scan, in the same transaction that folds its entries."""
+    head, limits = scan.head, scan.limits
+    row = (replica, head.seq, head.id, head.at, scan.ends, limits.limit, " ".join(limits.admits),
+           scan.wake_timestamp, scan.forked)  # fmt: skip
     db.execute("INSERT OR REPLACE INTO scanned VALUES(?,?,?,?,?,?,?,?,?)", row)
 
 
-def note_scanned(
+def record_scanned_entries(
     db: sqlite3.Connection,
     space: str,
     operators: frozenset[str],
     replica: str,
     links: Sequence[Link],
 ) -> bool:
-    """Note who wrote these entries and what they decree; tell whether a decree is new here."""
+    """Record the authors and trust decisions in `links`. Return whether any decision is new."""
     names = {link.envelope.by.name for link in links}
     db.executemany("INSERT OR IGNORE INTO agent VALUES(?,?)", [(replica, name) for name in names])
-    _note_signers(db, replica, links)
-    return note_decrees(db, space, operators, links)
+    _record_first_signer(db, replica, links)
+    return record_decisions(db, space, operators, links)

@@ -1,9 +1,9 @@
-"""The view: view = fold(version, admitted). Disposable, rebuilt from logs and journal at will.
+"""The view: disposable tables that are folded from the logs and journal and can always be rebuilt.
 
-Each layer above brings folds: the kinds it folds, the tables it keeps, and a function that folds
-a batch of entries. The admitted vector moves in the transaction of the fold, so a crash leaves
-both or neither. Tables hold integers and texts, no floats; long texts that repeat (ids, writers,
-families) are numbered once in `name`, and digests never see the numbers.
+Each higher layer contributes folds. A fold declares its entry kinds and tables, and has a function
+that applies a batch of entries. The accepted vector advances in the same transaction, so a crash
+keeps both or neither. Tables contain integers and text but no floats. Long repeated strings (ids,
+writers, families) are interned in the `name` table, and digests never include the interned numbers.
 """
 
 from __future__ import annotations
@@ -19,18 +19,23 @@ from typing import Protocol
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import NO_DAMAGE, Disposable, explain, leave_open
+from waggle.base.files import (
+    NON_CORRUPTION_ERRORS,
+    DisposableDatabase,
+    defer_close,
+    translate_sqlite_error,
+)
 from waggle.base.ids import blake2b
 from waggle.log.chain import Head
-from waggle.log.entry import Body, Entry, registry
-from waggle.log.statements import SignedStatement, rejection_reason
+from waggle.log.entry import Body, Entry, build_decoders
+from waggle.log.statements import SignedStatement, find_rejection_reason
 from waggle.view import glance, trust
-from waggle.view.trust import FIRST_USE, TrustPolicy
+from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
-NUMBERS_MAX = 1 << 16
-"""How many numbers of names a process keeps in memory."""
+INTERN_CACHE_MAX = 1 << 16
+"""The number of interned names that a process caches in memory."""
 CACHE_KIB = 64 * 1024
-"""How much of the file SQLite may keep in memory: a rebuild touches all of it, in no order."""
+"""SQLite's page cache size. A rebuild touches the whole file in random order."""
 CHECKPOINT_PAGES = 16_384
 _VERSION = 5
 _SCHEMA = """
@@ -40,150 +45,164 @@ CREATE TABLE moved(id TEXT PRIMARY KEY, was TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE skipped(replica TEXT, seq INTEGER, kind TEXT, reason TEXT, PRIMARY KEY(replica, seq))
   WITHOUT ROWID;
 """
-_DIGESTS = {
+_DIGEST_QUERIES = {
     "moved": "SELECT id, was FROM moved ORDER BY id",
     "skipped": "SELECT replica, seq, kind FROM skipped ORDER BY replica, seq",
 }
-"""The reasons are left out: their words change with the versions of Python and of libraries."""
-_NOT_THE_ENTRY = (*NO_DAMAGE, "SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_INTERRUPT")
-"""What SQLite calls troubles of the disk or the file, whatever an entry says."""
+"""Skip reasons are excluded, because their wording varies with Python and library versions."""
+_STORAGE_ERROR_NAMES = (
+    *NON_CORRUPTION_ERRORS,
+    "SQLITE_CORRUPT",
+    "SQLITE_NOTADB",
+    "SQLITE_INTERRUPT",
+)
+"""SQLite errors that are caused by the disk or the file rather than by an entry."""
 
 
 class FaultyEntryError(Exception):
-    """A fold cannot take what an entry says."""
+    """A fold failed because of the content of an entry."""
 
 
 class Tables:
-    """What a fold writes to: the open transaction, numbered names, and the operators' keys."""
+    """The context of a fold: the open transaction, interned names and the operators' keys."""
 
     def __init__(self, db: sqlite3.Connection, space: str, operators: frozenset[str]) -> None:
         self.db = db
         self.space = space
         self.operators = operators
-        """All who are heard; `_own` are this store's by its settings."""
-        self._own = operators
-        self._numbers: dict[str, int] = {}
+        """All operators, including delegated ones that are not in the store's settings."""
+        self._configured_operators = operators
+        self._intern_cache: dict[str, int] = {}
         self._generation: tuple[int, str] | None = None
 
-    def number(self, text: str) -> int:
-        """Number of a name, taking a new one for a new name."""
-        known = self._numbers.get(text)
-        if known is None:
-            new = self.db.execute("INSERT OR IGNORE INTO name(text) VALUES(?)", (text,))
-            known = new.lastrowid if new.rowcount else None
-            if known is None:
-                (known,) = self.db.execute("SELECT n FROM name WHERE text=?", (text,)).fetchone()
-            if len(self._numbers) >= NUMBERS_MAX:
-                self._numbers.clear()
-            self._numbers[text] = known
-        return known
+    def intern_name(self, text: str) -> int:
+        """Return the number for `text`, assigning one if it is new."""
+        name_id = self._intern_cache.get(text)
+        if name_id is None:
+            cursor = self.db.execute("INSERT OR IGNORE INTO name(text) VALUES(?)", (text,))
+            name_id = cursor.lastrowid if cursor.rowcount else None
+            if name_id is None:
+                (name_id,) = self.db.execute("SELECT n FROM name WHERE text=?", (text,)).fetchone()
+            if len(self._intern_cache) >= INTERN_CACHE_MAX:
+                self._intern_cache.clear()
+            self._intern_cache[text] = name_id
+        return name_id
 
-    def is_signed(self, word: SignedStatement, said: bytes) -> bool:
-        """Tell whether an operator of this store signed a word; `waggle log` shows it anyway."""
-        return rejection_reason(word, said, self.operators) is None
+    def is_signed_by_operator(self, statement: SignedStatement, payload: bytes) -> bool:
+        """Return whether an operator signed `statement`. `waggle log` shows it either way."""
+        return find_rejection_reason(statement, payload, self.operators) is None
 
-    def hear(self) -> bool:
-        """Work out anew who is heard as an operator; tell whether that has changed."""
-        before, self.operators = self.operators, trust.heard(self.db, self._own)
+    def refresh_operators(self) -> bool:
+        """Recompute the set of operators and return whether it changed."""
+        before, self.operators = (
+            self.operators,
+            trust.get_effective_operators(self.db, self._configured_operators),
+        )
         return before != self.operators
 
-    def forget(self) -> None:
-        """Drop the cache of numbers: a transaction was rolled back or the view was cleared."""
-        self._numbers.clear()
+    def clear_intern_cache(self) -> None:
+        """Clear the cache of interned names after a rollback or after the view was cleared."""
+        self._intern_cache.clear()
 
-    def refresh(self) -> None:
-        """Drop the cache, within a transaction, if another process numbered names anew."""
+    def refresh_caches(self) -> None:
+        """Reload state that another process may have changed. Call this within a transaction."""
         (schema,) = self.db.execute("PRAGMA schema_version").fetchone()
         (cleared,) = self.db.execute("SELECT value FROM meta WHERE name='cleared'").fetchone()
         if self._generation != (schema, cleared):
             self._generation = (schema, cleared)
-            self.forget()
-        self.hear()
+            self.clear_intern_cache()
+        self.refresh_operators()
 
 
 class Fold(Protocol):
-    """A layer's fold. For any split, order and repetition of entries, the tables come out equal."""
+    """A layer's fold. Its tables must not depend on how entries are batched, ordered or repeated."""
 
     @property
     def name(self) -> str:
-        """Its name, part of the view's version."""
+        """The fold's name, which is part of the view's version."""
 
     @property
     def version(self) -> int:
-        """Raised whenever tables or their meaning change; the view is then folded anew."""
+        """Increased whenever the tables or their meaning change, which rebuilds the view."""
 
     @property
     def kinds(self) -> tuple[type[Body], ...]:
-        """The kinds it folds."""
+        """The entry kinds that it folds."""
 
     @property
     def schema(self) -> str:
-        """SQL that makes its tables; statements end in a semicolon at the end of a line."""
+        """The SQL that creates its tables. Each statement ends with a semicolon at a line's end."""
 
     @property
     def digests(self) -> Mapping[str, str]:
-        """For each table, a SELECT that gives its rows without numbers, in one order."""
+        """For each table, a SELECT of its rows in a fixed order, without interned numbers."""
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        """Fold a batch, all of this fold's kinds, in any order."""
+        """Fold a batch of entries of this fold's kinds, in any order."""
 
 
 class LazyFold:
-    """A fold that is loaded when there is something for it."""
+    """A fold that is imported only when it is needed."""
 
-    def __init__(self, name: str, version: int, words: str, place: str) -> None:
-        """`words` begin the names of its kinds; `place` is `module:attribute`, below waggle."""
+    def __init__(self, name: str, version: int, kind_prefixes: str, import_path: str) -> None:
+        """Describe a fold without importing it.
+
+        `kind_prefixes` lists the first components of its kinds, separated by spaces. `import_path`
+        is `module:attribute`, relative to the waggle package.
+        """
         self.name = name
         self.version = version
-        self.words = frozenset(words.split())
-        self._place = place
+        self.kind_prefixes = frozenset(kind_prefixes.split())
+        self._import_path = import_path
 
     @cached_property
-    def whole(self) -> Fold:
-        module, _, attribute = self._place.partition(":")
-        found: Fold = getattr(import_module(f"waggle.{module}"), attribute)
-        return found
+    def loaded_fold(self) -> Fold:
+        module, _, attribute = self._import_path.partition(":")
+        fold: Fold = getattr(import_module(f"waggle.{module}"), attribute)
+        return fold
 
     @property
     def kinds(self) -> tuple[type[Body], ...]:
-        return self.whole.kinds
+        return self.loaded_fold.kinds
 
     @property
     def schema(self) -> str:
-        return self.whole.schema
+        return self.loaded_fold.schema
 
     @property
     def digests(self) -> Mapping[str, str]:
-        return self.whole.digests
+        return self.loaded_fold.digests
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
-        self.whole.apply(tables, entries)
+        self.loaded_fold.apply(tables, entries)
 
 
-def _may_take(fold: Fold, kind: str) -> bool:
-    """Tell whether a fold has to be asked for a kind."""
-    return not isinstance(fold, LazyFold) or kind.partition(".")[0] in fold.words
+def _may_handle_kind(fold: Fold, kind: str) -> bool:
+    """Return whether `fold` might handle `kind`, without importing it."""
+    return not isinstance(fold, LazyFold) or kind.partition(".")[0] in fold.kind_prefixes
 
 
 class Decoders:
-    """What decodes each kind, by name."""
+    """The decoders for all entry kinds, by name."""
 
     def __init__(self, folds: Sequence[Fold]) -> None:
-        self._left = list(folds)
-        self._known = registry(trust.KINDS)
+        self._unloaded_folds = list(folds)
+        self._decoders = build_decoders(trust.DECISION_KINDS)
 
     def get(self, kind: str) -> Callable[[bytes], Body] | None:
-        """What decodes a kind; None for one that is not known here."""
-        if kind not in self._known:
-            for fold in [one for one in self._left if _may_take(one, kind)]:
-                self._left.remove(fold)
-                self._known.update(registry(fold.kinds))
-        return self._known.get(kind)
+        """Return the decoder for `kind`, or None if the kind is unknown."""
+        if kind not in self._decoders:
+            for fold in [
+                unloaded for unloaded in self._unloaded_folds if _may_handle_kind(unloaded, kind)
+            ]:
+                self._unloaded_folds.remove(fold)
+                self._decoders.update(build_decoders(fold.kinds))
+        return self._decoders.get(kind)
 
     def __getitem__(self, kind: str) -> Callable[[bytes], Body]:
-        if kind not in self._known:
+        if kind not in self._decoders:
             self.get(kind)
-        return self._known[kind]
+        return self._decoders[kind]
 
 
 class View:
@@ -195,39 +214,39 @@ class View:
         space: str,
         folds: Sequence[Fold],
         operators: frozenset[str],
-        policy: TrustPolicy = FIRST_USE,
+        policy: TrustPolicy = TRUST_ON_FIRST_USE,
         *,
         copy: bool = False,
     ) -> None:
-        """`copy`: fold into a copy in memory, which ends with this."""
-        self.path = glance.path_of(store_dir, space)
+        """Open the view. With `copy`, fold into a temporary in-memory copy."""
+        self.path = glance.get_view_path(store_dir, space)
         self.folds = tuple(folds)
         self.policy = policy
         names = [[fold.name, fold.version] for fold in folds]
         self.version = json.dumps([_VERSION, names, sorted(operators), policy.version])
-        self.db = Disposable(
+        self.db = DisposableDatabase(
             self.path,
-            self._ready,
+            self._ensure_schema,
             "journal_mode=WAL",
             "synchronous=NORMAL",
-            # Votes on many candidates touch many pages: keep them, and copy them back rarely.
+            # Votes on many candidates touch many pages, so cache them and checkpoint rarely.
             f"cache_size=-{CACHE_KIB}",
             f"wal_autocheckpoint={CHECKPOINT_PAGES}",
         ).open(copy=copy)
         self.tables = Tables(self.db, space, operators)
-        self._others: int | None = None
-        """The part of the state that others move, as of the last transaction; None if it failed."""
+        self._data_version: int | None = None
+        """SQLite's data_version at the last transaction, or None if that failed."""
 
-    def _ready(self, db: sqlite3.Connection) -> None:
-        """Make the tables, or make them anew where another version left its own."""
-        if self._made_here(db):
+    def _ensure_schema(self, db: sqlite3.Connection) -> None:
+        """Create the tables, replacing any that belong to another version."""
+        if self._has_matching_version(db):
             return
         db.execute("BEGIN IMMEDIATE")
-        if not self._made_here(db):
-            self._make(db)
+        if not self._has_matching_version(db):
+            self._recreate_tables(db)
         db.execute("COMMIT")
 
-    def _made_here(self, db: sqlite3.Connection) -> bool:
+    def _has_matching_version(self, db: sqlite3.Connection) -> bool:
         if not db.execute("SELECT 1 FROM sqlite_master WHERE name='meta'").fetchone():
             return False
         row: tuple[str] | None = db.execute(
@@ -235,157 +254,159 @@ class View:
         ).fetchone()
         return row == (self.version,)
 
-    def _make(self, db: sqlite3.Connection) -> None:
-        _drop_all(db)
+    def _recreate_tables(self, db: sqlite3.Connection) -> None:
+        _drop_all_tables(db)
         for schema in (
             _SCHEMA,
             glance.SCHEMA,
             trust.SCANNED_SCHEMA,
             *(fold.schema for fold in self.folds),
         ):
-            for statement in statements(schema):
+            for statement in split_sql_statements(schema):
                 db.execute(statement)
         meta = [("version", self.version), ("cleared", "0")]
         db.executemany("INSERT INTO meta VALUES(?,?)", meta)
 
-    def current(self) -> bool:
-        """Tell whether the tables are this version's still.
+    def is_schema_current(self) -> bool:
+        """Return whether the tables still belong to this version.
 
-        A process with a newer waggle, or with other operators, makes them its own.
+        A process with a newer waggle or different operators replaces them with its own.
         """
-        return self._made_here(self.db)
+        return self._has_matching_version(self.db)
 
-    def state(self) -> tuple[int, int]:
-        """What changes whenever the tables do: by another connection, and by this one."""
-        (others,) = self.db.execute("PRAGMA data_version").fetchone()
-        return others, self.db.total_changes
+    def get_data_version(self) -> tuple[int, int]:
+        """Return a value that changes whenever any connection modifies the tables."""
+        (data_version,) = self.db.execute("PRAGMA data_version").fetchone()
+        return data_version, self.db.total_changes
 
     def close(self) -> None:
         self.db.close()
 
-    def leave_open(self) -> None:
-        """Leave the file to the end of this process."""
-        leave_open(self.db, self.path)
+    def defer_close(self) -> None:
+        """Leave the file open until the process exits."""
+        defer_close(self.db, self.path)
 
     @contextmanager
     def transaction(self) -> Iterator[Tables]:
-        """Fold within one transaction; any error rolls it back, and the view is as before."""
+        """Yield the tables in a transaction that is rolled back on any error."""
         try:
             self.db.execute("BEGIN IMMEDIATE")
             try:
-                others, _ = self.state()
-                if others != self._others:
-                    if not self.current():
-                        self._make(self.db)
-                    self.tables.refresh()
-                    self._others = others
+                data_version, _ = self.get_data_version()
+                if data_version != self._data_version:
+                    if not self.is_schema_current():
+                        self._recreate_tables(self.db)
+                    self.tables.refresh_caches()
+                    self._data_version = data_version
                 yield self.tables
                 self.db.execute("COMMIT")
             except BaseException:
                 if self.db.in_transaction:
                     self.db.execute("ROLLBACK")
-                self.tables.forget()
-                self._others = None
+                self.tables.clear_intern_cache()
+                self._data_version = None
                 raise
         except sqlite3.Error as error:
-            raise explain(error, self.path) from error
+            raise translate_sqlite_error(error, self.path) from error
 
-    def admitted(self) -> dict[str, Head]:
-        rows = glance.admitted(self.db)
-        return {replica: Head(seq, entry, at) for replica, seq, entry, at in rows}
+    def get_accepted_heads(self) -> dict[str, Head]:
+        rows = glance.read_accepted_vector(self.db)
+        return {
+            replica: Head(seq, entry_id, timestamp) for replica, seq, entry_id, timestamp in rows
+        }
 
-    def latest(self) -> int:
-        return glance.latest(self.db)
+    def get_latest_timestamp(self) -> int:
+        return glance.get_latest_timestamp(self.db)
 
-    def admit(self, replica: str, head: Head) -> None:
-        """Move the admitted vector, within the transaction that folded up to `head`."""
-        glance.admit(self.db, replica, head.seq, head.id, head.at)
+    def set_accepted_head(self, replica: str, head: Head) -> None:
+        """Advance the accepted vector, in the transaction that folded the entries up to `head`."""
+        glance.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
 
-    def moved(self) -> dict[str, str]:
-        """What was appended again under a new replica: id to first id."""
+    def get_reappended_ids(self) -> dict[str, str]:
+        """Map the id of each entry that was appended again to its original id."""
         return dict(self.db.execute("SELECT id, was FROM moved").fetchall())
 
-    def note_moved(self, moved: Mapping[str, str]) -> None:
-        """Keep that, within a transaction."""
-        self.db.executemany("INSERT INTO moved VALUES(?,?)", moved.items())
+    def record_reappended_ids(self, original_ids: Mapping[str, str]) -> None:
+        """Store the original ids of re-appended entries. Call this within a transaction."""
+        self.db.executemany("INSERT INTO moved VALUES(?,?)", original_ids.items())
 
-    def has_moved(self, prefix: str) -> bool:
-        """Tell whether an entry whose first id begins so is here under another one."""
+    def is_reappended(self, prefix: str) -> bool:
+        """Return whether an entry whose original id starts with `prefix` exists under a new id."""
         query = "SELECT 1 FROM moved WHERE was >= ? AND was < ?"
         return self.db.execute(query, (prefix, prefix + "g")).fetchone() is not None
 
     def clear(self) -> None:
-        """Empty every table, within a transaction: the past changed, all is folded again."""
-        plain, indexes = _tables(self.db)
+        """Empty every table before folding everything again. Call this within a transaction."""
+        plain_tables, indexes = _list_tables(self.db)
         for index in indexes:
             self.db.execute(f'INSERT INTO "{index}"("{index}") VALUES(\'delete-all\')')
-        for table in plain:
+        for table in plain_tables:
             if table != "meta":
                 self.db.execute(f'DELETE FROM "{table}"')
         self.db.execute("UPDATE meta SET value = value + 1 WHERE name='cleared'")
-        self.tables.refresh()
+        self.tables.refresh_caches()
 
-    def fold(self, entries: Sequence[Entry]) -> None:
-        """Hand a batch to the folds, within a transaction.
+    def fold_entries(self, entries: Sequence[Entry]) -> None:
+        """Pass a batch of entries to the folds. Call this within a transaction.
 
-        Raises FaultyEntryError where a fold cannot take what an entry says: then nothing of the
-        transaction may stay, and the next one is to `fold_carefully`.
+        Raise FaultyEntryError if a fold fails on an entry. The caller must then roll back and retry
+        with `fold_skipping_faulty`.
         """
         try:
-            self._apply(entries)
+            self._apply_folds(entries)
         except Exception as error:
-            if _is_the_entries(error):
+            if _is_caused_by_entry(error):
                 raise FaultyEntryError from error
             raise
 
-    def fold_carefully(self, entries: Sequence[Entry]) -> None:
-        """Do the same, and set aside what a fold raises on; that takes half as long again.
+    def fold_skipping_faulty(self, entries: Sequence[Entry]) -> None:
+        """Fold like `fold_entries`, but skip entries that make a fold fail. This is 50% slower.
 
-        An entry counts in every fold or in none, and whether it does rests on what it says, not on
-        the batch that it came in: the batch is halved until the entries at fault are found.
+        An entry is applied to all folds or to none, and that depends only on its content and not on
+        its batch: a failing batch is bisected until the faulty entries are isolated.
         """
         self.db.execute("SAVEPOINT batch")
         try:
-            self._apply(entries)
+            self._apply_folds(entries)
         except Exception as error:
-            if not _is_the_entries(error):
-                raise  # the whole transaction is rolled back, and the view is as before
+            if not _is_caused_by_entry(error):
+                raise  # rolls back the whole transaction, leaving the view unchanged
             self.db.execute("ROLLBACK TO batch")
-            self.tables.forget()
+            self.tables.clear_intern_cache()
             if len(entries) == 1:
-                self.set_aside(entries[0].replica, entries[0].seq, entries[0].body.KIND, error)
+                self.record_skipped(entries[0].replica, entries[0].seq, entries[0].body.KIND, error)
             else:
                 middle = len(entries) // 2
-                self.fold_carefully(entries[:middle])
-                self.fold_carefully(entries[middle:])
+                self.fold_skipping_faulty(entries[:middle])
+                self.fold_skipping_faulty(entries[middle:])
         self.db.execute("RELEASE batch")
 
-    def set_aside(self, replica: str, seq: int, kind: str, error: Exception | None) -> None:
-        """Keep in mind that an entry is not folded, and why; no error: its kind is not known."""
+    def record_skipped(self, replica: str, seq: int, kind: str, error: Exception | None) -> None:
+        """Record that an entry was not folded and why. `error` is None for an unknown kind."""
         reason = f"{type(error).__name__}: {error}" if error else ""
         row = (replica, seq, kind, reason)
         self.db.execute("INSERT OR IGNORE INTO skipped VALUES(?,?,?,?)", row)
 
-    def skipped(self, replica: str) -> dict[int, str]:
-        """Entries of a log that are not folded: seq to reason (see `set_aside`)."""
+    def get_skipped(self, replica: str) -> dict[int, str]:
+        """Return the reason for each skipped entry of a log, by seq."""
         rows = self.db.execute("SELECT seq, reason FROM skipped WHERE replica=?", (replica,))
         return dict(rows.fetchall())
 
-    def _apply(self, entries: Sequence[Entry]) -> None:
+    def _apply_folds(self, entries: Sequence[Entry]) -> None:
         by_kind: dict[type[Body], list[Entry]] = {}
         for entry in entries:
             by_kind.setdefault(type(entry.body), []).append(entry)
         for fold in self.folds:
-            if not any(_may_take(fold, kind.KIND) for kind in by_kind):
+            if not any(_may_handle_kind(fold, kind.KIND) for kind in by_kind):
                 continue
             batch = [entry for kind in fold.kinds for entry in by_kind.get(kind, ())]
             if batch:
                 fold.apply(self.tables, batch)
 
-    def digest(self) -> str:
-        """Digest of all rows, independent of the order in which entries came."""
+    def compute_digest(self) -> str:
+        """Return a digest of all rows that does not depend on the order of the entries."""
         hasher = blake2b(digest_size=16)
-        queries = dict(_DIGESTS)
+        queries = dict(_DIGEST_QUERIES)
         for fold in self.folds:
             queries.update({f"{fold.name}.{name}": sql for name, sql in fold.digests.items()})
         for name, sql in sorted(queries.items()):
@@ -395,70 +416,71 @@ class View:
         return hasher.hexdigest()
 
 
-# --- what folds and their readers put into queries ------------------------------------------------
+# --- SQL helpers for folds and their readers -----------------------------------------------------
 
 
-def with_name(alias: str, column: str) -> str:
-    """The part of a query that joins the text of a numbered name."""
+def build_name_join_sql(alias: str, column: str) -> str:
+    """Return a JOIN clause that resolves the interned name in `column`."""
     return f"JOIN name {alias} ON {alias}.n = {column}"
 
 
-def number_of(text: str) -> str:
-    """The part of a query that stands for the number of a name, or of each of some."""
-    return f"(SELECT n FROM name WHERE text IN ({text}))"
+def build_name_id_sql(placeholders: str) -> str:
+    """Return a subquery for the numbers of one or more interned names."""
+    return f"(SELECT n FROM name WHERE text IN ({placeholders}))"
 
 
-def names(db: sqlite3.Connection, numbers: Iterable[int]) -> dict[int, str]:
+def lookup_interned_names(db: sqlite3.Connection, numbers: Iterable[int]) -> dict[int, str]:
     rows = db.execute(
-        "SELECT n, text FROM json_each(?) JOIN name ON n = value", (json_array(numbers),)
+        "SELECT n, text FROM json_each(?) JOIN name ON n = value", (encode_json_array(numbers),)
     )
     return dict(rows.fetchall())
 
 
-def json_array(values: Iterable[int | str]) -> str:
-    """Values as `json_each(?)` takes them."""
+def encode_json_array(values: Iterable[int | str]) -> str:
+    """Encode `values` as the parameter of `json_each(?)`."""
     return msgspec.json.encode([*values]).decode()
 
 
-def pairs(values: Mapping[int, int | str]) -> str:
-    """Numbers with a value each as `json_each(?)` takes them: the key, as a text, and it."""
+def encode_json_object(values: Mapping[int, int | str]) -> str:
+    """Encode a mapping as the parameter of `json_each(?)`. The keys become text."""
     return msgspec.json.encode(values).decode()
 
 
-def upsert_sql(table: str, key: str, values: str, newer: str = "at") -> str:
-    """Statement that writes a row unless there is a newer one of its key.
+def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at") -> str:
+    """Return a statement that writes a row unless a newer row has the same key.
 
-    This is a map whose last writer wins (Shapiro, Preguica, Baquero, Zawirski, "A comprehensive
-    study of Convergent and Commutative Replicated Data Types", 2011, section 3.2.1). `newer` are
-    the columns that tell; the statement takes the key, then the values.
+    This implements a last-writer-wins map (Shapiro, Preguica, Baquero, Zawirski, "A comprehensive
+    study of Convergent and Commutative Replicated Data Types", 2011, section 3.2.1).
+    `order_columns` decide which row is newer. The statement's parameters are the key columns, then
+    the values.
     """
     columns = [*key.split(", "), *values.split(", ")]
-    change = ", ".join(f"{column}=excluded.{column}" for column in values.split(", "))
-    later = ", ".join(f"excluded.{column}" for column in newer.split(", "))
-    marks = ",".join("?" * len(columns))
+    assignments = ", ".join(f"{column}=excluded.{column}" for column in values.split(", "))
+    excluded_order = ", ".join(f"excluded.{column}" for column in order_columns.split(", "))
+    placeholders = ",".join("?" * len(columns))
     return (
-        f"INSERT INTO {table}({', '.join(columns)}) VALUES({marks})"
-        f" ON CONFLICT({key}) DO UPDATE SET {change} WHERE ({later}) > ({newer})"
+        f"INSERT INTO {table}({', '.join(columns)}) VALUES({placeholders}) ON CONFLICT({key}) DO "
+        f"UPDATE SET {assignments} WHERE ({excluded_order}) > ({order_columns})"
     )
 
 
-def folded(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
-    """Up to which seq a log is folded in a view, and how many entries no fold could take."""
-    seqs = {one: seq for one, seq, _, _ in glance.admitted(db)}
-    (aside,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
-    return seqs.get(replica, 0), aside
+def get_fold_progress(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
+    """Return the last folded seq of a log, and the number of faulty entries in the view."""
+    seqs = {log_replica: seq for log_replica, seq, _, _ in glance.read_accepted_vector(db)}
+    (faulty_count,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
+    return seqs.get(replica, 0), faulty_count
 
 
-def _is_the_entries(error: Exception) -> bool:
-    """Tell whether a fold raised for what an entry says, and not for the disk's sake."""
+def _is_caused_by_entry(error: Exception) -> bool:
+    """Return whether a fold failed because of an entry rather than the storage."""
     if isinstance(error, sqlite3.Error):
         name = getattr(error, "sqlite_errorname", None) or ""
-        return not name.startswith(_NOT_THE_ENTRY) and not str(error).startswith("no such ")
+        return not name.startswith(_STORAGE_ERROR_NAMES) and not str(error).startswith("no such ")
     return not isinstance(error, (WaggleError, MemoryError, OSError))
 
 
-def statements(schema: str) -> Iterator[str]:
-    """Statements of a schema one by one; triggers hold semicolons of their own."""
+def split_sql_statements(schema: str) -> Iterator[str]:
+    """Yield the statements of a schema, allowing for the semicolons inside triggers."""
     collected = ""
     for row in schema.splitlines():
         collected += row + "\n"
@@ -467,27 +489,29 @@ def statements(schema: str) -> Iterator[str]:
             collected = ""
 
 
-def _tables(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
-    """Names of plain tables and of full-text indexes.
+def _list_tables(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
+    """Return the names of the ordinary tables and of the full-text indexes.
 
-    The tables that SQLite keeps under an index (`<index>_data` and others) are in neither list:
-    they are written through the index alone, or it is damaged.
+    An index's shadow tables (`<index>_data` and others) are in neither list, because writing to
+    them directly corrupts the index.
     """
     tables = db.execute(
         "SELECT name, sql LIKE 'CREATE VIRTUAL TABLE%' FROM sqlite_master"
         " WHERE type='table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'"
     ).fetchall()
     indexes = [name for name, virtual in tables if virtual]
-    under = tuple(f"{index}_" for index in indexes)
-    plain = [name for name, virtual in tables if not virtual and not name.startswith(under)]
-    return plain, indexes
+    shadow_prefixes = tuple(f"{index}_" for index in indexes)
+    plain_tables = [
+        name for name, virtual in tables if not virtual and not name.startswith(shadow_prefixes)
+    ]
+    return plain_tables, indexes
 
 
-def _drop_all(db: sqlite3.Connection) -> None:
+def _drop_all_tables(db: sqlite3.Connection) -> None:
     for kind, name in db.execute(
         "SELECT type, name FROM sqlite_master WHERE type IN ('view','trigger')"
     ).fetchall():
         db.execute(f'DROP {kind.upper()} IF EXISTS "{name}"')
-    for tables in _tables(db):
+    for tables in _list_tables(db):
         for table in tables:
             db.execute(f'DROP TABLE "{table}"')

@@ -1,20 +1,32 @@
-"""Many tasks, many devices, one tested branch.
+"""The task queue: many tasks on many devices, merged into one tested integration branch.
 
-worker        takes tasks and lands what comes of them; schedule: its decisions, all pure
-worker_setup  what a worker is started with; task_states: marks tasks done or open again
-model         what the log says of tasks and results; reading: reads it; picture: with the branch
-planning      who tries a task next; attempts: one agent at it; handover: half-done work
-branch        which results count, in which order; laying: them on one another; target: under them
-doubles       tasks that several devices made of one line
-tending       keeps the branch tested; testing: its tests; last_look: what the last look showed
-merging       overlapping changes, merged by git; insertions at the same place are both kept
-differences   what differs between commits, many at once; tree_reader: looks up paths in them
-delivery      judges and publishes what an agent submitted; start_point: where an attempt starts
-merge_order   which candidate is merged next; blame: failures that keep one off the branch
-refs          the local branches waggle/next and waggle/review
-policy        what the project asks for in .waggle.toml
-commit_message  the agent's message with waggle's trailers
-commit_hooks  runs the user's hooks in the sandbox; git_policy: signing and sign-off
-landing       signs what leaves the branch and moves the target; pull_request_branch: `land --as`
-clearing      takes away folders that nobody needs any more
+worker               takes tasks, runs attempts and lands their candidates
+worker_setup         a worker's options and dependencies
+scheduler            a worker's decisions, as pure functions
+attempt_planner      chooses the agent for a task's next attempt
+start_point          chooses the commit that an attempt starts from
+attempts             runs one agent on one task
+delivery             judges and publishes what an agent submitted
+checkpoint_sync      shares unfinished work with other devices
+model                the queue's state as plain values
+loader               reads that state from the view
+snapshot             that state together with the branches built from it
+status_cache         the last snapshot, stored for commands that must be fast
+task_states          marks tasks as done or reopens them
+duplicate_tasks      removes tasks that several devices imported from the same line
+branch               the merge queue: which candidates are on the branch
+merge_order          which candidate is merged next
+blame                test failures that keep a candidate off the branch
+gate                 keeps the branch tested
+branch_tests         runs the branch's tests
+target               finds, fetches and moves the target branch
+refs                 the local branches waggle/next and waggle/review
+tree_reader          looks up paths in commits
+policy               the project's settings in .waggle.toml
+git_policy           signing and sign-off
+commit_message       the agent's message with waggle's trailers
+commit_hooks         runs the user's hooks in the sandbox
+landing              signs the commits that land and moves the target
+pull_request_branch  the branch for `land --as`
+cleanup              removes directories that are no longer needed
 """

@@ -7,12 +7,12 @@ merged oldest first, but never before their dependencies. One that conflicts giv
 candidate of its task.
 
 `waggle/review` continues `waggle/next` with the candidates in review, their dependents, and
-whatever merges only on top of them. An approved candidate keeps its place after everything that
-was accepted before the approval. So approving cannot evict accepted work, and approving everything
+whatever merges only on top of them. An approved candidate keeps its place after everything that was
+accepted before the approval. So approving cannot evict accepted work, and approving everything
 turns `waggle/next` into exactly the commits that were tested as `waggle/review`.
 
-A result that has landed and no longer counts is taken back first: it and what depends on it are
-reversed, the newest first, and what still counts of that is laid on again.
+A landed candidate that is no longer accepted is reverted first. It and its dependents are reverted
+newest first, and those that are still accepted are then merged again.
 """
 
 from __future__ import annotations
@@ -24,116 +24,136 @@ from typing import TypedDict
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.words import few
-from waggle.work.commit_message import BACK, RESULT, build_commit_message, format_subject
-from waggle.work.laying import Collision, Layer, MemoryTree, NewCommit, PathChange
+from waggle.base.words import format_truncated_list
+from waggle.work.commit_message import (
+    CANDIDATE_TRAILER,
+    REVERT_TRAILER,
+    build_commit_message,
+    format_subject,
+)
+from waggle.work.laying import MemoryTree, MergeCache, MergeConflict, NewCommit, PathChange
 from waggle.work.merge_order import MergeOrder
-from waggle.work.model import TaskResult, Work, WorkTask
+from waggle.work.model import QueuedCandidate, QueuedTask, QueueState
 
-_NOBODY = "waggle <waggle@localhost>"
+_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
-class PlacedCommit(Struct, frozen=True, kw_only=True):
+class BranchCommit(Struct, frozen=True, kw_only=True):
     """One commit of the branch."""
 
-    step: NewCommit
-    result: str | None
-    """None: it takes back what landed and no longer counts."""
+    new_commit: NewCommit
+    candidate: str | None
+    """None for the commit that reverts landed candidates that are no longer accepted."""
 
 
 class Branch(Struct, frozen=True, kw_only=True):
-    """What stands on the target: results in their order, and what does not."""
+    """An integration branch: the commits on top of the target, and the candidates left out."""
 
     onto: str
-    placed: tuple[PlacedCommit, ...] = ()
-    taken: Mapping[str, str] = {}
-    """The result that counts of each task that is done; empty where somebody did it by hand."""
+    commits: tuple[BranchCommit, ...] = ()
+    candidate_by_task: Mapping[str, str] = {}
+    """The accepted candidate of each finished task, or "" if it was marked done manually."""
     landed: frozenset[str] = frozenset()
-    """Results that the target has."""
-    unfit: Mapping[str, str] = {}
-    """Results that would count, and why they do not stand here."""
-    beside: Mapping[str, int] = {}
-    """How many commits an agent needs to see whose task has a result that does not fit."""
-    taken_back: tuple[str, ...] = ()
-    """Results that the target has and that the first commit reverses."""
-    stuck: str = ""
-    """Why a result that landed cannot be taken back: until that is settled nothing lands."""
+    """The candidates that the target contains."""
+    excluded: Mapping[str, str] = {}
+    """Accepted candidates that could not be merged, with the reasons."""
+    rebase_depths: Mapping[str, int] = {}
+    """For each task with an excluded candidate: how many commits the base of a rebase needs."""
+    reverted: tuple[str, ...] = ()
+    """Candidates in the target that the first commit reverts."""
+    blocked_reason: str = ""
+    """Why a landed candidate cannot be reverted. Nothing lands until that is resolved."""
 
     @property
-    def results(self) -> tuple[str, ...]:
-        """The results that would land, in order."""
-        return tuple(one.result for one in self.placed if one.result)
+    def candidates(self) -> tuple[str, ...]:
+        """The candidates that would land, in order."""
+        return tuple(item.candidate for item in self.commits if item.candidate)
 
 
-def fold(layer: Layer, work: Work, onto: str, history: Sequence[str]) -> tuple[Branch, Branch]:
+def build_branches(
+    merge_cache: MergeCache, queue_state: QueueState, onto: str, history: Sequence[str]
+) -> tuple[Branch, Branch]:
     """Return `waggle/next` and `waggle/review` on the target's commit `onto`.
 
     `history` lists the candidates that the target contains, oldest first.
     """
-    there = [one for one in history if one in work.results]
-    mergeable = [one for one in work.results.values() if one.counts or one.awaits_review]
-    layer.read_ahead([(onto, one.base) for one in mergeable])
-    layer.read_ahead([(one.base, one.commit) for one in mergeable])
-    builder = _BranchBuilder(layer, work, onto, there)
+    on_target = [item for item in history if item in queue_state.candidates]
+    mergeable = [
+        item for item in queue_state.candidates.values() if item.is_eligible or item.awaits_review
+    ]
+    merge_cache.prefetch_diffs([(onto, item.base) for item in mergeable])
+    merge_cache.prefetch_diffs([(item.base, item.commit) for item in mergeable])
+    builder = _BranchBuilder(merge_cache, queue_state, onto, on_target)
     return builder.build_next(), builder.build_review()
 
 
 class _BranchBuilder:
-    def __init__(self, layer: Layer, work: Work, onto: str, there: Sequence[str]) -> None:
-        self.layer, self.work, self.onto, self.there = layer, work, onto, there
-        self.laid = layer.onto(onto)
-        self.placed: list[PlacedCommit] = []
-        self.taken: dict[str, str] = {}
-        self.unfit: dict[str, str] = {}
-        self.beside: dict[str, int] = {}
+    def __init__(
+        self, merge_cache: MergeCache, queue_state: QueueState, onto: str, on_target: Sequence[str]
+    ) -> None:
+        self.merge_cache, self.queue_state, self.onto, self.on_target = (
+            merge_cache,
+            queue_state,
+            onto,
+            on_target,
+        )
+        self.tree = merge_cache.open_tree(onto)
+        self.commits: list[BranchCommit] = []
+        self.candidate_by_task: dict[str, str] = {}
+        self.excluded: dict[str, str] = {}
+        self.rebase_depths: dict[str, int] = {}
         self.conflicts: dict[str, tuple[str, ...]] = {}
         """The paths in which each candidate conflicts."""
-        self.stuck = ""
+        self.blocked_reason = ""
         self.reverted: list[str] = []
         self.next_length: int | None = None
 
     def build_next(self) -> Branch:
-        kept, back = self._split()
-        if back:
-            kept, back = self._take_back(kept, back)
-        for entry in kept:
-            self.taken[self.work.results[entry].task] = entry
-        self.reverted = back
-        queue = MergeOrder(self.work, self.taken, self.unfit, include_review=False)
-        for task in self.work.tasks.values():
-            if task.done_by_hand and not task.dropped and not queue.has_candidates(task.id):
-                self.taken.setdefault(task.id, "")
+        kept, to_revert = self._partition_landed()
+        if to_revert:
+            kept, to_revert = self._revert_candidates(kept, to_revert)
+        for candidate_id in kept:
+            self.candidate_by_task[self.queue_state.candidates[candidate_id].task] = candidate_id
+        self.reverted = to_revert
+        queue = MergeOrder(
+            self.queue_state, self.candidate_by_task, self.excluded, include_review=False
+        )
+        for task in self.queue_state.tasks.values():
+            if task.done_manually and not task.dropped and not queue.has_candidates(task.id):
+                self.candidate_by_task.setdefault(task.id, "")
         self._merge_all(queue)
-        return self._snapshot()
+        return self._build_branch()
 
     def build_review(self) -> Branch:
-        self.next_length = len(self.placed)
-        self._merge_all(MergeOrder(self.work, self.taken, self.unfit, include_review=True))
-        return self._snapshot()
+        self.next_length = len(self.commits)
+        self._merge_all(
+            MergeOrder(self.queue_state, self.candidate_by_task, self.excluded, include_review=True)
+        )
+        return self._build_branch()
 
-    def _snapshot(self) -> Branch:
+    def _build_branch(self) -> Branch:
         # A rebased candidate is merged last, so its base needs every later change of its paths.
         last_change = {
             change.path: index
-            for index, placed in enumerate(self.placed, 1)
-            for change in placed.step.changes
+            for index, commit in enumerate(self.commits, 1)
+            for change in commit.new_commit.changes
         }
-        beside = dict(self.beside)
+        rebase_depths = dict(self.rebase_depths)
         for candidate, paths in self.conflicts.items():
-            task = self.work.results[candidate].task
+            task = self.queue_state.candidates[candidate].task
             changed_at = max((last_change.get(path, 0) for path in paths), default=0)
             if changed_at and self.next_length is not None:  # other reviews need not be in its base
-                beside[task] = min(beside[task], self.next_length)
-            beside[task] = max(beside[task], changed_at)
+                rebase_depths[task] = min(rebase_depths[task], self.next_length)
+            rebase_depths[task] = max(rebase_depths[task], changed_at)
         return Branch(
             onto=self.onto,
-            placed=tuple(self.placed),
-            taken=dict(self.taken),
-            landed=frozenset(self.there) - set(self.reverted),
-            unfit=dict(self.unfit),
-            beside=beside,
-            taken_back=tuple(self.reverted),
-            stuck=self.stuck,
+            commits=tuple(self.commits),
+            candidate_by_task=dict(self.candidate_by_task),
+            landed=frozenset(self.on_target) - set(self.reverted),
+            excluded=dict(self.excluded),
+            rebase_depths=rebase_depths,
+            reverted=tuple(self.reverted),
+            blocked_reason=self.blocked_reason,
         )
 
     # --- merging, one candidate after the other --------------------------------------------
@@ -143,148 +163,161 @@ class _BranchBuilder:
             changes = self._merge(candidate)
             if changes is None:
                 continue
-            self.taken[candidate.task] = candidate.id
+            self.candidate_by_task[candidate.task] = candidate.id
             if changes:  # otherwise the target already has the whole change
-                step = step_of(self.work.tasks[candidate.task], candidate, changes)
-                self.placed.append(PlacedCommit(step=step, result=candidate.id))
+                new_commit = build_candidate_commit(
+                    self.queue_state.tasks[candidate.task], candidate, changes
+                )
+                self.commits.append(BranchCommit(new_commit=new_commit, candidate=candidate.id))
                 self._retry_conflicts(queue, candidate, changes)
 
-    def _merge(self, candidate: TaskResult) -> tuple[PathChange, ...] | None:
+    def _merge(self, candidate: QueuedCandidate) -> tuple[PathChange, ...] | None:
         """Merge `candidate` and return what that changed, or set it aside and return None."""
         if candidate.breaks:
             failing = candidate.blame.failing if candidate.blame else ()
-            reason = "the tests fail with it" + (f": {few(failing, 3)}" if failing else "")
+            reason = "the tests fail with it" + (
+                f": {format_truncated_list(failing, 3)}" if failing else ""
+            )
         else:
             try:
-                changes = self.laid.lay(candidate.base, candidate.commit)
+                changes = self.tree.merge(candidate.base, candidate.commit)
             except WaggleError as error:  # one damaged candidate must not stop the queue
                 reason = f"it cannot be merged: {error.message}"
             else:
-                if not isinstance(changes, Collision):
+                if not isinstance(changes, MergeConflict):
                     return changes
                 self.conflicts[candidate.id] = changes.paths
-                reason = f"conflicts in {few(sorted(changes.paths), 5)}"
-        self.unfit[candidate.id], self.beside[candidate.task] = reason, len(self.placed)
+                reason = f"conflicts in {format_truncated_list(sorted(changes.paths), 5)}"
+        self.excluded[candidate.id], self.rebase_depths[candidate.task] = reason, len(self.commits)
         return None
 
     def _retry_conflicts(
-        self, queue: MergeOrder, merged: TaskResult, changes: Sequence[PathChange]
+        self, queue: MergeOrder, merged: QueuedCandidate, changes: Sequence[PathChange]
     ) -> None:
-        """Give newer candidates another try that may have conflicted only for lack of `merged`."""
+        """Retry newer candidates that may have conflicted only because `merged` was missing."""
         changed = {change.path for change in changes}
         for candidate, paths in list(self.conflicts.items()):
-            result = self.work.results[candidate]
-            may_need_it = result.at > merged.at and not changed.isdisjoint(paths)
-            if may_need_it and result.task not in self.taken:
-                del self.conflicts[candidate], self.unfit[candidate]
-                queue.offer(result.task)
+            queued = self.queue_state.candidates[candidate]
+            may_need_it = queued.at > merged.at and not changed.isdisjoint(paths)
+            if may_need_it and queued.task not in self.candidate_by_task:
+                del self.conflicts[candidate], self.excluded[candidate]
+                queue.enqueue_task(queued.task)
 
-    # --- what landed and no longer counts --------------------------------------------------
+    # --- reverting landed candidates -------------------------------------------------------------
 
-    def _split(self) -> tuple[list[str], list[str]]:
-        """What stays of what landed, and what is to be taken back, in their order."""
-        results, gone = self.work.results, set[str]()
-        kept = [one for one in self.there if not results[one].rejected]
-        tasks = {results[one].task for one in kept}
-        gone = {results[one].task for one in self.there} - tasks
-        moved = True
-        while moved:  # what depends on something that is gone cannot stay either
-            moved = False
-            for one in kept[:]:
-                task = self.work.tasks.get(results[one].task)
-                if task is not None and gone & {*task.depends}:
-                    kept.remove(one)
-                    gone.add(task.id)
-                    moved = True
-        return kept, [one for one in self.there if one not in kept]
+    def _partition_landed(self) -> tuple[list[str], list[str]]:
+        """Return the landed candidates that stay and those to revert, each in landing order."""
+        candidates, removed_tasks = self.queue_state.candidates, set[str]()
+        kept = [item for item in self.on_target if not candidates[item].rejected]
+        tasks = {candidates[item].task for item in kept}
+        removed_tasks = {candidates[item].task for item in self.on_target} - tasks
+        changed = True
+        while changed:  # a task that depends on a reverted one must be reverted too
+            changed = False
+            for item in kept[:]:
+                task = self.queue_state.tasks.get(candidates[item].task)
+                if task is not None and removed_tasks & {*task.depends}:
+                    kept.remove(item)
+                    removed_tasks.add(task.id)
+                    changed = True
+        return kept, [item for item in self.on_target if item not in kept]
 
-    def _take_back(self, kept: list[str], back: list[str]) -> tuple[list[str], list[str]]:
-        """Reverse results that landed; where they do not come out, with what was built on them."""
-        touched = set().union(*map(self._files, back))
-        first = self.there.index(back[0])
-        later = [one for one in kept if self.there.index(one) > first]
-        above = [one for one in later if touched & self._files(one)]
-        for more in ([], above):
-            out = [one for one in self.there if one in back or one in more]
-            undone = self._undone(out)
-            if not isinstance(undone, str):
-                laid, step = undone
-                self.laid = laid
-                if step.changes:
-                    self.placed.append(PlacedCommit(step=step, result=None))
-                return [one for one in kept if one not in more], out
-        self.stuck = f"{back[-1][:8]} cannot be taken back: {undone}"
-        return [*kept, *back], []  # it stays until a person or an agent has taken it out by hand
+    def _revert_candidates(
+        self, kept: list[str], to_revert: list[str]
+    ) -> tuple[list[str], list[str]]:
+        """Revert landed candidates, and on a conflict also later ones that touch their files."""
+        touched = set().union(*map(self._list_changed_paths, to_revert))
+        first = self.on_target.index(to_revert[0])
+        later = [item for item in kept if self.on_target.index(item) > first]
+        overlapping = [item for item in later if touched & self._list_changed_paths(item)]
+        for extra in ([], overlapping):
+            reverting = [item for item in self.on_target if item in to_revert or item in extra]
+            revert = self._build_revert(reverting)
+            if not isinstance(revert, str):
+                tree, new_commit = revert
+                self.tree = tree
+                if new_commit.changes:
+                    self.commits.append(BranchCommit(new_commit=new_commit, candidate=None))
+                return [item for item in kept if item not in extra], reverting
+        self.blocked_reason = f"{to_revert[-1][:8]} cannot be reverted: {revert}"
+        return [*kept, *to_revert], []  # it stays until a person or an agent reverts it manually
 
-    def _files(self, entry: str) -> frozenset[str]:
-        one = self.work.results[entry]
-        return self.layer.touched(one.base, one.commit)
+    def _list_changed_paths(self, candidate_id: str) -> frozenset[str]:
+        candidate = self.queue_state.candidates[candidate_id]
+        return self.merge_cache.get_changed_paths(candidate.base, candidate.commit)
 
-    def _undone(self, out: Sequence[str]) -> tuple[MemoryTree, NewCommit] | str:
-        """Tree without these results, and the commit that makes it; or where it fails."""
-        laid, changed = self.laid.copy(), {}
-        for entry in reversed(out):
-            one = self.work.results[entry]
-            changes = laid.revert(one.base, one.commit)
-            if isinstance(changes, Collision):
-                return f"conflicts in {few(sorted(changes.paths), 5)}"
+    def _build_revert(self, candidate_ids: Sequence[str]) -> tuple[MemoryTree, NewCommit] | str:
+        """Return the tree without these candidates and its commit, or describe the conflict."""
+        tree, changed = self.tree.copy(), {}
+        for candidate_id in reversed(candidate_ids):
+            candidate = self.queue_state.candidates[candidate_id]
+            changes = tree.revert(candidate.base, candidate.commit)
+            if isinstance(changes, MergeConflict):
+                return f"conflicts in {format_truncated_list(sorted(changes.paths), 5)}"
             changed.update({change.path: change for change in changes})
-        said = [self.work.results[entry] for entry in out]
-        when_ms = max(max(one.at >> 16, one.rejected_at) for one in said)
-        names = ", ".join(_title(self.work.tasks.get(one.task)) for one in said)
-        trailers = "".join(f"{BACK}: {one.id}\n" for one in said)
-        return laid, NewCommit(
+        candidates = [self.queue_state.candidates[candidate_id] for candidate_id in candidate_ids]
+        when_ms = max(max(candidate.at >> 16, candidate.rejected_at) for candidate in candidates)
+        names = ", ".join(
+            _format_task_title(self.queue_state.tasks.get(candidate.task))
+            for candidate in candidates
+        )
+        trailers = "".join(f"{REVERT_TRAILER}: {candidate.id}\n" for candidate in candidates)
+        return tree, NewCommit(
             changes=tuple(changed[path] for path in sorted(changed)),
             message=f"Take back {format_subject(names)}\n\n{trailers}",
             at_s=when_ms // 1000,
-            **_named(""),
+            **_parse_identity(""),
         )
 
 
 # --- commits -------------------------------------------------------------------------------------
 
 
-def step_of(task: WorkTask, one: TaskResult, changes: tuple[PathChange, ...]) -> NewCommit:
-    """The commit with which a result stands on a branch."""
-    agent = one.author.partition("/")[2]
+def build_candidate_commit(
+    task: QueuedTask, candidate: QueuedCandidate, changes: tuple[PathChange, ...]
+) -> NewCommit:
+    """Return the commit that represents a candidate on a branch."""
+    agent = candidate.author.partition("/")[2]
     return NewCommit(
         changes=changes,
-        message=build_commit_message(task.title, one.message, agent, one.id),
-        at_s=(one.at >> 16) // 1000,
-        **_named(one.person),
+        message=build_commit_message(task.title, candidate.message, agent, candidate.id),
+        at_s=(candidate.at >> 16) // 1000,
+        **_parse_identity(candidate.person),
     )
 
 
-def _title(task: WorkTask | None) -> str:
-    """A task's title as a commit's first line: it holds no line break, and so no trailer."""
+def _format_task_title(task: QueuedTask | None) -> str:
+    """Return a task's title as a commit subject, which has no newline and so no trailer."""
     return format_subject(task.title if task else "") or "(no title)"
 
 
-class _Name(TypedDict):
+class _GitIdentity(TypedDict):
     name: str
     email: str
 
 
-def _named(person: str) -> _Name:
-    """An author's name and address as git takes them."""
-    found = re.fullmatch(r"([^<>\n\0]*) <([^<>\n\0]*)>", person or _NOBODY)
-    name, email = found.groups() if found else _NOBODY[:-1].split(" <")
-    return {"name": name.strip() or email or "waggle", "email": email}
+def _parse_identity(person: str) -> _GitIdentity:
+    """Split `Name <address>` into the name and email address that git expects."""
+    match = re.fullmatch(r"([^<>\n\0]*) <([^<>\n\0]*)>", person or _DEFAULT_IDENTITY)
+    name, email = match.groups() if match else _DEFAULT_IDENTITY[:-1].split(" <")
+    return {"name": name.strip_signatures() or email or "waggle", "email": email}
 
 
-_TRAILER = re.compile(rf"^[ \t*-]*({RESULT}|{BACK}): ([0-9a-f]{{64}})\s*$", re.MULTILINE)
+_TRAILER = re.compile(
+    rf"^[ \t*-]*({CANDIDATE_TRAILER}|{REVERT_TRAILER}): ([0-9a-f]{{64}})\s*$", re.MULTILINE
+)
 
 
-def named_in(messages: Iterable[str]) -> list[str]:
-    """Results that a history names, the oldest message first, without those taken back.
+def parse_landed_candidates(messages: Iterable[str]) -> list[str]:
+    """Return the candidates named in commit messages (oldest first), except reverted ones.
 
-    A squashed commit has the messages of others within its own, indented or as a list.
+    A squashed commit contains the messages of the original commits, indented or as a list.
     """
-    there: dict[str, None] = {}
+    landed: dict[str, None] = {}
     for message in messages:
-        for what, entry in _TRAILER.findall(message):
-            if what == RESULT:
-                there[entry] = None
+        for key, candidate_id in _TRAILER.findall(message):
+            if key == CANDIDATE_TRAILER:
+                landed[candidate_id] = None
             else:
-                there.pop(entry, None)
-    return list(there)
+                landed.pop(candidate_id, None)
+    return list(landed)

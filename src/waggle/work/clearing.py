@@ -1,4 +1,4 @@
-"""Takes away the folders of a worker that nobody needs any more, and ends what still runs there."""
+"""Remove a worker's unused directories and stop the processes that still run in them."""
 
 from __future__ import annotations
 
@@ -9,27 +9,29 @@ from waggle.agents import leftover
 from waggle.box import running
 from waggle.worktree import folders
 
-TASK_CHARS = 16
-"""So many characters of a task's id name the folder of its attempts."""
+TASK_DIR_CHARS = 16
+"""The length of the task id prefix that names the directory of its attempts."""
 
 
-def of_killed(folder: str) -> None:
-    """Clear what a killed worker's tests have left, and end those that run without it."""
-    for name in _names(folder):
+def clean_up_killed_worker(directory: str) -> None:
+    """Stop the orphaned test processes of a killed worker and remove their directories."""
+    for name in _list_dir(directory):
         if name.endswith(".process"):
-            running.end_orphans(os.path.join(folder, name))
-    for name in _names(folder):
+            running.kill_orphans(os.path.join(directory, name))
+    for name in _list_dir(directory):
         if name.startswith("test-"):
-            folders.remove(os.path.join(folder, name))
+            folders.remove_run_dir(os.path.join(directory, name))
 
 
-def of_tasks(folder: str, settled: Collection[str]) -> None:
-    """Clear the folders of tasks at which no agent goes on, but what no result has."""
-    for task in settled:
-        path = os.path.join(folder, task[:TASK_CHARS])
-        if not any(leftover.of(os.path.join(path, one)) for one in _names(path)):
-            folders.remove(path)
+def remove_task_dirs(directory: str, finished_tasks: Collection[str]) -> None:
+    """Remove the directories of finished tasks, unless they hold files that no candidate has."""
+    for task in finished_tasks:
+        path = os.path.join(directory, task[:TASK_DIR_CHARS])
+        if not any(
+            leftover.read_uncaptured_work(os.path.join(path, name)) for name in _list_dir(path)
+        ):
+            folders.remove_run_dir(path)
 
 
-def _names(folder: str) -> list[str]:
-    return os.listdir(folder) if os.path.isdir(folder) else []
+def _list_dir(directory: str) -> list[str]:
+    return os.listdir(directory) if os.path.isdir(directory) else []

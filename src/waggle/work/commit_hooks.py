@@ -18,9 +18,9 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.files import read_note, write_private
-from waggle.base.process import last_lines
-from waggle.base.words import lasted, printable
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.process import read_last_lines
+from waggle.base.words import format_duration, sanitize_line
 from waggle.box import tools
 from waggle.box.running import ProcessEnd
 from waggle.exam import exam
@@ -90,7 +90,7 @@ cp .git/COMMIT_EDITMSG "$state/message"
 
 
 class HookOutcome(Struct, frozen=True, kw_only=True):
-    """What the commit hooks made of a change."""
+    """The outcome of running the commit hooks on a change."""
 
     message: str
     """The commit message as the hooks left it, without a sign-off that the policy added."""
@@ -117,14 +117,14 @@ async def run_commit_hooks(
     base: str,
     commit: str,
     message: str,
-    folder: str,
+    directory: str,
     log: str,
     environments: EnvironmentCache | None = None,
 ) -> HookOutcome:
-    """Run the commit hooks on the change from `base` to `commit` with the whole `message`.
+    """Run the commit hooks on the change from `base` to `commit` with the full `message`.
 
-    `folder` is a scratch directory, which is removed afterwards, and `log` gets the output. If
-    hooks have to run, `environments` provides the set-up of `commit`, or raises `SetupError`.
+    `directory` is a scratch directory, which is removed afterwards, and `log` gets the output. If
+    hooks have to run, `environments` provides the setup of `commit`, or raises `SetupError`.
     """
     repository = test_env.repository
     hooks = await asyncio.to_thread(find_commit_hooks, repository, base, test_env.environ)
@@ -132,19 +132,19 @@ async def run_commit_hooks(
         return HookOutcome(message=message)
     signoff = await asyncio.to_thread(find_signoff, repository, base, test_env.environ)
     accepted = await asyncio.to_thread(_AcceptedChange, repository, hooks, base, commit, signoff)
-    text = accepted.look_up(clean_message(message))
+    text = accepted.get_edited_message(clean_message(message))
     if text is None:
         if environments is not None:
             test_env = await environments.prepare(commit)
         signed_off = append_trailers(message, [signoff] if signoff else [])
         try:
-            outcome = await _run_hooks(test_env, hooks, base, commit, signed_off, folder, log)
+            outcome = await _run_hooks(test_env, hooks, base, commit, signed_off, directory, log)
         finally:
-            await asyncio.to_thread(folders.remove, folder)
+            await asyncio.to_thread(folders.remove_run_dir, directory)
         if outcome.rejection or outcome.blocker:
             return msgspec.structs.replace(outcome, message=message)
         lines = outcome.message.split("\n")
-        if signoff and signoff not in message.split("\n"):  # whoever lands it signs it off
+        if signoff and signoff not in message.split("\n"):  # the sign-off is added at landing
             lines = [line for line in lines if line != signoff]
         text = clean_message("\n".join(lines))
         accepted.remember(clean_message(message), text)
@@ -160,22 +160,22 @@ class _AcceptedChange:
         self, repository: Repository, hooks: CommitHooks, base: str, commit: str, signoff: str
     ) -> None:
         self._directory = os.path.join(repository.store_dir, "hooks-passed")
-        changes = commits.file_changes(repository, base, commit)
+        changes = commits.list_file_changes(repository, base, commit)
         self._key = ascii((digest_hooks(repository, hooks, base), changes, signoff))
 
     def _build_path(self, message: str) -> str:
         name = hashlib.sha256(f"{self._key}{message}".encode()).hexdigest()
         return os.path.join(self._directory, name)
 
-    def look_up(self, message: str) -> str | None:
-        """Return what the hooks made of `message`, or None if they have not accepted it."""
-        return read_note(self._build_path(message), str)
+    def get_edited_message(self, message: str) -> str | None:
+        """Return `message` as the hooks edited it, or None if they have not accepted it."""
+        return read_cache_file(self._build_path(message), str)
 
     def remember(self, message: str, edited: str) -> None:
         """Record that the hooks accepted `message` and turned it into `edited`."""
         os.makedirs(self._directory, exist_ok=True)
         for accepted in {message, edited}:
-            write_private(self._build_path(accepted), msgspec.json.encode(edited).decode())
+            write_private_file(self._build_path(accepted), msgspec.json.encode(edited).decode())
         with contextlib.suppress(FileNotFoundError):  # another process is pruning too
             entries = sorted(os.scandir(self._directory), key=lambda entry: entry.stat().st_mtime)
             for entry in entries[:-_REMEMBERED_MAX]:
@@ -188,22 +188,30 @@ async def _run_hooks(
     base: str,
     commit: str,
     message: str,
-    folder: str,
+    dir_path: str,
     log: str,
 ) -> HookOutcome:
     repository = test_env.repository
     staged = await asyncio.to_thread(restore_definitions, repository, hooks, base, commit)
-    checkout = await exam.laid_out(test_env, folder, staged)
-    shown = await asyncio.to_thread(_prepare_checkout, test_env, hooks, checkout, message)
-    state = test_env.box.seen(checkout, os.path.join(checkout.tmp, "hooks"))
+    checkout = await exam.check_out_commit(test_env, dir_path, staged)
+    visible_paths = await asyncio.to_thread(_prepare_checkout, test_env, hooks, checkout, message)
+    state = test_env.box.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
     directory = hooks.checkout_path or hooks.directory
     command = shlex.join(["sh", f"{state}/run", state, base, staged, directory, *hooks.names])
     variables = {"PRE_COMMIT_HOME": f"{state}/pre-commit"}
-    ended = await exam.run(
-        test_env, checkout, command, log, HOOKS_TIMEOUT_S, shown=shown, given=variables
+    process_end = await exam.run_in_sandbox(
+        test_env,
+        checkout,
+        command,
+        log,
+        HOOKS_TIMEOUT_S,
+        hidden_mounts=visible_paths,
+        extra_env=variables,
     )
-    changes = await asyncio.to_thread(commits.file_changes, repository, base, commit)
-    return _read_outcome(checkout, ended, log, [gone.path for gone in changes if gone.is_gone])
+    changes = await asyncio.to_thread(commits.list_file_changes, repository, base, commit)
+    return _read_outcome(
+        checkout, process_end, log, [change.path for change in changes if change.is_deleted]
+    )
 
 
 def _prepare_checkout(
@@ -211,20 +219,20 @@ def _prepare_checkout(
 ) -> list[str]:
     """Give `checkout` the hooks and the script that runs them; return the paths it must see."""
     repository = test_env.repository
-    shown = install_hooks(repository, hooks, checkout)
+    visible_paths = install_hooks(repository, hooks, checkout)
     settings = "".join(
         f"{shlex.join(['git', 'config', name, value])}\n"
-        for name, value in folders.settings_of(repository).items()
+        for name, value in folders.read_git_config(repository).items()
         if _HOOK_SETTING.fullmatch(f"{name}={value}")
     )
     for name, text in (("run", settings + _SCRIPT), ("message", message)):
-        homes.create(checkout.tmp, f"hooks/{name}", text.encode(errors="replace"), 0o600)
+        homes.create_if_missing(checkout.tmp, f"hooks/{name}", text.encode(errors="replace"), 0o600)
     # Installed hooks name their interpreter by its absolute path, which need not be on PATH.
     for name in hooks.names:
-        script = os.fsdecode(homes.read(hooks.directory, name) or b"")
+        script = os.fsdecode(homes.read_small_file(hooks.directory, name) or b"")
         programs = re.findall(r"(?<![\w.}$)])/[\w.+@/-]+", script)
-        shown += tools.named(programs, checkout.tree, test_env.home)
-    return shown + _share_pre_commit_cache(test_env, checkout)
+        visible_paths += tools.find_command_installations(programs, checkout.tree, test_env.home)
+    return visible_paths + _share_pre_commit_cache(test_env, checkout)
 
 
 def _share_pre_commit_cache(test_env: TestEnvironment, checkout: Worktree) -> list[str]:
@@ -240,26 +248,28 @@ def _share_pre_commit_cache(test_env: TestEnvironment, checkout: Worktree) -> li
 
 
 def _read_outcome(
-    checkout: Worktree, ended: ProcessEnd, log: str, deleted: Sequence[str]
+    checkout: Worktree, process_end: ProcessEnd, log: str, deleted: Sequence[str]
 ) -> HookOutcome:
     """Interpret a finished run on a change that removes the files `deleted`."""
 
     def read_state(name: str, bytes_max: int = homes.FILE_BYTES_MAX) -> str:
-        data = homes.beginning(checkout.tmp, f"hooks/{name}", bytes_max) or b""
+        data = homes.read_file_start(checkout.tmp, f"hooks/{name}", bytes_max) or b""
         return data.decode(errors="replace")
 
-    hook, message = printable(read_state("hook").strip(), 20), read_state("message")
-    if not ended.exit:
+    hook, message = sanitize_line(read_state("hook").strip(), 20), read_state("message")
+    if not process_end.exit:
         rejection = "" if clean_message(message) else "the commit hooks left an empty message"
         return HookOutcome(message=message, rejection=rejection)
-    output = _quote_output(last_lines(log, _OUTPUT_LINES))
-    missing = _MISSING_TOOL.search(last_lines(log, exam.SUMMED_LINES))
-    cause = missing[0] if missing else output if ended.exit in {126, 127} or not hook else None
+    output = _quote_output(read_last_lines(log, _OUTPUT_LINES))
+    missing = _MISSING_TOOL.search(read_last_lines(log, exam.OUTPUT_LINES_MAX))
+    cause = (
+        missing[0] if missing else output if process_end.exit in {126, 127} or not hook else None
+    )
     if diff := read_state("diff", _DIFF_BYTES_MAX):
         rejection = f"the {hook} hook rewrote files; make these edits part of the change"
         output += _quote_output(diff)
-    elif ended.timed_out:
-        rejection = f"the {hook} hook did not finish within {lasted(HOOKS_TIMEOUT_S)}"
+    elif process_end.timed_out:
+        rejection = f"the {hook} hook did not finish within {format_duration(HOOKS_TIMEOUT_S)}"
     elif cause is not None and not any(path in cause for path in deleted):
         return HookOutcome(
             message=message,
@@ -271,9 +281,9 @@ def _read_outcome(
             ),
         )
     else:
-        rejection = f"the {hook} hook refused the commit (exit status {ended.exit})"
+        rejection = f"the {hook} hook refused the commit (exit status {process_end.exit})"
     return HookOutcome(message=message, rejection=rejection + output)
 
 
 def _quote_output(output: str) -> str:
-    return "".join(f"\n  {printable(line, 300)}" for line in output.splitlines())
+    return "".join(f"\n  {sanitize_line(line, 300)}" for line in output.splitlines())

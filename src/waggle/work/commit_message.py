@@ -9,10 +9,16 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-RESULT, BACK, AGENT = "Waggle-Result", "Waggle-Taken-Back", "Waggle-Agent"
+CANDIDATE_TRAILER, REVERT_TRAILER, AGENT_TRAILER = (
+    "Waggle-Result",
+    "Waggle-Taken-Back",
+    "Waggle-Agent",
+)
 """Trailers that name the candidate of a commit, the candidates that it reverts, and the agent."""
 _SUBJECT_CHARS_MAX = 120
-_RESERVED_KEY = re.compile(rf"\W*({RESULT}|{BACK}|{AGENT})\s*:", re.IGNORECASE)
+_RESERVED_KEY = re.compile(
+    rf"\W*({CANDIDATE_TRAILER}|{REVERT_TRAILER}|{AGENT_TRAILER})\s*:", re.IGNORECASE
+)
 _SCISSORS = re.compile(r"\S* -+ >8 -+")
 """Git looks for no trailers below such a line."""
 _CONTROL_CHARACTERS = re.compile(
@@ -26,7 +32,9 @@ _TRAILER_BLOCK = re.compile(r"([A-Za-z0-9-]+: .*\n([ \t].*\n)*)+")
 def build_commit_message(title: str, message: str, agent: str, candidate: str) -> str:
     """Return the agent's `message`, or else the task's `title`, with waggle's trailers."""
     text = clean_message(message) or format_subject(title) or "(no title)"
-    return append_trailers(text, [f"{AGENT}: {format_subject(agent)}", f"{RESULT}: {candidate}"])
+    return append_trailers(
+        text, [f"{AGENT_TRAILER}: {format_subject(agent)}", f"{CANDIDATE_TRAILER}: {candidate}"]
+    )
 
 
 def format_subject(text: str) -> str:
@@ -46,7 +54,7 @@ def clean_message(message: str) -> str:
 
 def list_waggle_trailers(message: str) -> list[str]:
     """Return waggle's trailers in a `message` that waggle built."""
-    prefixes = (f"{AGENT}:", f"{RESULT}:", f"{BACK}:")
+    prefixes = (f"{AGENT_TRAILER}:", f"{CANDIDATE_TRAILER}:", f"{REVERT_TRAILER}:")
     return [line for line in message.split("\n") if line.startswith(prefixes)]
 
 

@@ -1,4 +1,4 @@
-"""Turns what a worker's agent submitted into a candidate with a verdict.
+"""Turn what a worker's agent submitted into a candidate with a verdict.
 
 The candidate is judged before it is published, so every device learns both at the same moment.
 """
@@ -14,11 +14,11 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import prompts
-from waggle.agents.attempt import agent_of
+from waggle.agents.attempt import build_agent_identity
 from waggle.agents.events import Event, EventName
 from waggle.agents.publish import WorkerReport, publish_commit
 from waggle.agents.resuming import format_answers
-from waggle.agents.reviewing import Review, choose_reviewer, review
+from waggle.agents.reviewing import Review, choose_reviewer, review_candidate
 from waggle.agents.submission import DeliveryResult, Submission
 from waggle.base.errors import WaggleError
 from waggle.choice import candidates
@@ -32,18 +32,18 @@ from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import list_questions
 from waggle.state.runs import Run
-from waggle.state.tasks import Task, bounds_of
-from waggle.view.trust import believed
+from waggle.state.tasks import Task, read_work_paths
+from waggle.view.trust import get_trusted_replicas
 from waggle.work.commit_hooks import run_commit_hooks
 from waggle.work.commit_message import build_commit_message, clean_message
 from waggle.work.model import NEWER_GATE, AttemptPlan
-from waggle.work.testing import Tests
+from waggle.work.testing import QueueTests
 from waggle.worktree import commits
 from waggle.worktree.change import is_same_change
 
 OUTPUT_CHARS_MAX = 1200
 """This much of a failing command's output is kept for the next attempt's prompt."""
-_NOBODY = "waggle <waggle@localhost>"
+_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
 
 
 class ReviewPolicy(Struct, frozen=True, kw_only=True):
@@ -52,7 +52,7 @@ class ReviewPolicy(Struct, frozen=True, kw_only=True):
     reviewer: str | None = None
     """The agent that `--reviewer` names. It reviews every candidate that has not failed."""
     pool: tuple[str, ...] = ()
-    """Otherwise a known client among these reviews what the tests cannot settle."""
+    """Otherwise a known client among these reviews what the tests cannot decide."""
     explain_operator_review: Callable[[Sequence[str]], str]
     """Returns why a change of the given paths needs the operator; "" if it does not."""
 
@@ -63,14 +63,14 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     space: LocalSpace
     by: Agent
     """The worker."""
-    tests: Tests
+    tests: QueueTests
     reviews: ReviewPolicy
     listen: Callable[[Event], None]
     session: str | None = None
     under_test: set[tuple[str, int]] = field(default_factory=set)
     """The task and slot of each run whose candidate is being tested now."""
     publishing: set[tuple[str, int]] = field(default_factory=set)
-    """The same until the candidate is published, so including its hooks and its review."""
+    """Like `under_test`, but until the candidate is published, so including hooks and review."""
 
 
 class Delivery:
@@ -100,38 +100,42 @@ class Delivery:
         submission = replace(submission, claims=replace(submission.claims, message=message))
         self.context.under_test.add((self.task.id, self.run.slot))
         try:
-            tests = await self.context.tests.extend(self.task.body.tests)
-            judged = await judge_candidate(tests.runner, self._build_request(submission))
+            tests = await self.context.tests.with_extra_commands(self.task.body.tests)
+            gate_result = await judge_candidate(tests.runner, self._build_request(submission))
         finally:
             self.context.under_test.discard((self.task.id, self.run.slot))
-        if _may_land(judged.verdict):
-            judged, submission = await self._run_hooks(judged, submission)
-        vote = await self._request_review(judged, submission.commit)
+        if _may_land(gate_result.verdict):
+            gate_result, submission = await self._run_hooks(gate_result, submission)
+        vote = await self._request_review(gate_result, submission.commit)
         if vote is not None:
-            judged = self._apply_vote(judged, vote)
-        if _may_land(judged.verdict) and judged.own and tests is self.context.tests:
+            gate_result = self._apply_vote(gate_result, vote)
+        if _may_land(gate_result.verdict) and gate_result.own and tests is self.context.tests:
             # Merged onto its own base, the candidate gives this tree, which is tested now.
-            check = tests.describe_tree(submission.commit, judged.own, passes=True)
+            check = tests.describe_tree(submission.commit, gate_result.own, passes=True)
             self.space.append(Draft(body=check), self.context.by)
         written = publish_commit(
             self.space,
             self.task,
             submission.commit,
-            agent_of(self.run, self.context.session),
+            build_agent_identity(self.run, self.context.session),
             claims=submission.claims,
             flags=submission.flags,
-            made=submission.made,
-            worked=await self._build_report(judged, submission.commit),
+            origin=submission.origin,
+            worker_report=await self._build_report(gate_result, submission.commit),
             key=f"work/{self.task.id[:16]}/{self.run.slot}/candidate/{submission.commit[:12]}",
         )
         if written is not None:
-            self._record_checks(written.id, tests, judged)
+            self._record_checks(written.id, tests, gate_result)
             if vote is not None:
-                reason = "" if self.space.suspects(vote.why, place="reason") else vote.why
-                body = Vote(candidate=written.id, score=0 if vote.refuses else 100, reason=reason)
+                reason = (
+                    ""
+                    if self.space.scan_for_secrets(vote.reason, location="reason")
+                    else vote.reason
+                )
+                body = Vote(candidate=written.id, score=0 if vote.rejects else 100, reason=reason)
                 self.space.append(Draft(body=body), vote.by)
-        self.verdict = judged.verdict
-        return DeliveryResult(written.id if written else None, self._describe_outcome(judged))
+        self.verdict = gate_result.verdict
+        return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
 
     def _build_request(self, submission: Submission) -> GateRequest:
         branch_tests, own_tests = self.context.tests, self.task.body.tests
@@ -139,8 +143,8 @@ class Delivery:
             base=self.base,
             commit=submission.commit,
             # The target as it was when the agent started: it cannot pass tests added since.
-            target=commits.fork_point(self.space.repository, branch_tests.onto, self.base),
-            bounds=bounds_of(self.space.fresh(), self.task),
+            target=commits.find_merge_base(self.space.repository, branch_tests.onto, self.base),
+            work_paths=read_work_paths(self.space.refresh_view(), self.task),
             evidence=Evidence(
                 question=submission.question,
                 unfinished=submission.unfinished,
@@ -153,15 +157,15 @@ class Delivery:
 
     def _repeats_unfinished(self, commit: str) -> bool:
         """Return whether `commit` adds nothing to the unfinished attempt that it continued."""
-        if self.plan.begun is None or not self.plan.continues_unfinished:
+        if self.plan.initial_change is None or not self.plan.continues_unfinished:
             return False
-        return is_same_change(self.space.repository, self.plan.begun, (self.base, commit))
+        return is_same_change(self.space.repository, self.plan.initial_change, (self.base, commit))
 
     async def _run_hooks(
-        self, judged: GateResult, submission: Submission
+        self, gate_result: GateResult, submission: Submission
     ) -> tuple[GateResult, Submission]:
         """Run the user's commit hooks; return the verdict and the message as they leave them."""
-        # The candidate has no id yet, so its commit stands in for that in the trailer.
+        # The candidate has no id yet, so the trailer uses its commit as a placeholder.
         message = build_commit_message(
             self.task.body.title, submission.claims.message or "", self.run.name, submission.commit
         )
@@ -171,18 +175,18 @@ class Delivery:
             self.base,
             submission.commit,
             message,
-            os.path.join(runner.folder, f"test-hooks-{self.task.id[:12]}-{self.run.slot}"),
-            self.space.notes(self.task.id, f"{self.run.label}.hooks.log"),
+            os.path.join(runner.directory, f"test-hooks-{self.task.id[:12]}-{self.run.slot}"),
+            self.space.get_run_path(self.task.id, f"{self.run.label}.hooks.log"),
             runner.environments,
         )
         if outcome.blocker:  # not the candidate's fault; `land` runs the hooks again
             self._emit("warning", message=f"{outcome.blocker}. {outcome.next_step}")
         elif outcome.rejection:
-            return reject_candidate(self.space, judged, outcome.rejection), submission
+            return reject_candidate(self.space, gate_result, outcome.rejection), submission
         elif (edited := clean_message(outcome.message)) != clean_message(message):
             claims = replace(submission.claims, message=edited[:MESSAGE_CHARS_MAX])
-            return judged, replace(submission, claims=claims)
-        return judged, submission
+            return gate_result, replace(submission, claims=claims)
+        return gate_result, submission
 
     def _select_reviewer(self, verdict: Verdict) -> str | None:
         policy = self.context.reviews
@@ -195,43 +199,45 @@ class Delivery:
             return None
         return choose_reviewer(self.plan.agent, policy.pool)
 
-    async def _request_review(self, judged: GateResult, commit: str) -> Review | None:
+    async def _request_review(self, gate_result: GateResult, commit: str) -> Review | None:
         """Return the reviewer's vote; None if nobody was asked or the reviewer did not vote."""
-        reviewer = self._select_reviewer(judged.verdict)
+        reviewer = self._select_reviewer(gate_result.verdict)
         if reviewer is None:
             return None
         space, task, runner = self.space, self.task, self.context.tests.runner
-        questions = list_questions(space.fresh(), believed(space.fresh(), space.replica), task.id)
+        questions = list_questions(
+            space.refresh_view(), get_trusted_replicas(space.refresh_view(), space.replica), task.id
+        )
         answers = format_answers(questions)
-        os.makedirs(runner.folder, exist_ok=True)
+        os.makedirs(runner.directory, exist_ok=True)
         try:
-            return await review(
+            return await review_candidate(
                 await runner.environments.prepare(commit),
                 (self.base, commit),
                 reviewer,
-                f"{prompts.whole(space, task)}{answers}",
-                tempfile.mkdtemp(prefix="review-", dir=runner.folder),
-                space.notes(task.id, f"{self.run.label}.review.log"),
+                f"{prompts.load_prompt_with_note(space, task)}{answers}",
+                tempfile.mkdtemp(prefix="review-", dir=runner.directory),
+                space.get_run_path(task.id, f"{self.run.label}.review.log"),
                 lambda answer: space.append(
-                    Draft(body=answer.bill("reviewer", task.id)), self.context.by
+                    Draft(body=answer.build_cost_entry("reviewer", task.id)), self.context.by
                 ),
-                verdict=judged.verdict,
+                verdict=gate_result.verdict,
             )
         except WaggleError as error:
-            self._emit("warning", message=f"{error.message}; the verdict of the tests stands")
+            self._emit("warning", message=f"{error.message}; keeping the verdict of the tests")
             return None
 
-    def _apply_vote(self, judged: GateResult, vote: Review) -> GateResult:
-        if vote.refuses:
-            reason = f"the reviewer {vote.by.name} refuses it: {vote.why}"
-            return reject_candidate(self.space, judged, reason)
-        return replace(judged, verdict=replace(judged.verdict, approved_by=vote.by.name))
+    def _apply_vote(self, gate_result: GateResult, vote: Review) -> GateResult:
+        if vote.rejects:
+            reason = f"the reviewer {vote.by.name} rejected it: {vote.reason}"
+            return reject_candidate(self.space, gate_result, reason)
+        return replace(gate_result, verdict=replace(gate_result.verdict, approved_by=vote.by.name))
 
-    async def _build_report(self, judged: GateResult, commit: str) -> WorkerReport:
-        verdict, rebased = judged.verdict, self.plan.refits
+    async def _build_report(self, gate_result: GateResult, commit: str) -> WorkerReport:
+        verdict, rebased = gate_result.verdict, self.plan.rebases
         repeats = None
         if rebased is not None:
-            old = candidates.origin(self.space.fresh(), rebased)
+            old = candidates.get_origin(self.space.refresh_view(), rebased)
             old_change = (old.base or "", old.commit or "")
             is_same = await asyncio.to_thread(
                 is_same_change, self.space.repository, old_change, (self.base, commit)
@@ -239,24 +245,24 @@ class Delivery:
             repeats = rebased if is_same else None
         return WorkerReport(
             base=self.base,
-            on=self.plan.on,
+            on=self.plan.based_on,
             passed=_may_land(verdict),
-            rivals=self.plan.rivals,
+            rivals=self.plan.is_race,
             person=await asyncio.to_thread(self._read_git_identity),
-            review=await asyncio.to_thread(self._explain_review, judged, commit) or None,
+            review=await asyncio.to_thread(self._explain_review, gate_result, commit) or None,
             verdict=replace(verdict, counted_with=self.context.tests.digest),
             held_for=self.plan.held_for[-HELD_FOR_MAX:],
             repeats=repeats,
         )
 
-    def _explain_review(self, judged: GateResult, commit: str) -> str:
-        """Return why the candidate needs the operator's approval, or the mark for old versions."""
-        if judged.verdict.awaits_review:
-            return judged.verdict.reason
-        changed = commits.file_changes(self.space.repository, self.base, commit)
+    def _explain_review(self, gate_result: GateResult, commit: str) -> str:
+        """Return why the candidate needs the operator's approval, or the marker for old versions."""
+        if gate_result.verdict.awaits_review:
+            return gate_result.verdict.reason
+        changed = commits.list_file_changes(self.space.repository, self.base, commit)
         if reason := self.context.reviews.explain_operator_review([file.path for file in changed]):
             return reason
-        change, environments = judged.evidence.change, self.context.tests.runner.environments
+        change, environments = gate_result.evidence.change, self.context.tests.runner.environments
         is_beyond_old_gate = (
             self.plan.held_for
             or change.harness
@@ -266,36 +272,41 @@ class Delivery:
         return NEWER_GATE if is_beyond_old_gate else ""
 
     def _read_git_identity(self) -> str:
-        """Return who answers for candidates made here, as `Name <address>`."""
-        git = commits.main_git(self.space.repository)
+        """Return the user's git identity as `Name <address>`."""
+        git = commits.open_common_git(self.space.repository)
         name, email = (
-            git.text("config", key, ok=(0, 1)).replace("<", "").replace(">", "").strip()
+            git.run_text("config", key, ok_statuses=(0, 1))
+            .replace("<", "")
+            .replace(">", "")
+            .strip()
             for key in ("user.name", "user.email")
         )
-        return f"{name or email} <{email}>"[:1024] if name or email else _NOBODY
+        return f"{name or email} <{email}>"[:1024] if name or email else _DEFAULT_IDENTITY
 
-    def _record_checks(self, candidate: str, tests: Tests, judged: GateResult) -> None:
-        base_notes = tests.runner.name_notes(self.base)
-        for number, test_run in enumerate(judged.own.test_runs if judged.own else (), 1):
+    def _record_checks(self, candidate: str, tests: QueueTests, gate_result: GateResult) -> None:
+        base_notes = tests.runner.compute_notes_name(self.base)
+        for number, test_run in enumerate(gate_result.own.test_runs if gate_result.own else (), 1):
             key = f"work/check/{candidate[:16]}/{number}"
-            exam.record(self.space, base_notes, candidate, test_run, key=key)
+            exam.record_check(self.space, base_notes, candidate, test_run, key=key)
             self._emit(
                 "check",
                 candidate=candidate,
                 command=test_run.command,
                 exit=test_run.ended.exit,
                 duration_ms=test_run.ended.duration_ms,
-                message=None if _may_land(judged.verdict) else judged.verdict.reason,
+                message=None if _may_land(gate_result.verdict) else gate_result.verdict.reason,
                 log=test_run.log,
             )
 
-    def _describe_outcome(self, judged: GateResult) -> str:
+    def _describe_outcome(self, gate_result: GateResult) -> str:
         """Return the note on the run: what the next agent needs to know about a failure."""
-        verdict = judged.verdict
+        verdict = gate_result.verdict
         if verdict.kind != "failed":
             return ""
-        output = judged.read_failure_output()[-OUTPUT_CHARS_MAX:] if verdict.failing_tests else ""
-        if not output.strip() or self.space.suspects(output, place="note"):
+        output = (
+            gate_result.read_failure_output()[-OUTPUT_CHARS_MAX:] if verdict.failing_tests else ""
+        )
+        if not output.strip() or self.space.scan_for_secrets(output, location="note"):
             return verdict.reason
         return f"{verdict.reason}\n{output}"
 
@@ -305,5 +316,5 @@ class Delivery:
 
 
 def _may_land(verdict: Verdict) -> bool:
-    """Return whether the candidate lands, at the latest once it is approved."""
+    """Return whether the candidate can land, either now or once it is approved."""
     return verdict.is_accepted or verdict.awaits_review

@@ -1,4 +1,4 @@
-"""Tasks that several devices made of one line of a page that all of them have."""
+"""Find and remove tasks that several devices imported from the same line of a shared task file."""
 
 from __future__ import annotations
 
@@ -10,104 +10,121 @@ from waggle.choice import candidates
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state import tasks
-from waggle.state.fields import edits
-from waggle.state.task_kinds import OVER_MAX, TaskAdd, TaskRemove
-from waggle.state.task_lists import dependents
+from waggle.state.fields import list_current_writes
+from waggle.state.task_kinds import SUPERSEDED_MAX, TaskAdd, TaskRemove
+from waggle.state.task_lists import list_dependents
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 
-RECENT = 10_000
-"""So many of a device's last entries are searched for such tasks."""
-_LINE = re.compile(r"page .* add ")
-"""How the key of such a task begins: it names the page, then the line."""
+RECENT_ENTRIES_MAX = 10_000
+"""The number of each device's latest entries that are searched for imported tasks."""
+_IMPORT_KEY = re.compile(r"page .* add ")
+"""The start of an imported task's key, which names the task file and then the line."""
 
 
-def lines_of(space: LocalSpace, devices: Iterable[str]) -> dict[str, str]:
-    """The lines of which devices have made tasks, by these."""
+def read_import_keys(space: LocalSpace, devices: Iterable[str]) -> dict[str, str]:
+    """Return the import key of each task that `devices` imported, keyed by task id."""
     return {
         link.id: key
         for device in devices
-        for link in space.counted().newest(device, RECENT)
-        if (key := link.envelope.key) and _LINE.match(key) and link.envelope.kind == TaskAdd.KIND
+        for link in space.get_accepted_entries().read_latest(device, RECENT_ENTRIES_MAX)
+        if (key := link.envelope.key)
+        and _IMPORT_KEY.match(key)
+        and link.envelope.kind == TaskAdd.KIND
     }
 
 
-def find_doubles(space: LocalSpace) -> dict[str, str]:
-    """Open tasks of whose line another device made one before, each with its own device.
+def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
+    """Map each open task whose line another device imported earlier to the device that added it.
 
-    None that says something else, has a result, or is waited for by other tasks; and devices that
-    are not trusted have no say. The earliest is never among them, so a line keeps one.
+    A task is not a duplicate if its content differs, it has a candidate, or other tasks depend on
+    it. Untrusted devices are ignored. The earliest task is never a duplicate, so every line keeps
+    one.
     """
-    db = space.fresh()
-    trusted = believed(db, space.replica)
+    db = space.refresh_view()
+    trusted = get_trusted_replicas(db, space.replica)
     if len(trusted) < 2:
         return {}
-    ours = [one for one in tasks.tasks(db) if _device(one) in trusted]
-    alike = _of_several(ours, lambda one: one.body.title)
-    said = {one.id: _said(db, one) for one in alike}
-    alike = _of_several(alike, lambda one: said[one.id])
-    lines = lines_of(space, set(map(_device, alike)))
-    firsts: dict[tuple[str, str], Task] = {}
-    found: dict[str, str] = {}
-    for one in sorted(alike, key=lambda one: (one.at, one.id)):
-        first = firsts.setdefault((lines.get(one.id, one.id), said[one.id]), one)
-        is_bare = one.state == "open" and not candidates.has_any(db, one.id)
-        if _device(first) != _device(one) and is_bare:
-            found[one.id] = _device(one)
-    waited_for = {""}
-    while waited_for:
-        waited_for = {one for one in found if not found.keys() >= {*dependents(db, one)}}
-        found = {one: found[one] for one in found if one not in waited_for}
-    return found
+    trusted_tasks = [
+        item for item in tasks.list_visible_tasks(db) if _get_author_device(item) in trusted
+    ]
+    similar = _filter_shared_across_devices(trusted_tasks, lambda item: item.body.title)
+    contents = {item.id: _serialize_task_content(db, item) for item in similar}
+    similar = _filter_shared_across_devices(similar, lambda item: contents[item.id])
+    import_keys = read_import_keys(space, set(map(_get_author_device, similar)))
+    originals: dict[tuple[str, str], Task] = {}
+    duplicates: dict[str, str] = {}
+    for item in sorted(similar, key=lambda item: (item.at, item.id)):
+        original = originals.setdefault(
+            (import_keys.get(item.id, item.id), contents[item.id]), item
+        )
+        is_untouched = item.state == "open" and not candidates.exist_for_task(db, item.id)
+        if _get_author_device(original) != _get_author_device(item) and is_untouched:
+            duplicates[item.id] = _get_author_device(item)
+    depended_on = {""}
+    while depended_on:
+        depended_on = {
+            item for item in duplicates if not duplicates.keys() >= {*list_dependents(db, item)}
+        }
+        duplicates = {item: duplicates[item] for item in duplicates if item not in depended_on}
+    return duplicates
 
 
-def _device(task: Task) -> str:
+def _get_author_device(task: Task) -> str:
     return task.by.partition("/")[0]
 
 
-def _of_several(some: Iterable[Task], what: Callable[[Task], str]) -> list[Task]:
-    """Those of which several devices have the same, and somebody may still work on one."""
-    alike: dict[str, list[Task]] = {}
-    for one in some:
-        alike.setdefault(what(one), []).append(one)
+def _filter_shared_across_devices(
+    all_tasks: Iterable[Task], key: Callable[[Task], str]
+) -> list[Task]:
+    """Return the tasks whose key occurs on several devices, if one such task is still open."""
+    groups: dict[str, list[Task]] = {}
+    for task in all_tasks:
+        groups.setdefault(key(task), []).append(task)
     return [
-        one
-        for same in alike.values()
-        if len(set(map(_device, same))) > 1 and any(one.state == "open" for one in same)
-        for one in same
+        task
+        for group in groups.values()
+        if len(set(map(_get_author_device, group))) > 1
+        and any(task.state == "open" for task in group)
+        for task in group
     ]
 
 
-def _said(db: sqlite3.Connection, task: Task) -> str:
-    """What is said of a task, but for how it stands and what it waits for."""
-    fields = tasks.fields_of(db, task.id)
-    shown = (fields[name].shown.value for name in fields if name not in {"state", "depends"})
-    return "\n".join(shown)
+def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
+    """Return a task's fields as text, except for its state and its dependencies."""
+    fields = tasks.read_task_fields(db, task.id)
+    values = (fields[name].latest_head.value for name in fields if name not in {"state", "depends"})
+    return "\n".join(values)
 
 
-def remove_doubles(space: LocalSpace, by: Agent) -> list[str]:
-    """Remove and give those of this device."""
-    own = [task for task, device in find_doubles(space).items() if device == space.replica]
+def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
+    """Remove the duplicates that this device added, and return their ids."""
+    own = [task for task, device in find_duplicate_tasks(space).items() if device == space.replica]
     drafts = []
     for task in own:
-        seen = tuple(one.id for one in edits(tasks.fields_of(space.fresh(), task)))
-        drafts.append(Draft(body=TaskRemove(task=task, over=seen[:OVER_MAX])))
+        seen = tuple(
+            edit.id
+            for edit in list_current_writes(tasks.read_task_fields(space.refresh_view(), task))
+        )
+        drafts.append(Draft(body=TaskRemove(task=task, over=seen[:SUPERSEDED_MAX])))
     space.append_all(drafts, by)
     return own
 
 
-def instead(space: LocalSpace, gone: Collection[str]) -> dict[str, str]:
-    """For removed tasks, the one that stands for their line."""
-    if not gone:
+def find_replacement_tasks(space: LocalSpace, removed: Collection[str]) -> dict[str, str]:
+    """Map each removed task to the remaining task that was imported from the same line."""
+    if not removed:
         return {}
-    by_line, lines = dict[str, str](), lines_of(space, space.folding.ends())
-    for one in tasks.tasks(space.fresh()):
-        if one.id in lines:
-            by_line[lines[one.id]] = one.id
-    return {one: by_line[lines[one]] for one in gone if lines.get(one) in by_line}
+    by_line, import_keys = dict[str, str](), read_import_keys(space, space.updater.get_log_ends())
+    for item in tasks.list_visible_tasks(space.refresh_view()):
+        if item.id in import_keys:
+            by_line[import_keys[item.id]] = item.id
+    return {
+        item: by_line[import_keys[item]] for item in removed if import_keys.get(item) in by_line
+    }
 
 
-def told(removed: Sequence[str]) -> str:
-    """Say what became of them."""
+def describe_removed_duplicates(removed: Sequence[str]) -> str:
+    """Return a message about the removed duplicates."""
     tasks = "1 task was" if len(removed) == 1 else f"{len(removed)} tasks were"
-    return f"{tasks} removed here: another device had made theirs of the same lines before"
+    return f"{tasks} removed as duplicates: another device imported the same lines first"

@@ -19,11 +19,11 @@ def find_signoff(repository: Repository, commit: str, environ: Mapping[str, str]
     """Return the user's `Signed-off-by` trailer, or "" if none is required on top of `commit`."""
     if not (
         _read_flag(repository, "format.signoff", environ)
-        or policy.read(repository, commit).policy.signoff
+        or policy.read_policy(repository, commit).policy.signoff
     ):
         return ""
     try:
-        identity = Git(repository.git_dir, environ=environ).text("var", "GIT_COMMITTER_IDENT")
+        identity = Git(repository.git_dir, environ=environ).run_text("var", "GIT_COMMITTER_IDENT")
     except GitFailedError as error:
         raise WaggleError(
             "environment",
@@ -35,4 +35,4 @@ def find_signoff(repository: Repository, commit: str, environ: Mapping[str, str]
 
 def _read_flag(repository: Repository, name: str, environ: Mapping[str, str]) -> bool:
     git = Git(repository.git_dir, environ=environ)
-    return git.text("config", "--type=bool", "--get", name, ok=(0, 1)) == "true"
+    return git.run_text("config", "--type=bool", "--get", name, ok_statuses=(0, 1)) == "true"

@@ -1,66 +1,82 @@
-"""Half-done work that travels: what agents have saved, where other devices can go on with it.
+"""Share agents' checkpoints through the remote, so that other devices can continue their work.
 
-One ref for each device, on the remote alone, which the next one replaces: it points at a commit
-whose parents are the latest checkpoints of attempts under way. So it leaves no history.
+Each device has one ref, which exists only on the remote and is overwritten by each push, so it
+leaves no history. It points at a commit whose parents are the latest checkpoints of the running
+attempts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from waggle.git.host import job_at, unattended
+from waggle.git.host import build_noninteractive_env, create_remote_job
 from waggle.git.program import EMPTY_TREE, Git
 from waggle.space import LocalSpace
 from waggle.work import target
 from waggle.work.model import Attempt
 from waggle.worktree import commits
 
-FOLDER = "waggle-work"
-EVERY_MS = 5 * 60 * 1000
-"""How often it is brought to the remote."""
-BYTES_MAX = 10 * 1024 * 1024
-"""What is larger stays on its device."""
-FETCH_S = 60.0
+REF_NAMESPACE = "waggle-work"
+PUSH_INTERVAL_MS = 5 * 60 * 1000
+"""How often checkpoints are pushed to the remote."""
+CHECKPOINT_BYTES_MAX = 10 * 1024 * 1024
+"""Larger checkpoints stay on their device."""
+FETCH_TIMEOUT_S = 60.0
 
 
-def ref_of(space: LocalSpace, replica: str) -> str:
-    """Ref of a device on remotes."""
-    among = "refs/heads" if space.config.prefix.startswith("refs/heads/") else "refs"
-    return f"{among}/{FOLDER}/{space.name}/{replica}"
+def get_checkpoint_ref(space: LocalSpace, replica: str) -> str:
+    """Return the name of a device's checkpoint ref on remotes."""
+    prefix = "refs/heads" if space.config.prefix.startswith("refs/heads/") else "refs"
+    return f"{prefix}/{REF_NAMESPACE}/{space.name}/{replica}"
 
 
-def hand_out(
-    space: LocalSpace, remote: str, saved: Sequence[str], environ: Mapping[str, str]
+def push_checkpoints(
+    space: LocalSpace, remote: str, checkpoints: Sequence[str], environ: Mapping[str, str]
 ) -> str | None:
-    """Bring checkpoints to a remote; give why that failed, None where it did not.
+    """Push checkpoints to a remote, and return an error message or None on success.
 
-    What looks like a secret, or is large, stays here.
+    Checkpoints that are large or appear to contain a secret are not pushed.
     """
-    fit = [one for one in saved if _may_leave(space, one)]
-    if not fit:
+    shareable = [checkpoint for checkpoint in checkpoints if _is_shareable(space, checkpoint)]
+    if not shareable:
         return None
-    parents = [word for one in fit for word in ("-p", one)]
-    git = commits.main_git(space.repository)
-    made = git.text("commit-tree", EMPTY_TREE, *parents, "-m", "work under way", env=commits.AUTHOR)
-    wanted = {ref_of(space, space.replica): made}
-    trouble = target.push(space.repository, remote, wanted, environ, "--force", "--no-verify")
-    return trouble.text if trouble else None
+    parents = [argument for checkpoint in shareable for argument in ("-p", checkpoint)]
+    git = commits.open_common_git(space.repository)
+    commit = git.run_text(
+        "commit-tree",
+        EMPTY_TREE,
+        *parents,
+        "-m",
+        "checkpoints of running attempts",
+        env=commits.NEUTRAL_AUTHOR,
+    )
+    refs = {get_checkpoint_ref(space, space.replica): commit}
+    error = target.push_refs(space.repository, remote, refs, environ, "--force", "--no-verify")
+    return error.text if error else None
 
 
-def _may_leave(space: LocalSpace, commit: str) -> bool:
-    weight = space.objects.weight([commit])
-    if weight is None or weight > BYTES_MAX:
+def _is_shareable(space: LocalSpace, commit: str) -> bool:
+    size = space.objects.measure_new_objects([commit])
+    if size is None or size > CHECKPOINT_BYTES_MAX:
         return False
-    text = commits.difference(space.repository, f"{commit}^", commit)
-    return not space.suspects(text, place="checkpoint")
+    text = commits.build_contextless_diff(space.repository, f"{commit}^", commit)
+    return not space.scan_for_secrets(text, location="checkpoint")
 
 
-def bring(space: LocalSpace, remote: str, one: Attempt, environ: Mapping[str, str]) -> None:
-    """Bring the checkpoint of an attempt from where its device has handed it out, if it has."""
-    git = Git(space.repository.common_dir, environ=unattended(environ))
-    if one.checkpoint is None or git.call("cat-file", "-e", one.checkpoint, ok=(0, 1, 128))[0] == 0:
+def fetch_checkpoint(
+    space: LocalSpace, remote: str, attempt: Attempt, environ: Mapping[str, str]
+) -> None:
+    """Fetch an attempt's checkpoint, if it is missing locally and its device has pushed it."""
+    git = Git(space.repository.common_dir, environ=build_noninteractive_env(environ))
+    if (
+        attempt.checkpoint is None
+        or git.run_with_status("cat-file", "-e", attempt.checkpoint, ok_statuses=(0, 1, 128))[0]
+        == 0
+    ):
         return
-    asked = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
-    words = git.command((*asked, "--refmap=", remote, ref_of(space, one.replica)))
-    with job_at(git, FETCH_S) as job:
-        job.run(words)
+    arguments = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
+    command = git.build_command(
+        (*arguments, "--refmap=", remote, get_checkpoint_ref(space, attempt.replica))
+    )
+    with create_remote_job(git, FETCH_TIMEOUT_S) as job:
+        job.run(command)

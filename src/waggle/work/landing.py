@@ -17,20 +17,20 @@ from msgspec import Struct
 
 from waggle.base.errors import FailedError, WaggleError
 from waggle.base.process import Job
-from waggle.base.words import printable, short
+from waggle.base.words import sanitize_line, shorten_id
 from waggle.exam.environments import EnvironmentCache, SetupError
 from waggle.exam.exam import TestEnvironment
-from waggle.git.host import unattended
+from waggle.git.host import build_noninteractive_env
 from waggle.git.locate import Repository
 from waggle.git.program import Git
-from waggle.work.branch import named_in
+from waggle.work.branch import parse_landed_candidates
 from waggle.work.commit_hooks import run_commit_hooks
 from waggle.work.commit_message import append_trailers
 from waggle.work.git_policy import find_signoff, requires_signature
 from waggle.work.refs import follow_rewrite
-from waggle.work.target import Target, move
+from waggle.work.target import Target, move_target
 from waggle.worktree import folders
-from waggle.worktree.commits import main_git
+from waggle.worktree.commits import open_common_git
 from waggle.worktree.hooks import find_commit_hooks
 
 SIGNING_TIMEOUT_S = 120.0
@@ -60,25 +60,25 @@ async def land_commits(
     target: Target,
     tip: str,
     environ: Mapping[str, str],
-    folder: str,
+    directory: str,
     *,
     environments: EnvironmentCache | None = None,
     run_hooks: bool = True,
 ) -> str:
     """Move `target` to the tested `tip` as `apply_git_policy` rewrites it; return the new commit.
 
-    Raises as `apply_git_policy` and `target.move` do. The target moves all the way or not at all.
+    Raise the same errors as applying the policy and moving the target. The target moves atomically.
     """
     commit = await apply_git_policy(
         test_env,
         target.commit,
         tip,
         environ,
-        folder,
+        directory,
         environments=environments,
         run_hooks=run_hooks,
     )
-    await asyncio.to_thread(move, test_env.repository, target, commit, environ)
+    await asyncio.to_thread(move_target, test_env.repository, target, commit, environ)
     await asyncio.to_thread(follow_rewrite, test_env.repository, tip, commit)
     return commit
 
@@ -88,7 +88,7 @@ async def apply_git_policy(
     base: str,
     tip: str,
     environ: Mapping[str, str],
-    folder: str,
+    directory: str,
     *,
     environments: EnvironmentCache | None = None,
     run_hooks: bool = True,
@@ -97,7 +97,7 @@ async def apply_git_policy(
     """Return the tip of the commits `base..tip` after hooks, sign-off and signing.
 
     Commits that need no change keep their ids, and equal ones of `previous_tip` are reused. Hooks
-    run below `folder`, with the set-up from `environments`. Raises `failed` if a hook refuses, and
+    run below `directory`, with the setup from `environments`. Raise `failed` if a hook refuses, and
     `environment` if a hook cannot run or signing fails. No ref moves.
     """
     repository = test_env.repository
@@ -113,7 +113,9 @@ async def apply_git_policy(
     }
     # All hooks come first, so that nobody unlocks a key for commits that will not land.
     messages = [
-        await _check_commit(test_env, commit, folder, environments) if run_hooks else commit.message
+        await _check_commit(test_env, commit, directory, environments)
+        if run_hooks
+        else commit.message
         for commit in originals
     ]
     parent = base
@@ -136,13 +138,13 @@ def _has_policy(repository: Repository, base: str, tip: str, environ: Mapping[st
 
 def _read_commits(repository: Repository, base: str, tip: str) -> list[_Commit]:
     """Return the commits `base..tip`, oldest first; none if git no longer has `tip`."""
-    git, found = main_git(repository), []
+    git, commits = open_common_git(repository), []
     options = ("--reverse", "--first-parent", "--ignore-missing")
-    with git.reading() as read_object:
-        for commit in git.text("rev-list", *options, tip, f"^{base}").split():
+    with git.open_batch_reader() as read_object:
+        for commit in git.run_text("rev-list", *options, tip, f"^{base}").split():
             head, _, message = read_object(commit).decode(errors="replace").partition("\n\n")
             headers = dict(line.partition(" ")[::2] for line in head.split("\n"))
-            found.append(
+            commits.append(
                 _Commit(
                     id=commit,
                     tree=headers["tree"],
@@ -152,19 +154,25 @@ def _read_commits(repository: Repository, base: str, tip: str) -> list[_Commit]:
                     is_signed=any(name.startswith("gpgsig") for name in headers),
                 )
             )
-    return found
+    return commits
 
 
 async def _check_commit(
-    test_env: TestEnvironment, commit: _Commit, folder: str, environments: EnvironmentCache | None
+    test_env: TestEnvironment,
+    commit: _Commit,
+    directory: str,
+    environments: EnvironmentCache | None,
 ) -> str:
     """Run the hooks on `commit` and return its message as they leave it."""
-    candidates = named_in([commit.message])
+    candidates = parse_landed_candidates([commit.message])
     if not candidates:  # a revert, which `git revert` does not submit to these hooks either
         return commit.message
-    candidate, subject = short(candidates[0]), printable(commit.message.partition("\n")[0], 60)
-    os.makedirs(folder, exist_ok=True)
-    scratch = tempfile.mkdtemp(prefix="hooks-", dir=folder)
+    candidate, subject = (
+        shorten_id(candidates[0]),
+        sanitize_line(commit.message.partition("\n")[0], 60),
+    )
+    os.makedirs(directory, exist_ok=True)
+    scratch = tempfile.mkdtemp(prefix="hooks-", dir=directory)
     checkout, log = os.path.join(scratch, "run"), os.path.join(scratch, "hooks.log")
     try:
         outcome = await run_commit_hooks(
@@ -177,7 +185,7 @@ async def _check_commit(
             f"{error.next_step} {_SKIP_HOOKS}",
         ) from error
     finally:
-        await asyncio.to_thread(folders.remove, scratch)
+        await asyncio.to_thread(folders.remove_run_dir, scratch)
     if outcome.blocker:
         raise WaggleError(
             "environment",
@@ -210,19 +218,19 @@ async def _write_commit(
     """Write `original` on `parent` with `message` and the user as its committer."""
     name, email, date = re.split(r" <|> ", original.author)
     author = {"GIT_AUTHOR_NAME": name, "GIT_AUTHOR_EMAIL": email, "GIT_AUTHOR_DATE": f"@{date}"}
-    git = Git(repository.git_dir, environ={**unattended(environ), **author})
+    git = Git(repository.git_dir, environ={**build_noninteractive_env(environ), **author})
     options = ("--gpg-sign" if sign else "--no-gpg-sign", "-p", parent, original.tree)
-    command = git.command(("-c", "i18n.commitEncoding=UTF-8", "commit-tree", *options))
+    command = git.build_command(("-c", "i18n.commitEncoding=UTF-8", "commit-tree", *options))
     with Job(repository.work_tree or repository.git_dir, git.environ, SIGNING_TIMEOUT_S) as job:
         try:
-            done = await asyncio.to_thread(job.run, command, message.encode())
+            result = await asyncio.to_thread(job.run, command, message.encode())
         finally:
             job.stop()  # if this was cancelled, a PIN prompt may still be open
-    if done.status == 0:
-        return done.out.decode().strip()
-    cause = " / ".join(filter(None, map(str.strip, done.said.splitlines())))[-400:]
-    if done.status is None:
-        cause = f"no signature came within {SIGNING_TIMEOUT_S:g} s"
+    if result.status == 0:
+        return result.stdout.decode().strip()
+    cause = " / ".join(filter(None, map(str.strip, result.stderr.splitlines())))[-400:]
+    if result.status is None:
+        cause = f"signing timed out after {SIGNING_TIMEOUT_S:g} s"
     next_step = "Check `git config user.name` and `git config user.email`, then land again."
     if sign:
         next_step = (
@@ -232,6 +240,6 @@ async def _write_commit(
     action = "sign the commits, which commit.gpgsign requires" if sign else "write the commits"
     raise WaggleError(
         "environment",
-        f"nothing landed: git could not {action}: {printable(cause, 400)}",
+        f"nothing landed: git could not {action}: {sanitize_line(cause, 400)}",
         next_step,
     )

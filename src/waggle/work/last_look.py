@@ -1,6 +1,6 @@
-"""What the last look at the branch showed, for commands that lay nothing themselves.
+"""A cache of the last snapshot, for commands that do not rebuild the branch themselves.
 
-A look costs git some work; `status` and `choose` answer at once, from this note.
+Rebuilding the branch needs git, so `status` and `choose` read this file to answer immediately.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.files import read_note, write_note
+from waggle.base.files import read_cache_file, write_cache_file
 
-_NOTE = "branch.json"
+_CACHE_FILE = "branch.json"
 
 
-class SeenTask(Struct, frozen=True, kw_only=True):
-    """How a task stood."""
+class CachedTask(Struct, frozen=True, kw_only=True):
+    """The state of a task in the last snapshot."""
 
     state: str
     why: str = ""
@@ -26,15 +26,15 @@ class SeenTask(Struct, frozen=True, kw_only=True):
     waits_for: tuple[str, ...] = ()
 
 
-class LastLook(Struct, frozen=True, kw_only=True):
-    """How the branch stood."""
+class CachedStatus(Struct, frozen=True, kw_only=True):
+    """The state of the integration branch in the last snapshot."""
 
     at_ms: int
     onto: str
     base: str
     """The target's commit."""
     tips: tuple[str, ...]
-    """The branch's commits on it."""
+    """The branch's commits on top of the target."""
     tested: bool
     results: tuple[str, ...] = ()
     """What would land, in order."""
@@ -43,46 +43,46 @@ class LastLook(Struct, frozen=True, kw_only=True):
     stuck: str = ""
     already_failing: tuple[str, ...] = ()
     """Tests that fail on the branch and are excused because the target fails them too."""
-    tasks: Mapping[str, SeenTask] = {}
+    tasks: Mapping[str, CachedTask] = {}
 
 
-def keep(store_dir: str, seen: LastLook) -> None:
-    """Keep that until the next look."""
-    write_note(os.path.join(store_dir, _NOTE), msgspec.json.encode(seen))
+def save_status(store_dir: str, status: CachedStatus) -> None:
+    """Store `status` until the next refresh."""
+    write_cache_file(os.path.join(store_dir, _CACHE_FILE), msgspec.json.encode(status))
 
 
-def has_landed(store_dir: str, tip: str) -> None:
-    """Note that all of the branch is on its target now."""
-    before = last(store_dir)
-    if before is not None:
-        landed = before.landed + len(before.results)
-        now = replace(before, base=tip, tips=(), tested=True, results=(), landed=landed)
-        keep(store_dir, now)
+def mark_branch_landed(store_dir: str, tip: str) -> None:
+    """Record that the whole branch has landed on the target."""
+    previous = load_status(store_dir)
+    if previous is not None:
+        landed = previous.landed + len(previous.results)
+        updated = replace(previous, base=tip, tips=(), tested=True, results=(), landed=landed)
+        save_status(store_dir, updated)
 
 
-def last(store_dir: str) -> LastLook | None:
-    """What the last look showed; None where there was none."""
-    return read_note(os.path.join(store_dir, _NOTE), LastLook)
+def load_status(store_dir: str) -> CachedStatus | None:
+    """Return the cached status, or None if there is none."""
+    return read_cache_file(os.path.join(store_dir, _CACHE_FILE), CachedStatus)
 
 
-def find_task(store_dir: str, task: str) -> SeenTask | None:
+def find_task(store_dir: str, task: str) -> CachedTask | None:
     """Return the state of `task` in the last snapshot, or None if it was not part of one."""
-    seen = last(store_dir)
-    return seen.tasks.get(task) if seen else None
+    status = load_status(store_dir)
+    return status.tasks.get(task) if status else None
 
 
 def read_version(store_dir: str) -> int:
     """Return a number that changes whenever a snapshot is stored."""
     try:
-        return os.stat(os.path.join(store_dir, _NOTE)).st_mtime_ns
+        return os.stat(os.path.join(store_dir, _CACHE_FILE)).st_mtime_ns
     except FileNotFoundError:
         return 0
 
 
-def result_of(store_dir: str, task: str, *, landed: bool = False) -> str | None:
-    """The result that stands on the branch for a task, as last seen, or that has `landed`."""
-    seen = last(store_dir)
-    found = seen.tasks.get(task) if seen else None
-    if seen is None or found is None or found.state != "done":
+def find_accepted_candidate(store_dir: str, task: str, *, landed: bool = False) -> str | None:
+    """Return a finished task's candidate. If `landed` is set, return it only if it has landed."""
+    status = load_status(store_dir)
+    cached_task = status.tasks.get(task) if status else None
+    if status is None or cached_task is None or cached_task.state != "done":
         return None
-    return None if landed and found.result in seen.results else found.result
+    return None if landed and cached_task.result in status.results else cached_task.result

@@ -1,7 +1,7 @@
 """Merge changes into a tree in memory, one after another, and write a commit for each.
 
 The outcome is that of `git merge`. A change that cannot interact with the tree's other changes is
-applied directly; every other change is merged by git (merging.py).
+applied directly; every other change is merged by git (three_way.py).
 """
 
 from __future__ import annotations
@@ -16,21 +16,29 @@ from hashlib import sha256
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.spans import edit
+from waggle.base.spans import find_single_edit
 from waggle.git.fsck import GITLINK, find_missing_blobs, is_forbidden_path, needs_fsck, passes_fsck
-from waggle.git.host import join_small
+from waggle.git.host import consolidate_small_packs
 from waggle.git.locate import Repository
-from waggle.git.pack import Pack, object_id
-from waggle.git.private import private_ref
-from waggle.git.program import ZERO, MissingObjectError, TooLargeError
+from waggle.git.pack import Pack, compute_object_id
+from waggle.git.private import format_private_ref
+from waggle.git.program import ZERO_OID, MissingObjectError, TooLargeError
 from waggle.git.real import Objects
-from waggle.git.scratch import has_merge_tree, open_scratch
-from waggle.git.trees import Folder
-from waggle.log.frame import commit_bytes
-from waggle.work.differences import File, Pair, Sides, TreeDiff, above, differences, tree_of
+from waggle.git.scratch import has_merge_tree, open_scratch_repository
+from waggle.git.trees import TreeBuilder
+from waggle.log.frame import encode_commit
+from waggle.work.differences import (
+    FileEntry,
+    FileVersions,
+    ObjectPair,
+    TreeDiff,
+    diff_commit_pairs,
+    iter_parent_dirs,
+    read_tree_id,
+)
 from waggle.work.merging import (
     MERGED_BYTES_MAX,
-    Collision,
+    MergeConflict,
     MergeResult,
     PathChange,
     Resolver,
@@ -41,100 +49,108 @@ from waggle.work.merging import (
 from waggle.work.tree_reader import TreeReader
 
 __all__ = [
-    "Collision", "Layer", "MemoryTree", "NewCommit", "PathChange", "WrittenCommit", "write",
-]  # fmt: skip
+    "MergeConflict",
+    "MergeCache",
+    "MemoryTree",
+    "NewCommit",
+    "PathChange",
+    "WrittenCommit",
+    "write_commits",
+]
 
 CACHED_BYTES_MAX = 256 * 1024 * 1024
 """The approximate memory for the results of git's merges; the least recently used go first."""
 CACHED_CHECKS_MAX = 4096
 CACHED_ROOTS_MAX = 4
 _PATH_OVERHEAD_BYTES = 512
-_WHOLE_CHANGE = Collision((".",))
+_WHOLE_CHANGE = MergeConflict((".",))
 
 
-class Layer:
+class MergeCache:
     """A cache of the differences, trees and merges of one repository, none of which can change."""
 
     def __init__(self, repository: Repository) -> None:
         self.objects = Objects(repository.common_dir)
         self.trees = TreeReader(self.objects)
-        self._known: dict[Pair, TreeDiff | None] = {}
-        self._complete: set[Pair] = set()
+        self._diffs: dict[ObjectPair, TreeDiff | None] = {}
+        self._complete: set[ObjectPair] = set()
         """The differences whose new blobs are known to exist."""
         self._merges: dict[bytes, MergeResult] = {}
         self._cached_bytes = 0
         self._passes_fsck = lru_cache(CACHED_CHECKS_MAX)(passes_fsck)
-        self._read_folder = lru_cache(CACHED_ROOTS_MAX)(Folder)
+        self._read_dir = lru_cache(CACHED_ROOTS_MAX)(TreeBuilder)
 
-    def onto(self, commit: str) -> MemoryTree:
+    def open_tree(self, commit: str) -> MemoryTree:
         """Return a tree that starts as the tree of `commit`."""
         return MemoryTree(self, commit)
 
-    def open_root(self, commit: str) -> Folder:
+    def open_root(self, commit: str) -> TreeBuilder:
         """Return an editable copy of the root directory of `commit`."""
-        return self._read_folder(self.objects, tree_of(self.objects, commit)).copy()
+        return self._read_dir(self.objects, read_tree_id(self.objects, commit)).copy()
 
-    def read_ahead(self, pairs: Iterable[Pair]) -> None:
+    def prefetch_diffs(self, pairs: Iterable[ObjectPair]) -> None:
         """Compare many pairs of commits in one batch, which is faster than one by one."""
-        wanted = [pair for pair in dict.fromkeys(pairs) if pair not in self._known]
-        # If an object is missing, whoever asks for the affected pair gets the error.
+        missing_pairs = [pair for pair in dict.fromkeys(pairs) if pair not in self._diffs]
+        # If an object is missing, the error is raised when the affected pair is requested.
         with suppress(WaggleError):
-            self._known.update(zip(wanted, differences(self.objects, wanted), strict=True))
-            self._find_missing_blobs(wanted)
+            self._diffs.update(
+                zip(missing_pairs, diff_commit_pairs(self.objects, missing_pairs), strict=True)
+            )
+            self._find_missing_blobs(missing_pairs)
 
-    def touched(self, before: str, after: str) -> frozenset[str]:
+    def get_changed_paths(self, before: str, after: str) -> frozenset[str]:
         """Return the paths that differ between two commits.
 
-        Raises `limit` where they are too many to look through, and as `difference` does.
+        Raise `limit` if there are too many, and the same errors as `get_diff`.
         """
-        found = self.difference(before, after)
-        if found is None:
+        diff = self.get_diff(before, after)
+        if diff is None:
             raise WaggleError(
                 "limit",
-                f"too much differs between the commits {before[:12]} and {after[:12]}",
-                "Nothing was written. Leave out what is generated (.gitignore).",
+                f"the difference between the commits {before[:12]} and {after[:12]} is too large",
+                "Nothing was written. Add generated files to .gitignore.",
             )
-        return frozenset(found.files)
+        return frozenset(diff.files)
 
-    def difference(self, before: str, after: str) -> TreeDiff | None:
-        """Return what differs between two commits, or None if it is too much to list.
+    def get_diff(self, before: str, after: str) -> TreeDiff | None:
+        """Return the diff between two commits, or None if it is too large to list.
 
-        Raises WaggleError if an object is missing or corrupt.
+        Raise WaggleError if an object is missing or corrupt.
         """
         pair = before, after
         if before == after:
             return TreeDiff({})
-        if pair not in self._known:
-            self._known[pair] = differences(self.objects, [pair])[0]
-        return self._known[pair]
+        if pair not in self._diffs:
+            self._diffs[pair] = diff_commit_pairs(self.objects, [pair])[0]
+        return self._diffs[pair]
 
-    def require_blobs(self, pair: Pair) -> None:
-        """Raise MissingObjectError unless every file that a known difference brings exists."""
+    def require_blobs(self, pair: ObjectPair) -> None:
+        """Raise MissingObjectError unless every file that a cached diff adds or changes exists."""
         if pair not in self._complete and (missing := self._find_missing_blobs([pair])):
             raise MissingObjectError(min(missing))
 
-    def _find_missing_blobs(self, pairs: Sequence[Pair]) -> set[str]:
+    def _find_missing_blobs(self, pairs: Sequence[ObjectPair]) -> set[str]:
         blobs = {
             pair: {new.blob for _, new in diff.files.values() if new and new.mode != GITLINK}
             for pair in pairs
-            if (diff := self._known.get(pair))
+            if (diff := self._diffs.get(pair))
         }
         missing = find_missing_blobs(self.objects, set[str]().union(*blobs.values()))
         self._complete.update(pair for pair, oids in blobs.items() if missing.isdisjoint(oids))
         return missing
 
     def is_valid_file(self, change: PathChange) -> bool:
-        """Tell whether git accepts the name, type and content of the file that `change` writes."""
+        """Return whether git accepts the name, type and content of the file that `change` writes."""
         path, file = change.path, change.file
         if file is None:
             return True
-        if is_forbidden_path(path) or file.blob == ZERO:
+        if is_forbidden_path(path) or file.blob == ZERO_OID:
             return False
         return not needs_fsck(path) or self._passes_fsck(
             self.objects, path, file.mode, file.blob, change.data
         )
 
-    def merge_once(self, key: bytes, merge: Callable[[], MergeResult]) -> MergeResult:
+    def get_or_compute_merge(self, key: bytes, merge: Callable[[], MergeResult]) -> MergeResult:
         """Return the result cached under `key`, calling `merge` if there is none."""
         result = self._merges.pop(key, None)
         if result is None:
@@ -147,7 +163,7 @@ class Layer:
 
 
 def _estimate_size(result: MergeResult) -> int:
-    if isinstance(result, Collision):
+    if isinstance(result, MergeConflict):
         return _PATH_OVERHEAD_BYTES * len(result.paths)
     return _PATH_OVERHEAD_BYTES + sum(
         _PATH_OVERHEAD_BYTES + len(change.data or b"") for change in result
@@ -157,8 +173,8 @@ def _estimate_size(result: MergeResult) -> int:
 class MemoryTree:
     """The tree of a commit, plus the changes that were merged into it."""
 
-    def __init__(self, layer: Layer, commit: str) -> None:
-        self.layer = layer
+    def __init__(self, cache: MergeCache, commit: str) -> None:
+        self.cache = cache
         self.commit = commit
         """The commit that the tree started as."""
         self.files: dict[str, PathChange] = {}
@@ -170,12 +186,12 @@ class MemoryTree:
 
     def copy(self) -> MemoryTree:
         """Return an independent tree with the same content."""
-        other = MemoryTree(self.layer, self.commit)
+        other = MemoryTree(self.cache, self.commit)
         other.files, other._directories = self.files.copy(), self._directories.copy()
         other._history = self._history
         return other
 
-    def lay(self, before: str, after: str) -> MergeResult:
+    def merge(self, before: str, after: str) -> MergeResult:
         """Merge the change from commit `before` to commit `after`, and return what changed here.
 
         The result is empty if the tree has the whole change already. On a conflict the tree stays
@@ -184,19 +200,19 @@ class MemoryTree:
         return self._merge_change(before, after, keep_both_insertions)
 
     def revert(self, before: str, after: str) -> MergeResult:
-        """Undo the change from `before` to `after`; the result and the errors are as for `lay`.
+        """Undo the change from `before` to `after`; the result and the errors are as for `merge`.
 
-        Unlike `git revert`, this can remove an insertion that `lay` put next to another one.
+        Unlike `git revert`, this can remove an insertion that `merge` put next to another one.
         """
         return self._merge_change(after, before, remove_insertion)
 
     def _merge_change(self, before: str, after: str, resolve: Resolver) -> MergeResult:
-        change = self.layer.difference(before, after)
+        change = self.cache.get_diff(before, after)
         if change is None:
             return _WHOLE_CHANGE
         if not change.files:
             return ()
-        self.layer.require_blobs((before, after))
+        self.cache.require_blobs((before, after))
         incoming = [PathChange(path=path, file=new) for path, (_, new) in change.files.items()]
         if invalid := self._find_invalid(incoming):
             return invalid
@@ -205,37 +221,40 @@ class MemoryTree:
         if all(self._is_independent(*item, before, after) for item in change.files.items()):
             result = tuple(new for new in incoming if new.file != self._find_file(new.path))
         else:
-            result = self.layer.merge_once(
+            result = self.cache.get_or_compute_merge(
                 history, lambda: self._merge_with_git(before, after, change, resolve)
             )
-        if isinstance(result, Collision) or not result:
+        if isinstance(result, MergeConflict) or not result:
             return result
         for new in result:
             self.files[new.path] = new
-            self._directories.update(above(new.path))
+            self._directories.update(iter_parent_dirs(new.path))
         self._history = history
         return result
 
-    def _find_invalid(self, changes: Sequence[PathChange]) -> Collision | None:
+    def _find_invalid(self, changes: Sequence[PathChange]) -> MergeConflict | None:
         """Find files that git refuses, or that a malformed tree put inside another file."""
         written = {change.path for change in changes if change.file}
         paths = [
             change.path
             for change in changes
-            if not self.layer.is_valid_file(change)
-            or (change.file and any(parent[:-1] in written for parent in above(change.path)))
+            if not self.cache.is_valid_file(change)
+            or (
+                change.file
+                and any(parent[:-1] in written for parent in iter_parent_dirs(change.path))
+            )
         ]
-        return Collision(tuple(sorted(paths))) if paths else None
+        return MergeConflict(tuple(sorted(paths))) if paths else None
 
     # --- reading ---------------------------------------------------------------------------
 
-    def _find_file(self, path: str) -> File | None:
+    def _find_file(self, path: str) -> FileEntry | None:
         change = self.files.get(path)
-        return change.file if change else self.layer.trees.find_file(self.commit, path)
+        return change.file if change else self.cache.trees.find_file(self.commit, path)
 
     def _has_directory(self, directory: str) -> bool:
-        """Tell whether any file is in `directory`, which ends with `/`."""
-        listing = self.layer.trees.list_directory(self.commit, directory)
+        """Return whether any file is in `directory`, which ends with `/`."""
+        listing = self.cache.trees.list_directory(self.commit, directory)
         if directory not in self._directories:
             return bool(listing.files or listing.directories)
         return (
@@ -245,36 +264,36 @@ class MemoryTree:
         )
 
     def _is_obstructed(self, path: str) -> bool:
-        """Tell whether `path` is a directory, or one of its parents is a file."""
+        """Return whether `path` is a directory, or one of its parents is a file."""
         return self._has_directory(f"{path}/") or any(
-            self._find_file(directory[:-1]) for directory in above(path)
+            self._find_file(directory[:-1]) for directory in iter_parent_dirs(path)
         )
 
     # --- merging ---------------------------------------------------------------------------
 
-    def _is_independent(self, path: str, sides: Sides, before: str, after: str) -> bool:
-        """Tell whether git would certainly take the new version of `path` and do nothing else.
+    def _is_independent(self, path: str, versions: FileVersions, before: str, after: str) -> bool:
+        """Return whether git would certainly take the new version of `path` and do nothing else.
 
-        A rename of a file matters only if the other side touched its old or new path. A rename of
-        a directory matters only if one side removed the directory and the other added to it.
+        A rename of a file matters only if the other side touched its old or new path. A rename of a
+        directory matters only if one side removed the directory and the other added to it.
         """
-        (old, new), current, trees = sides, self._find_file(path), self.layer.trees
+        (old, new), current, trees = versions, self._find_file(path), self.cache.trees
         if old and new:
-            return current in sides
+            return current in versions
         if current != old:
             return False
         if new:
             return not self._is_obstructed(path) and all(
                 self._has_directory(directory) or not trees.find_directory(before, directory)
-                for directory in above(path)
+                for directory in iter_parent_dirs(path)
             )
         return all(
             trees.find_directory(after, directory) or self._is_unchanged(directory, before)
-            for directory in above(path)
+            for directory in iter_parent_dirs(path)
         )
 
     def _is_unchanged(self, directory: str, since: str) -> bool:
-        find = self.layer.trees.find_directory
+        find = self.cache.trees.find_directory
         is_touched = directory in self._directories
         return not is_touched and find(self.commit, directory) == find(since, directory)
 
@@ -282,10 +301,10 @@ class MemoryTree:
         self, before: str, after: str, change: TreeDiff, resolve: Resolver
     ) -> MergeResult:
         """Let git merge a change, and check that the resulting tree is valid."""
-        since = self.layer.difference(self.commit, before)
+        since = self.cache.get_diff(self.commit, before)
         if since is None:
             return _WHOLE_CHANGE
-        objects = self.layer.objects
+        objects = self.cache.objects
         ours, pack = self._pack_tree(before, change)
         stored = {file.blob for file, _ in since.files.values() if file}
         stored |= {file.blob for _, file in change.files.values() if file}
@@ -297,18 +316,18 @@ class MemoryTree:
             attributes = self._read_attributes(paths)
         except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
             return _WHOLE_CHANGE
-        with open_scratch(objects.common_dir) as scratch:
-            base, theirs = tree_of(objects, before), tree_of(objects, after)
+        with open_scratch_repository(objects.common_dir) as scratch:
+            base, theirs = read_tree_id(objects, before), read_tree_id(objects, after)
             scratch.prepare_merge(pack, base, ours, theirs, attributes)
             result = merge_trees(scratch, ours, stored, resolve)
-        if isinstance(result, Collision):
+        if isinstance(result, MergeConflict):
             return result
         return self._find_invalid(result) or result
 
     def _pack_tree(self, before: str, change: TreeDiff) -> tuple[str, Pack]:
         """Return the id of this tree, and a pack of the objects that git needs to merge into it."""
-        objects, pack = self.layer.objects, Pack(zlib.Z_NO_COMPRESSION)
-        root = self.layer.open_root(self.commit)
+        objects, pack = self.cache.objects, Pack(zlib.Z_NO_COMPRESSION)
+        root = self.cache.open_root(self.commit)
         needs_every_blob = not has_merge_tree(objects.common_dir)
         for path, new in self.files.items():
             _put_change(root, new)
@@ -316,7 +335,7 @@ class MemoryTree:
             if new.data is not None and (
                 needs_every_blob
                 or path in change.files
-                or not self.layer.trees.find_file(before, path)
+                or not self.cache.trees.find_file(before, path)
             ):
                 pack.add("blob", new.data)
         return root.write(pack), pack
@@ -324,31 +343,34 @@ class MemoryTree:
     def _read_attributes(self, paths: Iterable[str]) -> Mapping[str, bytes]:
         """Return the contents of this tree's .gitattributes files that apply to `paths`."""
         contents = dict[str, bytes]()
-        for directory in {"", *(directory for path in paths for directory in above(path))}:
+        for directory in {
+            "",
+            *(directory for path in paths for directory in iter_parent_dirs(path)),
+        }:
             path = f"{directory}.gitattributes"
             file = self._find_file(path)
-            if file and file.is_plain and not is_forbidden_path(path):
+            if file and file.is_regular_file and not is_forbidden_path(path):
                 data = self.files[path].data if path in self.files else None
                 if data is None:
-                    data = self.layer.objects.raw(file.blob, MERGED_BYTES_MAX)
+                    data = self.cache.objects.read_bytes(file.blob, MERGED_BYTES_MAX)
                 contents[path] = data
         return contents
 
 
-def _put_change(root: Folder, change: PathChange) -> None:
+def _put_change(root: TreeBuilder, change: PathChange) -> None:
     mode, blob = change.file or ("", "")
-    root.put(change.path.encode(errors="surrogateescape"), mode.encode(), blob)
+    root.set_entry(change.path.encode(errors="surrogateescape"), mode.encode(), blob)
 
 
 # --- commits -------------------------------------------------------------------------------------
 
 
-LAID = private_ref("laid")
-"""Holds what was written last."""
+LAST_WRITTEN_REF = format_private_ref("laid")
+"""Keeps the most recently written commits reachable."""
 
 
 class NewCommit(Struct, frozen=True, kw_only=True):
-    """A commit to write; who it names is its author and its committer."""
+    """A commit to write. The name and email address are used for author and committer."""
 
     changes: tuple[PathChange, ...]
     message: str
@@ -365,53 +387,65 @@ class WrittenCommit(Struct, frozen=True):
     tree: str
 
 
-_CRUD = re.compile(r"[\x00-\x20\x7f<>]+")
-"""What git takes out of names, for it would end them."""
-AT_S_MAX = 2**40
+_INVALID_IDENTITY_CHARS = re.compile(r"[\x00-\x20\x7f<>]+")
+"""Characters that git does not allow in a name or address, because they would end it."""
+TIMESTAMP_S_MAX = 2**40
 
 
-def write(repository: Repository, onto: str, steps: Sequence[NewCommit]) -> list[WrittenCommit]:
-    """Write a commit for each step, each on the one before, the first one on `onto`.
+def write_commits(
+    repository: Repository, onto: str, new_commits: Sequence[NewCommit]
+) -> list[WrittenCommit]:
+    """Write `new_commits` as a chain on top of `onto`.
 
-    The same steps give the same ids everywhere. When this returns they are durable, and `git gc`
-    leaves them alone until others are written: point a ref at the one to keep.
+    The same input gives the same ids on every device. The commits are durable when this returns,
+    and `git gc` keeps them until the next call, so point a ref at any that must be kept.
     """
     objects, pack = Objects(repository.common_dir), Pack()
-    top = Folder(objects, tree_of(objects, onto))
-    written, before = list[WrittenCommit](), onto
+    root = TreeBuilder(objects, read_tree_id(objects, onto))
+    written, parent = list[WrittenCommit](), onto
     merged: dict[str, bytes] = {}
-    for step in steps:
-        for one in step.changes:
-            if one.data is not None:
-                _add_merged(pack, one.data, merged.get(one.path))
-                merged[one.path] = one.data
-            _put_change(top, one)
-        tree = top.write(pack)
-        before = pack.add("commit", _commit(step, tree, before))
-        written.append(WrittenCommit(before, tree))
-    if written and objects.refs.get(LAID) != before:
-        objects.take(bytes(pack))
-        objects.refs.point(LAID, before)
-        with suppress(WaggleError):  # another process is at it: the next one does it
-            join_small(objects.git)
+    for new_commit in new_commits:
+        for change in new_commit.changes:
+            if change.data is not None:
+                _add_merged_blob(pack, change.data, merged.get(change.path))
+                merged[change.path] = change.data
+            _put_change(root, change)
+        tree = root.write(pack)
+        parent = pack.add("commit", _serialize_commit(new_commit, tree, parent))
+        written.append(WrittenCommit(parent, tree))
+    if written and objects.refs.get(LAST_WRITTEN_REF) != parent:
+        objects.import_pack(bytes(pack))
+        objects.refs.set_ref(LAST_WRITTEN_REF, parent)
+        with suppress(WaggleError):  # another process is repacking; a later call will do it
+            consolidate_small_packs(objects.git)
     return written
 
 
-def _add_merged(pack: Pack, data: bytes, before: bytes | None) -> None:
-    """Add a file that was merged, by what is different from how it was merged before."""
-    if before is None:
+def _add_merged_blob(pack: Pack, data: bytes, previous: bytes | None) -> None:
+    """Add a merged file to the pack, as a delta against its previous version if there is one."""
+    if previous is None:
         pack.add("blob", data)
     else:
-        pack.add("blob", data, (object_id("blob", before), len(before)), [edit(before, data)])
+        pack.add(
+            "blob",
+            data,
+            (compute_object_id("blob", previous), len(previous)),
+            [find_single_edit(previous, data)],
+        )
 
 
-def _commit(step: NewCommit, tree: str, before: str) -> bytes:
-    name, email = (_CRUD.sub(" ", one).strip() or "unknown" for one in (step.name, step.email))
-    who = f"{name} <{email.replace(' ', '')}> {min(max(step.at_s, 0), AT_S_MAX)} +0000"
-    text = step.message.replace("\0", "").rstrip("\n") + "\n"
-    return commit_bytes(
+def _serialize_commit(new_commit: NewCommit, tree: str, parent: str) -> bytes:
+    name, email = (
+        _INVALID_IDENTITY_CHARS.sub(" ", field).strip() or "unknown"
+        for field in (new_commit.name, new_commit.email)
+    )
+    identity = (
+        f"{name} <{email.replace(' ', '')}> {min(max(new_commit.at_s, 0), TIMESTAMP_S_MAX)} +0000"
+    )
+    text = new_commit.message.replace("\0", "").rstrip("\n") + "\n"
+    return encode_commit(
         tree=tree,
-        parents=(before,),
-        who=who.encode(errors="replace"),
+        parents=(parent,),
+        author=identity.encode(errors="replace"),
         text=text.encode(errors="replace").decode(),
     )

@@ -7,8 +7,8 @@ import heapq
 import math
 from collections.abc import Container, Iterator
 
-from waggle.base.clock import millis
-from waggle.work.model import TaskResult, Work
+from waggle.base.clock import timestamp_to_millis
+from waggle.work.model import QueuedCandidate, QueueState
 
 _Position = tuple[float, bool, int, str]
 
@@ -17,23 +17,23 @@ class MergeOrder:
     """Yields the next candidate to merge, until no task has one that is ready.
 
     Before asking for the next one, the caller adds the candidate's task to `merged_tasks` or the
-    candidate itself to `set_aside`.
+    candidate itself to `record_skipped`.
     """
 
     def __init__(
         self,
-        work: Work,
+        queue_state: QueueState,
         merged_tasks: Container[str],
         set_aside: Container[str],
         *,
         include_review: bool,
     ) -> None:
-        self._work = work
+        self._queue_state = queue_state
         self._merged_tasks = merged_tasks
         self._set_aside = set_aside
-        self._choices = _rank_candidates(work, include_review=include_review)
+        self._choices = _rank_candidates(queue_state, include_review=include_review)
         self._accepted_times = sorted(
-            result.at for result in work.results.values() if not result.needs_approval
+            queued.at for queued in queue_state.candidates.values() if not queued.needs_approval
         )
         self._ready: list[_Position] = []
         self._waiting_for: dict[str, list[str]] = {}
@@ -42,73 +42,79 @@ class MergeOrder:
         """Return whether any candidate could represent `task`."""
         return task in self._choices
 
-    def __iter__(self) -> Iterator[TaskResult]:
+    def __iter__(self) -> Iterator[QueuedCandidate]:
         for task in self._choices:
-            self.offer(task)
+            self.enqueue_task(task)
         while self._ready:
-            candidate = self._work.results[heapq.heappop(self._ready)[-1]]
+            candidate = self._queue_state.candidates[heapq.heappop(self._ready)[-1]]
             if candidate.task in self._merged_tasks or candidate.id in self._set_aside:
                 continue
             yield candidate
             if candidate.task not in self._merged_tasks:
-                self.offer(candidate.task)
+                self.enqueue_task(candidate.task)
                 continue
             for task in self._waiting_for.pop(candidate.task, ()):
-                self.offer(task)
+                self.enqueue_task(task)
 
-    def offer(self, task: str) -> None:
+    def enqueue_task(self, task: str) -> None:
         """Queue the best candidate of `task` that is not set aside and waits for no other task."""
         if task in self._merged_tasks:
             return
         for candidate in self._choices.get(task, ()):
             if candidate.id in self._set_aside:
                 continue
-            needed = list_prerequisites(self._work, candidate)
+            needed = list_prerequisites(self._queue_state, candidate)
             missing = next((other for other in needed if other not in self._merged_tasks), None)
             if missing is None:
                 heapq.heappush(self._ready, self._find_position(candidate))
                 return
             self._waiting_for.setdefault(missing, []).append(task)
 
-    def _find_position(self, candidate: TaskResult) -> _Position:
+    def _find_position(self, candidate: QueuedCandidate) -> _Position:
         if not candidate.needs_approval:
             return candidate.at, False, candidate.at, candidate.id
         if not candidate.approved:
             return math.inf, True, candidate.at, candidate.id
         times = self._accepted_times
-        accepted_before = bisect.bisect_right(times, candidate.approved_at, key=millis)
+        accepted_before = bisect.bisect_right(times, candidate.approved_at, key=timestamp_to_millis)
         after = times[accepted_before - 1] if accepted_before else 0
         return after, True, candidate.at, candidate.id
 
 
-def list_prerequisites(work: Work, candidate: TaskResult) -> list[str]:
+def list_prerequisites(queue_state: QueueState, candidate: QueuedCandidate) -> list[str]:
     """Return the tasks that must be merged before `candidate`."""
     held_for = () if candidate.approved else candidate.held_for
-    alive = (task for task in held_for if task in work.tasks and not work.tasks[task].dropped)
-    return [*work.tasks[candidate.task].depends, *alive]
+    alive = (
+        task
+        for task in held_for
+        if task in queue_state.tasks and not queue_state.tasks[task].dropped
+    )
+    return [*queue_state.tasks[candidate.task].depends, *alive]
 
 
-def _rank_candidates(work: Work, *, include_review: bool) -> dict[str, list[TaskResult]]:
+def _rank_candidates(
+    queue_state: QueueState, *, include_review: bool
+) -> dict[str, list[QueuedCandidate]]:
     """Return the candidates that could represent each task, the best first."""
-    choices: dict[str, list[TaskResult]] = {}
-    for result in work.results.values():
-        task = work.tasks.get(result.task)
-        is_eligible = result.counts or (include_review and result.awaits_review)
+    choices: dict[str, list[QueuedCandidate]] = {}
+    for queued in queue_state.candidates.values():
+        task = queue_state.tasks.get(queued.task)
+        is_eligible = queued.is_eligible or (include_review and queued.awaits_review)
         if task is not None and not task.dropped and is_eligible:
-            choices.setdefault(result.task, []).append(result)
+            choices.setdefault(queued.task, []).append(queued)
     for candidates in choices.values():
         candidates.sort(key=_rank_within_task)
     return choices
 
 
-def _rank_within_task(result: TaskResult) -> tuple[bool, bool, bool, bool, int, str]:
+def _rank_within_task(queued: QueuedCandidate) -> tuple[bool, bool, bool, bool, int, str]:
     # A candidate whose blame has expired must not displace the one that was rebased from it.
-    was_blamed = result.blame is not None and not result.approved_after_blame
+    was_blamed = queued.blame is not None and not queued.approved_after_blame
     return (
         was_blamed,
-        not result.approved,
-        not result.counts,
-        not result.chosen,
-        result.at,
-        result.id,
+        not queued.approved,
+        not queued.is_eligible,
+        not queued.chosen,
+        queued.at,
+        queued.id,
     )

@@ -11,10 +11,10 @@ from collections.abc import Callable, Collection
 from msgspec import Struct
 
 from waggle.git.fsck import GITLINK
-from waggle.git.pack import object_id
+from waggle.git.pack import compute_object_id
 from waggle.git.program import TooLargeError
 from waggle.git.scratch import MARKER_CHARS, ScratchRepository
-from waggle.work.differences import File, list_changed_files
+from waggle.work.differences import FileEntry, list_changed_files
 
 MERGED_BYTES_MAX = 64 * 1024 * 1024
 """A merged file is kept in memory until it is written, so a larger one counts as a conflict."""
@@ -23,22 +23,22 @@ _MARKER = re.compile(rb"(?m)^([<|=>])\1{%d}(?: .*|\r)?\n" % (MARKER_CHARS - 1))
 
 
 class PathChange(Struct, frozen=True, kw_only=True):
-    """What is at a path from now on: a file, or nothing."""
+    """The new state of a path: a file, or None if it is deleted."""
 
     path: str
-    """From the top, with `/`; bytes that are no UTF-8 are surrogates."""
-    file: File | None
+    """The `/`-separated path from the root. Invalid UTF-8 is surrogate-escaped."""
+    file: FileEntry | None
     data: bytes | None = None
-    """The content of a file that was merged here: git need not have it yet."""
+    """The content of a file that was merged in memory, which git may not have yet."""
 
 
-class Collision(Struct, frozen=True):
+class MergeConflict(Struct, frozen=True):
     """The paths at which a change conflicts with a tree; `.` stands for the whole change."""
 
     paths: tuple[str, ...]
 
 
-MergeResult = tuple[PathChange, ...] | Collision
+MergeResult = tuple[PathChange, ...] | MergeConflict
 Resolver = Callable[[bytes, bytes, bytes], bytes | None]
 """Takes our lines, the base's and theirs in one conflict; returns what replaces them, or None."""
 
@@ -52,9 +52,9 @@ def merge_trees(
     """
     outcome = scratch.merge()
     if not outcome.is_clean and not outcome.only_content_conflicts:
-        return Collision(outcome.conflicts or (".",))
+        return MergeConflict(outcome.conflicts or (".",))
     files = list_changed_files(scratch.git, ours, outcome.tree)
-    marked = dict[str, File | None]()
+    marked = dict[str, FileEntry | None]()
     if outcome.conflicts:
         marked = list_changed_files(scratch.git, ours, scratch.merge_with_markers().tree)
     changes, conflicts = list[PathChange](), list[str]()
@@ -70,24 +70,26 @@ def merge_trees(
             conflicts.append(path)
         else:
             changes.append(change)
-    return Collision(tuple(conflicts)) if conflicts else tuple(changes)
+    return MergeConflict(tuple(conflicts)) if conflicts else tuple(changes)
 
 
 def _load_change(
-    scratch: ScratchRepository, path: str, file: File | None, stored_blobs: Collection[str]
+    scratch: ScratchRepository, path: str, file: FileEntry | None, stored_blobs: Collection[str]
 ) -> PathChange:
     if file is None or file.mode == GITLINK or file.blob in stored_blobs:
         return PathChange(path=path, file=file)
-    return PathChange(path=path, file=file, data=scratch.objects.raw(file.blob, MERGED_BYTES_MAX))
+    return PathChange(
+        path=path, file=file, data=scratch.objects.read_bytes(file.blob, MERGED_BYTES_MAX)
+    )
 
 
 def _resolve_file(
-    scratch: ScratchRepository, path: str, marked: File | None, resolve: Resolver
+    scratch: ScratchRepository, path: str, marked: FileEntry | None, resolve: Resolver
 ) -> PathChange | None:
     """Resolve every conflict in a file, or return None. Binary files never get markers."""
     if marked is None:
         return None
-    parts = _MARKER.split(scratch.objects.raw(marked.blob, MERGED_BYTES_MAX))
+    parts = _MARKER.split(scratch.objects.read_bytes(marked.blob, MERGED_BYTES_MAX))
     markers, texts = parts[1::2], parts[::2]
     if not markers or b"".join(markers) != b"<|=>" * (len(markers) // 4):
         return None
@@ -99,7 +101,9 @@ def _resolve_file(
             return None
         merged += [resolved, following]
     data = b"".join(merged)
-    return PathChange(path=path, file=File(marked.mode, object_id("blob", data)), data=data)
+    return PathChange(
+        path=path, file=FileEntry(marked.mode, compute_object_id("blob", data)), data=data
+    )
 
 
 def keep_both_insertions(ours: bytes, base: bytes, theirs: bytes) -> bytes | None:

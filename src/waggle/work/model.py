@@ -1,6 +1,7 @@
-"""What the log says of tasks, their results and the attempts at them: what all decisions rest on.
+"""The queue's state as plain values: tasks, candidates and attempts.
 
-Plain values, read from the view by reading.py and made up by simulated nights in tests.
+All scheduling decisions are based on these values. loader.py reads them from the view, and tests
+build them directly to simulate queue runs.
 """
 
 from __future__ import annotations
@@ -10,23 +11,23 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.base.clock import millis
+from waggle.base.clock import timestamp_to_millis
 from waggle.choice.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
 from waggle.state.branch import Blame
 
-Outcome = Literal["running", "done", "spent", "paused", "asked"]
-"""How an attempt stands: `spent` counts against the task; `paused` and `asked` do not."""
+AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
+"""The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""
 GATE_VERSION = 2
 """The version of the rules for accepting a tree. Test results of other versions are ignored."""
 NEWER_GATE = "it needs a newer version of waggle"
 """The `review` reason that keeps older versions from judging a candidate; this one ignores it."""
-WORKER = "worker-"
-"""Begins the names of workers."""
+WORKER_NAME_PREFIX = "worker-"
+"""The prefix of every worker's name."""
 
 
-class WorkTask(Struct, frozen=True, kw_only=True):
-    """A task, as workers and the branch see it."""
+class QueuedTask(Struct, frozen=True, kw_only=True):
+    """A task, as workers and the merge queue see it."""
 
     id: str
     at: int
@@ -36,37 +37,37 @@ class WorkTask(Struct, frozen=True, kw_only=True):
     labels: tuple[str, ...] = ()
     assignee: str | None = None
     dropped: bool = False
-    """Dropped or removed: no result of it counts, and what depends on it waits."""
-    done_by_hand: bool = False
-    """Somebody said that it is done; then no result is needed."""
+    """Whether it was dropped or removed. Its candidates are ignored, and its dependents wait."""
+    done_manually: bool = False
+    """Whether someone marked it as done, in which case it needs no candidate."""
     edited_at: int = 0
-    """When what it asks for changed last: attempts before that do not count against it."""
-    ours: bool = True
-    """Whether it was added on this device or on one that is trusted, so that it may run here."""
+    """When its requirements last changed. Earlier attempts do not count against it."""
+    is_trusted: bool = True
+    """Whether this device or a trusted one added it, so that it may run locally."""
 
 
-class TaskResult(Struct, frozen=True, kw_only=True):
-    """A result of a task, as the branch sees it."""
+class QueuedCandidate(Struct, frozen=True, kw_only=True):
+    """A candidate, as the merge queue sees it."""
 
     id: str
     task: str
     at: int
     base: str
-    """The commit that it was made on; what changed since is the result."""
+    """The commit that it is based on."""
     commit: str
     author: str
     """`replica/agent`."""
     person: str = ""
-    """Whose device made it, as git names them: `Name <address>`."""
+    """The git identity of the user whose device made it, as `Name <address>`."""
     accepted: bool = False
-    """Whether a worker's tests passed, or a race's result was chosen."""
+    """Whether a worker's tests passed, or it was chosen in a race."""
     chosen: bool = False
-    """Whether its race ended with it."""
+    """Whether it won its race."""
     review: str = ""
-    """Why a person has to approve it first; empty where nobody has to."""
+    """Why a person must approve it first, or "" if no approval is needed."""
     approved_at: int = 0
     rejected_at: int = 0
-    """The operator's last word, in milliseconds; 0 where there was none."""
+    """The time of the operator's latest decision in milliseconds, or 0 if there is none."""
     breaks: bool = False
     """Whether the branch's tests fail with it and pass without it."""
     blame: Blame | None = None
@@ -92,7 +93,11 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     @property
     def approved_after_blame(self) -> bool:
         """Whether the operator approved it although the branch's tests had failed with it."""
-        return self.blame is not None and self.approved and self.approved_at > millis(self.blame.at)
+        return (
+            self.blame is not None
+            and self.approved
+            and self.approved_at > timestamp_to_millis(self.blame.at)
+        )
 
     @property
     def awaits_review(self) -> bool:
@@ -101,17 +106,17 @@ class TaskResult(Struct, frozen=True, kw_only=True):
 
     @property
     def approved(self) -> bool:
-        """Whether the operator's last word was for it."""
+        """Whether the operator's latest decision was to approve it."""
         return self.approved_at > self.rejected_at
 
     @property
     def rejected(self) -> bool:
-        """Whether the operator's last word was against it."""
+        """Whether the operator's latest decision was to reject it."""
         return self.rejected_at > 0 and self.rejected_at >= self.approved_at
 
     @property
-    def counts(self) -> bool:
-        """Whether it may stand on the branch, as far as it goes by itself."""
+    def is_eligible(self) -> bool:
+        """Whether it may be on the integration branch, ignoring conflicts and dependencies."""
         if self.rejected:
             return False
         return self.approved or (self.accepted and not self.review)
@@ -126,25 +131,25 @@ class Attempt(Struct, frozen=True, kw_only=True):
     agent: str
     """Its name in the race of its task."""
     vendor: str
-    """Whose limits it meets: the client's name, or the command's where it is no known client."""
+    """The owner of its usage limits: the client's name, or the command's for an unknown client."""
     at: int
-    stood_on: frozenset[str] = frozenset()
-    """The results of the tasks that its task depends on, as it was given them."""
-    outcome: Outcome = "running"
+    based_on: frozenset[str] = frozenset()
+    """The candidates of its task's dependencies that its base contained."""
+    outcome: AttemptOutcome = "running"
     ended_ms: int = 0
-    fruitless: bool = False
-    """Whether it ended within a minute and had changed nothing, as clients at a limit do."""
+    ended_early: bool = False
+    """Whether it ended within a minute without changes, as clients do at a usage limit."""
     note: str = ""
     at_limit: bool = False
-    """Whether it was paused since its client could not work: at a usage limit, say."""
+    """Whether it was paused because its client was unavailable, such as at a usage limit."""
     until_ms: int = 0
-    """When its vendor works again, where that is known."""
-    refits: str | None = None
-    """The result that it was to fit into the branch."""
+    """When its vendor is available again, if that is known."""
+    rebases: str | None = None
+    """The candidate that it was asked to rebase onto the branch."""
     checkpoint: str | None = None
-    """The commit with what it had done so far."""
+    """The commit with its progress so far."""
     worked_ms: int = 0
-    """How long it had worked until then."""
+    """How long it had run at that checkpoint."""
     question: AgentQuestion | None = None
     is_unfinished: bool = False
     """Whether its agent crashed or ran out of time."""
@@ -153,25 +158,25 @@ class Attempt(Struct, frozen=True, kw_only=True):
 
 
 class AttemptPlan(Struct, frozen=True, kw_only=True):
-    """What an agent is to be started on."""
+    """The agent, base and instructions for an attempt that is about to start."""
 
     task: str
     agent: str
     """Its client's name or command line."""
     base: str
-    on: tuple[str, ...] = ()
-    """The results that the base has of what the task depends on."""
-    begun: tuple[str, str] | None = None
-    """A change to go on with: the commits before and after it."""
+    based_on: tuple[str, ...] = ()
+    """The candidates of the task's dependencies that the base contains."""
+    initial_change: tuple[str, str] | None = None
+    """A change to continue from, as the commits before and after it."""
     continues_unfinished: bool = False
     """Whether that change is what an agent left when it crashed or ran out of time."""
-    told: str = ""
-    """What it is told besides the task."""
-    refits: str | None = None
-    rivals: bool = False
-    """Whether others try the same, so that one has to be chosen."""
-    beside: str = ""
-    """The agent that is at work on the same task already, where this one joins it."""
+    extra_prompt: str = ""
+    """Text that is appended to the task in the agent's prompt."""
+    rebases: str | None = None
+    is_race: bool = False
+    """Whether other agents attempt the same task, so that a winner must be chosen."""
+    joins_agent: str = ""
+    """The agent that is already running on the task, if this attempt joins it."""
     held_for: tuple[str, ...] = ()
     """Tasks in review that the base contains although the task does not depend on them."""
     message: str = ""
@@ -182,39 +187,40 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The question whose answer this attempt continues from."""
 
 
-class Holder(Struct, frozen=True):
-    """Who has a task, and until when."""
+class ClaimHolder(Struct, frozen=True):
+    """Who has claimed a task, and until when."""
 
     writer: str
     until_ms: int
     since_ms: int = 0
     is_joined: bool = False
-    """Whether somebody else has it, too."""
+    """Whether someone else has claimed it too."""
 
     @property
     def is_worker(self) -> bool:
-        """Whether it is no person's agent."""
-        return self.writer.partition("/")[2].startswith(WORKER)
+        """Whether the holder is a worker rather than an agent that a person started."""
+        return self.writer.partition("/")[2].startswith(WORKER_NAME_PREFIX)
 
-    def keeps_off(self, task: WorkTask, now_ms: int) -> bool:
-        """Tell whether workers leave a task to it.
+    def blocks_workers(self, task: QueuedTask, now_ms: int) -> bool:
+        """Return whether workers must leave the task to this holder.
 
-        A queue's line that names an agent claims the task for that, and workers start that agent.
+        A task file line that names an agent claims the task for that agent. Such a claim does not
+        block workers, which start that agent.
         """
         return self.until_ms > now_ms and self.writer.partition("/")[2] != task.assignee
 
 
-class Work(Struct, frozen=True, kw_only=True):
-    """All of it."""
+class QueueState(Struct, frozen=True, kw_only=True):
+    """Everything that the log records about the queue."""
 
-    tasks: Mapping[str, WorkTask]
-    results: Mapping[str, TaskResult]
+    tasks: Mapping[str, QueuedTask]
+    candidates: Mapping[str, QueuedCandidate]
     attempts: tuple[Attempt, ...] = ()
-    holders: Mapping[str, Holder] = {}
+    holders: Mapping[str, ClaimHolder] = {}
     passing: frozenset[str] = frozenset()
     """Trees that passed the tests."""
     failing: frozenset[str] = frozenset()
-    """Trees that failed them, and passed nowhere."""
+    """Trees that failed the tests and did not pass them on any device."""
     failures_since_ms: int = 0
     """Earlier failures are ignored, because the operator then approved a blamed candidate."""
     test_counts: Mapping[str, Mapping[str, int]] = {}
@@ -224,4 +230,4 @@ class Work(Struct, frozen=True, kw_only=True):
     shortfalls: Mapping[str, str] = {}
     """Trees of the branch that fail because they run too few tests, with a description."""
     paused: str | None = None
-    """Why all work is paused, where the operator said so."""
+    """The reason that the operator paused all work, or None if it is not paused."""

@@ -1,4 +1,4 @@
-"""What a device knows at a moment: the log, the target, and the branch between them."""
+"""A snapshot of the queue: the log's state, the target, and the branches built from them."""
 
 from __future__ import annotations
 
@@ -11,33 +11,33 @@ from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state import branch as noted
 from waggle.state.branch import LANDED_MAX, ResultLanded
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 from waggle.work import last_look, refs, target
 from waggle.work.blame import apply_test_count_guard, resolve_blame
-from waggle.work.branch import Branch, fold, named_in
-from waggle.work.laying import Layer, write
-from waggle.work.model import Work
-from waggle.work.reading import read_work
-from waggle.work.schedule import ScheduledTask, standings
+from waggle.work.branch import Branch, build_branches, parse_landed_candidates
+from waggle.work.laying import MergeCache, write_commits
+from waggle.work.model import QueueState
+from waggle.work.reading import load_queue_state
+from waggle.work.schedule import ScheduledTask, compute_task_states
 from waggle.work.target import Target
 from waggle.worktree import commits
 
-_NOTER = Agent(name="waggle-branch")
-"""Who notes what became of results on the target."""
+_RECORDING_AGENT = Agent(name="waggle-branch")
+"""The author of the entries that record which candidates reached the target."""
 
 
-class Picture(Struct, frozen=True, kw_only=True):
-    """What a device knows at a moment: the log, the target, and the branch between them."""
+class Snapshot(Struct, frozen=True, kw_only=True):
+    """One device's view of the log, the target and the integration branch at one moment."""
 
-    work: Work
+    queue: QueueState
     target: Target
     branch: Branch
     tasks: Mapping[str, ScheduledTask]
-    """How each task stands."""
+    """The state of each task."""
     tips: tuple[str, ...]
-    """The target's commit, and those of the branch on it."""
+    """The target's commit, followed by the integration branch's commits."""
     trees: tuple[str, ...]
-    """Their trees."""
+    """The tree of each commit in `tips`."""
     review_branch: Branch
     """`waggle/review`: the same commits, then the candidates in review and what needs them."""
     review_tips: tuple[str, ...]
@@ -45,106 +45,140 @@ class Picture(Struct, frozen=True, kw_only=True):
     already_failing: tuple[str, ...] = ()
     """Tests that fail on the tip of `waggle/next` and are excused because the target fails them."""
 
-    def with_review(self) -> Picture:
-        """Return this picture with `waggle/review` in the place of `waggle/next`."""
+    def with_review(self) -> Snapshot:
+        """Return this snapshot with `waggle/review` in place of `waggle/next`."""
         return replace(
             self, branch=self.review_branch, tips=self.review_tips, trees=self.review_trees
         )
 
     @property
     def tip(self) -> str:
-        """The branch's last commit."""
+        """The integration branch's last commit."""
         return self.tips[-1]
 
     @property
     def is_tested(self) -> bool:
-        """Whether all of it passed its tests together."""
-        return self.trees[-1] in self.work.passing
+        """Whether the tip of the branch has passed the tests."""
+        return self.trees[-1] in self.queue.passing
 
 
-def look(
-    space: LocalSpace, layer: Layer, onto: str, tests: Sequence[str], environ: Mapping[str, str]
-) -> Picture:
-    """Read the log, fetch the target, and lay on it what counts; `waggle/next` shows it."""
+def take_snapshot(
+    space: LocalSpace,
+    merge_cache: MergeCache,
+    onto: str,
+    tests: Sequence[str],
+    environ: Mapping[str, str],
+) -> Snapshot:
+    """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates."""
     repository = space.repository
-    found = target.find(repository, onto, environ)
-    _note_squashed(space, layer, found)
-    work = read_work(space, tests)
-    names = target.noted_in(
+    target_branch = target.resolve_target(repository, onto, environ)
+    _record_squashed_landings(space, merge_cache, target_branch)
+    queue_state = load_queue_state(space, tests)
+    recorded = target.filter_still_landed(
         repository,
-        found.commit,
-        noted.landed(space.view.db, believed(space.view.db, space.replica)),
+        target_branch.commit,
+        noted.list_landed_candidates(
+            space.view.db, get_trusted_replicas(space.view.db, space.replica)
+        ),
     )
-    there = target.history(repository, found.commit, work, names)
-    if any(result.blame for result in work.results.values()):
-        work = resolve_blame(work, refs.find_external_commit(repository, found.commit))
-    accepted, with_review = fold(layer, work, found.commit, there)
-    written = write(repository, found.commit, [one.step for one in with_review.placed])
-    own = commits.tree_of(repository, found.commit)
-    tips = (found.commit, *(one.commit for one in written))
-    trees = (own, *(one.tree for one in written))
-    next_index = len(accepted.placed)
+    on_target = target.list_landed_candidates(
+        repository, target_branch.commit, queue_state, recorded
+    )
+    if any(result.blame for result in queue_state.candidates.values()):
+        queue_state = resolve_blame(
+            queue_state, refs.find_external_commit(repository, target_branch.commit)
+        )
+    accepted, with_review = build_branches(
+        merge_cache, queue_state, target_branch.commit, on_target
+    )
+    written = write_commits(
+        repository, target_branch.commit, [item.new_commit for item in with_review.commits]
+    )
+    target_tree = commits.get_tree_id(repository, target_branch.commit)
+    tips = (target_branch.commit, *(item.commit for item in written))
+    trees = (target_tree, *(item.tree for item in written))
+    next_index = len(accepted.commits)
     refs.update_queue_refs(repository, tips[next_index], tips[-1])
-    # What the target fails is held against nobody.
-    work = replace(work, passing=work.passing | {own}, failing=work.failing - {own})
-    work = apply_test_count_guard(work, with_review, trees)
-    picture = Picture(
-        work=work,
-        target=found,
+    # Failures on the target itself are not blamed on any candidate.
+    queue_state = replace(
+        queue_state,
+        passing=queue_state.passing | {target_tree},
+        failing=queue_state.failing - {target_tree},
+    )
+    queue_state = apply_test_count_guard(queue_state, with_review, trees)
+    snapshot = Snapshot(
+        queue=queue_state,
+        target=target_branch,
         branch=accepted,
-        tasks=standings(work, accepted, space.outside.now_ms(), with_review),
+        tasks=compute_task_states(queue_state, accepted, space.runtime.now_ms(), with_review),
         tips=tips[: next_index + 1],
         trees=trees[: next_index + 1],
         review_branch=with_review,
         review_tips=tips,
         review_trees=trees,
-        already_failing=work.excused.get(trees[next_index], ()),
+        already_failing=queue_state.excused.get(trees[next_index], ()),
     )
-    _keep(space, picture)
-    return picture
+    _save_status_cache(space, snapshot)
+    return snapshot
 
 
-def _note_squashed(space: LocalSpace, layer: Layer, now: Target) -> None:
-    """Note what a target got of the branch by a way that leaves no names in its history.
+def _record_squashed_landings(
+    space: LocalSpace, merge_cache: MergeCache, current_target: Target
+) -> None:
+    """Record the candidates that reached the target without their trailers, as in a squash merge.
 
-    A squashed merge, say. All of a part of the branch is there, though single results may not be:
-    later ones have changed the same lines.
+    Prefixes of the branch are checked as a whole, because a single candidate may no longer be
+    recognizable after later ones changed the same lines.
     """
-    before = last_look.last(space.store_dir)
-    if before is None or before.onto != now.name or before.base == now.commit:
+    previous = last_look.load_status(space.store_dir)
+    if (
+        previous is None
+        or previous.onto != current_target.name
+        or previous.base == current_target.commit
+    ):
         return
-    tips = before.tips[len(before.tips) - len(before.results) :]  # the first may take back others
-    for place in range(len(tips), 0, -1):
-        if not space.objects.readable(tips[place - 1]):
+    tips = previous.tips[len(previous.tips) - len(previous.results) :]  # the first may be a revert
+    for length in range(len(tips), 0, -1):
+        if not space.objects.is_readable(tips[length - 1]):
             return
-        if layer.onto(now.commit).lay(before.base, tips[place - 1]) == ():
-            git = commits.main_git(space.repository)
-            named = named_in([git.text("log", "--format=%B", f"{before.base}..{now.commit}")])
-            unnamed = [one for one in before.results[:place] if one not in named]
-            if unnamed:
-                body = ResultLanded(candidates=tuple(unnamed[:LANDED_MAX]), commit=now.commit)
-                space.append(Draft(body=body), _NOTER)
-            return
-
-
-def _keep(space: LocalSpace, picture: Picture) -> None:
-    branch = picture.branch
-    found = last_look.LastLook(
-        at_ms=space.outside.now_ms(),
-        onto=picture.target.name,
-        base=picture.target.commit,
-        tips=picture.tips[1:],
-        tested=picture.is_tested,
-        results=branch.results,
-        landed=len(branch.landed),
-        unfit=picture.review_branch.unfit,
-        stuck=branch.stuck,
-        already_failing=picture.already_failing,
-        tasks={
-            task: last_look.SeenTask(
-                state=one.state, why=one.why, result=one.result, waits_for=one.waits_for
+        if (
+            merge_cache.open_tree(current_target.commit).merge(previous.base, tips[length - 1])
+            == ()
+        ):
+            git = commits.open_common_git(space.repository)
+            in_history = parse_landed_candidates(
+                [git.run_text("log", "--format=%B", f"{previous.base}..{current_target.commit}")]
             )
-            for task, one in picture.tasks.items()
+            unrecorded = [item for item in previous.results[:length] if item not in in_history]
+            if unrecorded:
+                body = ResultLanded(
+                    candidates=tuple(unrecorded[:LANDED_MAX]), commit=current_target.commit
+                )
+                space.append(Draft(body=body), _RECORDING_AGENT)
+            return
+
+
+def _save_status_cache(space: LocalSpace, snapshot: Snapshot) -> None:
+    branch = snapshot.branch
+    status = last_look.CachedStatus(
+        at_ms=space.runtime.now_ms(),
+        onto=snapshot.target.name,
+        base=snapshot.target.commit,
+        tips=snapshot.tips[1:],
+        tested=snapshot.is_tested,
+        results=branch.candidates,
+        landed=len(branch.landed),
+        unfit=snapshot.review_branch.excluded,
+        stuck=branch.blocked_reason,
+        already_failing=snapshot.already_failing,
+        tasks={
+            task: last_look.CachedTask(
+                state=scheduled.state,
+                why=scheduled.reason,
+                result=scheduled.candidate,
+                waits_for=scheduled.waits_for,
+            )
+            for task, scheduled in snapshot.tasks.items()
         },
     )
-    last_look.keep(space.store_dir, found)
+    last_look.save_status(space.store_dir, status)

@@ -1,4 +1,4 @@
-"""Who tries a task next, from what, and what it is told of those before."""
+"""Choose the agent, the initial change and the extra prompt for a task's next attempt."""
 
 from __future__ import annotations
 
@@ -12,146 +12,186 @@ from waggle.agents import clients
 from waggle.agents.resuming import format_answers
 from waggle.exam.exam import TestEnvironment
 from waggle.space import LocalSpace
-from waggle.state.costs import cheapest
-from waggle.view.trust import believed
-from waggle.work.model import Attempt, AttemptPlan, WorkTask
-from waggle.work.picture import Picture
-from waggle.work.reading import vendor_of
-from waggle.work.schedule import ScheduledTask, stood_on
+from waggle.state.costs import rank_agents_by_price
+from waggle.view.trust import get_trusted_replicas
+from waggle.work.model import Attempt, AttemptPlan, QueuedTask
+from waggle.work.picture import Snapshot
+from waggle.work.reading import get_vendor
+from waggle.work.schedule import ScheduledTask, get_dependency_candidates
 from waggle.work.start_point import StartPoint
 from waggle.worktree import commits
-from waggle.worktree.change import as_told
+from waggle.worktree.change import format_diff_for_prompt
 
 T = TypeVar("T")
-FRESH_TRY = 2
-"""From so many failures on, the next attempt begins afresh, with another client if there is one."""
-WORTH_MS = 60_000
-"""Less work than this is done anew: who begins in the middle may do a part of it twice."""
-TOLD_MAX = 3
-"""Of so many earlier attempts an agent is told."""
-_REFIT = """
+FRESH_START_FAILURES = 2
+"""After this many failures the next attempt starts from scratch, with another client if possible.
+"""
+RESUME_WORK_MS_MIN = 60_000
+"""Less work than this is not resumed: an agent that starts midway may do parts of it twice."""
+REPORTED_FAILURES_MAX = 3
+"""The number of earlier failed attempts that are described in the prompt."""
+_REBASE_PROMPT = """\
 
-This was done before, and the change no longer fits to what others did since: {why}.
-Make the same change here, so that it works together with what is there now. The old change was:
+
+This task was done before, but that change no longer works with later changes: {why}.
+Make the same change so that it works with the current code. The old change was:
 
 {change}"""
 
 
-class Planner:
+class AttemptPlanner:
     """Plans attempts on this device."""
 
     def __init__(
-        self, space: LocalSpace, test_env: TestEnvironment, draw: Callable[[int], int]
+        self, space: LocalSpace, test_env: TestEnvironment, random_below: Callable[[int], int]
     ) -> None:
-        """`draw` gives a number below another one, by chance."""
+        """Store the dependencies. `random_below(n)` returns a random integer below `n`."""
         self._space = space
         self._test_env = test_env
-        self._draw = draw
+        self._random_below = random_below
 
-    def plan(
+    def plan_attempt(
         self,
-        picture: Picture,
-        standing: ScheduledTask,
+        snapshot: Snapshot,
+        scheduled: ScheduledTask,
         start: StartPoint,
-        free: Sequence[str],
+        available: Sequence[str],
         busy: Collection[str] = (),
-        first: Attempt | None = None,
+        joined_attempt: Attempt | None = None,
     ) -> AttemptPlan:
-        """Plan an attempt from the commit `start`, by one of some agents.
+        """Plan an attempt that starts at `start` and uses one of the `available` agents.
 
-        `busy` are those that run here, as often as they do: each gets its share. `first` is the
-        attempt beside which it is to begin, afresh and with another client if there is one.
+        `busy` lists the agent of each local run, so that the load is spread evenly. If
+        `joined_attempt` is given, the new attempt runs alongside it, from scratch and with another
+        client if possible.
         """
-        work, task = picture.work, picture.work.tasks[standing.task]
-        before = [one for one in work.attempts if one.task == task.id]
-        tried = [one for one in before if one.outcome == "spent"]
-        answered = None if first else _find_answered_attempt(before)
+        queue_state, task = snapshot.queue, snapshot.queue.tasks[scheduled.task]
+        earlier_attempts = [earlier for earlier in queue_state.attempts if earlier.task == task.id]
+        failed = [earlier for earlier in earlier_attempts if earlier.outcome == "spent"]
+        answered = None if joined_attempt else _find_answered_attempt(earlier_attempts)
         # The client that asked can resume its conversation.
-        askers = [spec for spec in free if answered and vendor_of(spec) == answered.vendor]
+        askers = [spec for spec in available if answered and get_vendor(spec) == answered.vendor]
         plan = AttemptPlan(
             task=task.id,
-            agent=self._agent(task, [*tried, first] if first else tried, askers or free, busy),
+            agent=self._choose_agent(
+                task,
+                [*failed, joined_attempt] if joined_attempt else failed,
+                askers or available,
+                busy,
+            ),
             base=start.commit,
-            on=tuple(sorted(stood_on(picture.review_branch, task))),
+            based_on=tuple(sorted(get_dependency_candidates(snapshot.review_branch, task))),
             held_for=start.held_for,
             answered=answered.question if answered else None,
-            beside=first.agent if first else "",
+            joins_agent=joined_attempt.agent if joined_attempt else "",
         )
-        questions = [attempt.question for attempt in before if attempt.question]
+        questions = [attempt.question for attempt in earlier_attempts if attempt.question]
         answers = "" if answered else format_answers(questions)
-        if standing.refit is not None:
-            old = work.results[standing.refit]
-            why = picture.review_branch.unfit.get(old.id, "")
-            change = as_told(self._test_env.repository, old.base, old.commit)
-            told = answers + _REFIT.format(why=why, change=change)
+        if scheduled.candidate_to_rebase is not None:
+            old = queue_state.candidates[scheduled.candidate_to_rebase]
+            reason = snapshot.review_branch.excluded.get(old.id, "")
+            change = format_diff_for_prompt(self._test_env.repository, old.base, old.commit)
+            extra_prompt = answers + _REBASE_PROMPT.format(why=reason, change=change)
             promised = old.promised_tests if old.verdict else None
             return replace(
-                plan, refits=old.id, told=told, message=old.message, promised_tests=promised
+                plan,
+                rebases=old.id,
+                extra_prompt=extra_prompt,
+                message=old.message,
+                promised_tests=promised,
             )
-        begun = None if first else self._begun(picture, before, standing.spent)
-        is_unfinished = bool(before) and max(before, key=lambda attempt: attempt.at).is_unfinished
-        told = answers + _describe_failures(tried)
-        return replace(plan, begun=begun, continues_unfinished=is_unfinished, told=told)
+        initial_change = (
+            None
+            if joined_attempt
+            else self._find_change_to_continue(snapshot, earlier_attempts, scheduled.failures)
+        )
+        is_unfinished = (
+            bool(earlier_attempts)
+            and max(earlier_attempts, key=lambda attempt: attempt.at).is_unfinished
+        )
+        extra_prompt = answers + _describe_failures(failed)
+        return replace(
+            plan,
+            initial_change=initial_change,
+            continues_unfinished=is_unfinished,
+            extra_prompt=extra_prompt,
+        )
 
-    def rivals(self, plan: AttemptPlan, many: int, free: Sequence[str]) -> list[AttemptPlan]:
-        """Plans for so many agents to try the same, of different clients where there are."""
-        others = [one for one in free if one != plan.agent]
+    def plan_race(
+        self, plan: AttemptPlan, count: int, available: Sequence[str]
+    ) -> list[AttemptPlan]:
+        """Return plans for `count` agents to attempt one task, preferring different clients."""
+        others = [agent for agent in available if agent != plan.agent]
         order = [plan.agent, *others]
         return [
-            replace(plan, agent=order[place % len(order)], rivals=True) for place in range(many)
+            replace(plan, agent=order[index % len(order)], is_race=True) for index in range(count)
         ]
 
-    def _agent(
-        self, task: WorkTask, tried: Sequence[Attempt], free: Sequence[str], busy: Collection[str]
+    def _choose_agent(
+        self,
+        task: QueuedTask,
+        tried: Sequence[Attempt],
+        available: Sequence[str],
+        busy: Collection[str],
     ) -> str:
-        """Choose a client: whom the task names; else, of those that run least, the cheapest.
+        """Choose the task's assignee, or else the cheapest of the least busy agents.
 
-        After a failure it is the next one, as long as there is one that has not failed here.
+        Clients that already failed at this task are skipped as long as another one is available.
         """
-        wanted = task.assignee
-        named = [one for one in free if wanted and clients.from_log(one).name == wanted]
-        failed = {one.vendor for one in tried}
-        rest = named or [one for one in free if vendor_of(one) not in failed] or [*free]
+        assignee = task.assignee
+        assigned = [
+            item
+            for item in available
+            if assignee and clients.resolve_logged_spec(item).name == assignee
+        ]
+        failed = {item.vendor for item in tried}
+        choices = (
+            assigned
+            or [item for item in available if get_vendor(item) not in failed]
+            or [*available]
+        )
         running = Counter(busy)
-        least = min(running[one] for one in rest)
-        rest = [one for one in rest if running[one] == least]
-        db = self._space.fresh()
-        priced = cheapest(db, task.labels, believed(db, self._space.replica))
-        order = [one.agent for one in priced if one.microusd is not None]
-        known = [one for one in rest if clients.for_others(one) in order]
-        if known:
-            return min(known, key=lambda one: order.index(clients.for_others(one)))
-        return self.any(rest)
+        least = min(running[item] for item in choices)
+        choices = [item for item in choices if running[item] == least]
+        db = self._space.refresh_view()
+        priced = rank_agents_by_price(
+            db, task.labels, get_trusted_replicas(db, self._space.replica)
+        )
+        order = [item.agent for item in priced if item.microusd is not None]
+        with_prices = [item for item in choices if clients.abbreviate_home(item) in order]
+        if with_prices:
+            return min(with_prices, key=lambda item: order.index(clients.abbreviate_home(item)))
+        return self.choose_random(choices)
 
-    def _begun(
-        self, picture: Picture, before: Sequence[Attempt], spent: int
+    def _find_change_to_continue(
+        self, snapshot: Snapshot, earlier_attempts: Sequence[Attempt], failures: int
     ) -> tuple[str, str] | None:
-        """Change to go on with: what a killed agent saved, or the best that failed."""
-        last = max(before, key=lambda one: one.at, default=None)
+        """Return the change to continue: a killed agent's checkpoint, or the last failed one."""
+        last = max(earlier_attempts, key=lambda item: item.at, default=None)
         if last is None:
             return None
         if last.outcome in {"paused", "running"}:
-            if last.checkpoint is None or last.worked_ms < WORTH_MS:
+            if last.checkpoint is None or last.worked_ms < RESUME_WORK_MS_MIN:
                 return None
-            if not self._space.objects.readable(last.checkpoint):
+            if not self._space.objects.is_readable(last.checkpoint):
                 return None
-            git = commits.main_git(self._space.repository)
-            return git.text("rev-parse", f"{last.checkpoint}^"), last.checkpoint
-        results = picture.work.results.values()
+            git = commits.open_common_git(self._space.repository)
+            return git.run_text("rev-parse", f"{last.checkpoint}^"), last.checkpoint
+        candidates = snapshot.queue.candidates.values()
         if last.outcome == "asked":
             author = f"{last.replica}/{last.agent}"
-            own = (one for one in results if (one.task, one.author) == (last.task, author))
-            return next(((one.base, one.commit) for one in own if one.at > last.at), None)
+            own = (item for item in candidates if (item.task, item.author) == (last.task, author))
+            return next(((item.base, item.commit) for item in own if item.at > last.at), None)
         failed = [
-            one for one in results
-            if one.task == last.task and not one.accepted and not one.rejected
+            item for item in candidates
+            if item.task == last.task and not item.accepted and not item.rejected
         ]  # fmt: skip
-        best = max(failed, key=lambda one: one.at, default=None)
-        return (best.base, best.commit) if best and 0 < spent < FRESH_TRY else None
+        best = max(failed, key=lambda item: item.at, default=None)
+        return (best.base, best.commit) if best and 0 < failures < FRESH_START_FAILURES else None
 
-    def any(self, some: Sequence[T]) -> T:
-        """One of some, by chance."""
-        return some[self._draw(len(some))]
+    def choose_random(self, choices: Sequence[T]) -> T:
+        """Return a random element of `choices`."""
+        return choices[self._random_below(len(choices))]
 
 
 def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:
@@ -162,6 +202,9 @@ def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:
 
 def _describe_failures(failed: Sequence[Attempt]) -> str:
     """Return the part of a prompt that says why earlier attempts failed."""
-    notes = [(attempt.agent, attempt.note.replace("\n", "\n  ")) for attempt in failed[-TOLD_MAX:]]
+    notes = [
+        (attempt.agent, attempt.note.replace("\n", "\n  "))
+        for attempt in failed[-REPORTED_FAILURES_MAX:]
+    ]
     listed = "".join(f"\n- {agent}: {note}" for agent, note in notes if note)
     return f"\n\nEarlier attempts at this task failed:{listed}" if listed else ""

@@ -1,7 +1,7 @@
-"""What a project asks of the work on it: `.waggle.toml`, as the target branch has it.
+"""A project's policy for queue runs, read from `.waggle.toml` on the target branch.
 
-It is read from a commit of that branch and from nowhere else: no result can loosen what it is held
-to, and one that changes the file needs a person. Options of a command can tighten it.
+The policy is read only from a commit of that branch, so a candidate cannot loosen the rules that
+apply to it, and one that changes the file needs approval. Command-line options can only tighten it.
 """
 
 from __future__ import annotations
@@ -18,52 +18,57 @@ from msgspec import Meta, Struct
 
 from waggle.agents import acp, clients
 from waggle.base.errors import WaggleError
-from waggle.base.files import decoded
-from waggle.base.globs import matched
-from waggle.base.words import few, mistake, printable, short
+from waggle.base.files import decode_text
+from waggle.base.globs import filter_matching_paths
+from waggle.base.words import (
+    describe_validation_error,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.git.locate import Repository
 from waggle.state.task_kinds import Line
-from waggle.worktree.commits import blobs, main_git
+from waggle.worktree.commits import open_common_git, read_blobs
 
-FILE = ".waggle.toml"
-BYTES_MAX = 16 * 1024
+POLICY_FILE = ".waggle.toml"
+POLICY_BYTES_MAX = 16 * 1024
 COMMANDS_MAX = 16
 GLOBS_MAX = 256
 Dollars = Annotated[float, Meta(ge=0)]
 
 
 class Budget(Struct, frozen=True, kw_only=True):
-    """How much may be spent, in dollars; None where there is no limit."""
+    """Spending limits in dollars. None means no limit."""
 
     night: Dollars | None = None
-    """From noon to noon, on all devices together."""
+    """From noon to noon, across all devices."""
     task: Dollars | None = None
-    """On one task, all attempts together."""
+    """For all attempts at one task."""
 
 
 class WorkPolicy(Struct, frozen=True, kw_only=True):
-    """What a project asks for."""
+    """A project's requirements for queue runs."""
 
     tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
-    """Commands that have to pass, for each result and for the branch."""
+    """Commands that must pass, for each candidate and for the branch."""
     setup: Line | None = None
     """A command that prepares the tests."""
     review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
-    """Globs of what no result changes without a person's approval; `.waggle.toml` always is."""
+    """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
     agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
-    """The clients that may work here, as `claude` or `codex:MODEL`; none named: any."""
+    """The allowed clients, such as `claude` or `codex:MODEL`. If empty, any agent is allowed."""
     budget: Budget = Budget()
     signoff: bool = False
-    """Whether landed commits get the `Signed-off-by` trailer of whoever lands them."""
+    """Whether landed commits get a `Signed-off-by` trailer for the user who lands them."""
 
-    def needs_person(self, changed: Iterable[str]) -> str:
-        """Say why a person has to approve a change of these paths; nothing where nobody has to."""
-        found = matched(changed, (FILE, *self.review))
-        return f"it changes {few(found, 3)}" if found else ""
+    def explain_required_review(self, changed: Iterable[str]) -> str:
+        """Return why a change to these paths needs a person's approval, or "" if it does not."""
+        protected = filter_matching_paths(changed, (POLICY_FILE, *self.review))
+        return f"it changes {format_truncated_list(protected, 3)}" if protected else ""
 
 
 class LoadedPolicy(Struct, frozen=True, kw_only=True):
-    """A policy, and what to warn of."""
+    """A policy with the warnings that loading it produced."""
 
     policy: WorkPolicy
     warnings: tuple[str, ...] = ()
@@ -72,177 +77,191 @@ class LoadedPolicy(Struct, frozen=True, kw_only=True):
 # --- reading -------------------------------------------------------------------------------------
 
 
-def read(repository: Repository, commit: str) -> LoadedPolicy:
-    """Policy of a commit of the target branch; where it has no file, an empty one.
+def read_policy(repository: Repository, commit: str) -> LoadedPolicy:
+    """Return the policy in a commit of the target branch, or an empty one if it has no file.
 
-    Names that nobody knows are warned of. Raises `invalid`, with the line, for mistakes.
+    Unknown settings produce warnings. Raise `invalid`, with the line number, for any other mistake.
     """
-    row = main_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", FILE)
+    row = open_common_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", POLICY_FILE)
     if not row:
         return LoadedPolicy(policy=WorkPolicy())
     mode, _, blob = row.partition(b"\t")[0].decode().split(" ")
     if not mode.startswith("100"):
-        raise _wrong(commit, 0, "it is no plain file")
-    data = blobs(repository, [blob])[blob]
-    if len(data) > BYTES_MAX:
-        raise _wrong(commit, 0, f"it is larger than {BYTES_MAX} bytes")
+        raise _make_policy_error(commit, 0, "it is not a regular file")
+    data = read_blobs(repository, [blob])[blob]
+    if len(data) > POLICY_BYTES_MAX:
+        raise _make_policy_error(commit, 0, f"it is larger than {POLICY_BYTES_MAX} bytes")
     try:
-        text = decoded(data).replace("\r\n", "\n")
-        found = tomllib.loads(text)
-    except (ValueError, RecursionError) as error:  # no UTF-8, or no TOML; that names the line
-        raise _wrong(commit, 0, str(error) or "it is nested too deeply") from error
-    why = _mistake(found)
-    if why is not None:
-        raise _wrong(commit, _line(text, lambda said: _mistake(said) is not None), why)
+        text = decode_text(data).replace("\r\n", "\n")
+        document = tomllib.loads(text)
+    except (ValueError, RecursionError) as error:  # invalid UTF-8 or TOML; the message has the line
+        raise _make_policy_error(commit, 0, str(error) or "it is nested too deeply") from error
+    problem = _find_policy_error(document)
+    if problem is not None:
+        raise _make_policy_error(
+            commit,
+            _find_first_matching_line(text, lambda prefix: _find_policy_error(prefix) is not None),
+            problem,
+        )
     unknown = [
-        f"{FILE}, line {_line(text, partial(_is_unknown, path))}:"
-        f" {printable(path, 80)} is no setting of this version"
-        for path in _unknown(found)
+        f"{POLICY_FILE}, line "
+        f"{_find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
+        f"{sanitize_line(path, 80)} is not a setting in this version"
+        for path in _list_unknown_settings(document)
     ]
-    return LoadedPolicy(policy=msgspec.convert(found, WorkPolicy), warnings=tuple(unknown))
+    return LoadedPolicy(policy=msgspec.convert(document, WorkPolicy), warnings=tuple(unknown))
 
 
-def _wrong(commit: str, line: int, why: str) -> WaggleError:
+def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
     place = f", line {line}" if line else ""
     return WaggleError(
         "invalid",
-        f"{FILE}{place}: {why}",
-        f"Correct it on the target branch, where {short(commit)} has it; nothing was started.",
+        f"{POLICY_FILE}{place}: {problem}",
+        "Nothing was started. Fix the file on the target branch (currently at "
+        f"{shorten_id(commit)}).",
     )
 
 
-def _mistake(found: Mapping[str, Any]) -> str | None:
-    """Say what is wrong in a policy, if anything."""
+def _find_policy_error(document: Mapping[str, Any]) -> str | None:
+    """Return a description of the first error in a policy, or None if it is valid."""
     try:
-        policy = msgspec.convert(found, WorkPolicy)
+        policy = msgspec.convert(document, WorkPolicy)
     except msgspec.ValidationError as error:
-        return mistake(error)
+        return describe_validation_error(error)
     for glob in policy.review:
         try:
-            matched((), [glob])
+            filter_matching_paths((), [glob])
         except ValueError as error:
             return f"review: {error}"
     for agent in policy.agents:
-        if not _is_client(agent):
-            known = ", ".join(one.name for one in clients.CLIENTS)
-            return f"agents: {agent!r} is no client, such as {known}, or codex:MODEL"
+        if not _is_known_client(agent):
+            client_names = ", ".join(client.name for client in clients.CLIENTS)
+            return (
+                f"agents: {agent!r} is not a known client; use one of {client_names}, or a form "
+                "such as codex:MODEL"
+            )
     for name, dollars in (("night", policy.budget.night), ("task", policy.budget.task)):
         if dollars is not None and not math.isfinite(dollars):
-            return f"budget.{name}: {dollars} is no amount; leave it out for no limit"
+            return f"budget.{name}: {dollars} is not a valid amount; omit it for no limit"
     return None
 
 
-def _is_client(agent: str) -> bool:
+def _is_known_client(agent: str) -> bool:
     try:
-        found = clients.resolve(agent)
-        return found.preset or (found.acp and shlex.join(found.argv) in acp.COMMANDS)
-    except WaggleError:  # no command at all
+        command = clients.resolve_agent_spec(agent)
+        return command.preset or (command.acp and shlex.join(command.argv) in acp.COMMANDS)
+    except WaggleError:  # not a valid command
         return False
 
 
-def _unknown(found: Mapping[str, Any]) -> list[str]:
-    budget = found.get("budget", {})
+def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
+    budget = document.get("budget", {})
     inner = budget.keys() - {*Budget.__struct_fields__}
-    outer = found.keys() - {*WorkPolicy.__struct_fields__}
+    outer = document.keys() - {*WorkPolicy.__struct_fields__}
     return sorted([*outer, *(f"budget.{name}" for name in inner)])
 
 
-def _is_unknown(name: str, found: Mapping[str, Any]) -> bool:
-    return name in _unknown(found)
+def _has_unknown_setting(name: str, document: Mapping[str, Any]) -> bool:
+    return name in _list_unknown_settings(document)
 
 
-def _line(text: str, holds: Callable[[Mapping[str, Any]], bool]) -> int:
-    """The line on which the statement begins with which something holds of a TOML text.
+def _find_first_matching_line(text: str, predicate: Callable[[Mapping[str, Any]], bool]) -> int:
+    """Return the line of the first TOML statement after which `predicate` is true.
 
-    No parser tells where a value stands. But a text is TOML up to the end of each statement.
+    The parser does not report positions. But every prefix that ends with a complete statement is
+    valid TOML, so the line can be found by bisection.
     """
     rows = text.split("\n")
-    without, with_it = 0, len(rows)
-    while with_it - without > 1:
-        end = middle = (without + with_it) // 2
-        while (found := _parsed(rows[:end])) is None:
-            end += 1  # to the end of a list of several lines
-        if holds(found):
-            with_it = middle
+    low, high = 0, len(rows)
+    while high - low > 1:
+        end = middle = (low + high) // 2
+        while (document := _try_parse_toml(rows[:end])) is None:
+            end += 1  # skip to the end of a multi-line list
+        if predicate(document):
+            high = middle
         else:
-            without = end
-    return with_it
+            low = end
+    return high
 
 
-def _parsed(rows: Sequence[str]) -> dict[str, Any] | None:
+def _try_parse_toml(rows: Sequence[str]) -> dict[str, Any] | None:
     try:
         return tomllib.loads("\n".join(rows))
-    except tomllib.TOMLDecodeError:  # it ends within a statement
+    except tomllib.TOMLDecodeError:  # the prefix ends inside a statement
         return None
 
 
 # --- options -------------------------------------------------------------------------------------
 
 
-def tightened(
+def tighten_policy(
     policy: WorkPolicy,
     *,
     tests: Sequence[str] = (),
     setup: str | None = None,
     review: Sequence[str] = (),
     agents: Sequence[str] = (),
-    night: float | None = None,
-    task: float | None = None,
+    daily_budget: float | None = None,
+    task_budget: float | None = None,
 ) -> WorkPolicy:
-    """Policy with what options ask for besides: nothing that it says is lost.
+    """Return the policy with command-line options added. None of its requirements is dropped.
 
-    Tests and globs are added, set-up runs after the policy's, of two budgets the smaller counts,
-    and `agents` are who is to work. Raises `not_allowed` for one that the policy does not have.
+    Tests and globs are added, `setup` runs after the policy's setup, and the smaller of two budgets
+    applies. `agents` selects the agents to run. Raise `not_allowed` for an agent that the policy
+    does not allow.
     """
     for agent in agents:
-        need_allowed(policy, agent)
+        require_allowed_agent(policy, agent)
     return WorkPolicy(
         tests=tuple(dict.fromkeys([*policy.tests, *tests])),
         setup=" && ".join(dict.fromkeys(filter(None, [policy.setup, setup]))) or None,
         review=tuple(dict.fromkeys([*policy.review, *review])),
         agents=tuple(agents) or policy.agents,
         budget=Budget(
-            night=_smaller(policy.budget.night, night), task=_smaller(policy.budget.task, task)
+            night=_min_limit(policy.budget.night, daily_budget),
+            task=_min_limit(policy.budget.task, task_budget),
         ),
         signoff=policy.signoff,
     )
 
 
-def need_allowed(policy: WorkPolicy, agent: str) -> None:
-    """Raise `not_allowed` for an agent that the policy does not have."""
-    if policy.agents and not any(_allows(one, agent) for one in policy.agents):
+def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:
+    """Raise `not_allowed` if the policy does not allow `agent`."""
+    if policy.agents and not any(
+        _matches_allowed_agent(allowed, agent) for allowed in policy.agents
+    ):
         raise WaggleError(
             "not_allowed",
-            f"{FILE} lets only {', '.join(policy.agents)} work here, not {agent!r}",
-            "Name one of them, or change that file on the target branch.",
+            f"{POLICY_FILE} allows only {', '.join(policy.agents)}, not {agent!r}",
+            "Use one of these agents, or change that file on the target branch.",
         )
 
 
-def changes(before: WorkPolicy, now: WorkPolicy) -> str:
-    """Say what is asked for otherwise than before."""
-    was, said = _settings(before), _settings(now)
+def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
+    """Describe the settings that differ between two policies."""
+    old, new = _flatten_settings(before), _flatten_settings(after)
     return "; ".join(
-        f"{name} = {_said(value)}, was {_said(was[name])}"
-        for name, value in said.items()
-        if value != was[name]
+        f"{name} = {_format_setting(value)}, was {_format_setting(old[name])}"
+        for name, value in new.items()
+        if value != old[name]
     )
 
 
-def _settings(one: WorkPolicy) -> dict[str, object]:
-    found = msgspec.structs.asdict(one)
-    budget = msgspec.structs.asdict(found.pop("budget"))
-    return found | {f"budget.{name}": value for name, value in budget.items()}
+def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
+    settings = msgspec.structs.asdict(policy)
+    budget = msgspec.structs.asdict(settings.pop("budget"))
+    return settings | {f"budget.{name}": value for name, value in budget.items()}
 
 
-def _said(value: object) -> str:
+def _format_setting(value: object) -> str:
     return "nothing" if value in {None, ()} else msgspec.json.encode(value).decode()
 
 
-def _allows(allowed: str, agent: str) -> bool:
-    """Tell whether an agent is of a client that a policy has, and of its model if it names one."""
-    one, other = clients.resolve(allowed), clients.resolve(agent)
-    return one.client == other.client and one.model in {None, other.model}
+def _matches_allowed_agent(allowed: str, agent: str) -> bool:
+    """Return whether `agent` uses the client of `allowed`, and its model if it names one."""
+    permitted, requested = clients.resolve_agent_spec(allowed), clients.resolve_agent_spec(agent)
+    return permitted.client == requested.client and permitted.model in {None, requested.model}
 
 
-def _smaller(*limits: float | None) -> float | None:
-    return min((one for one in limits if one is not None), default=None)
+def _min_limit(*limits: float | None) -> float | None:
+    return min((limit for limit in limits if limit is not None), default=None)

@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 from waggle.git.locate import Repository
-from waggle.work.target import checked_out
-from waggle.worktree.commits import main_git
+from waggle.work.target import find_checkout_dir
+from waggle.worktree.commits import open_common_git
 
-NEXT = "refs/heads/waggle/next"
-REVIEW = "refs/heads/waggle/review"
+NEXT_REF = "refs/heads/waggle/next"
+REVIEW_REF = "refs/heads/waggle/review"
 
 
 def update_queue_refs(repository: Repository, next_tip: str, review_tip: str) -> None:
     """Point both branches at their tips, except one that is checked out somewhere."""
     current = _read_queue_refs(repository)
-    for ref, tip in ((NEXT, next_tip), (REVIEW, review_tip)):
+    for ref, tip in ((NEXT_REF, next_tip), (REVIEW_REF, review_tip)):
         if current.get(ref) != tip:
             _move_ref(repository, ref, tip)
 
 
 def follow_rewrite(repository: Repository, tip: str, landed: str) -> None:
-    """Move the branches at `tip` to `landed`, its signed twin, so that they list nothing new."""
+    """Move the branches at `tip` to `landed`, its signed copy, so that they list nothing new."""
     if landed != tip:
         for ref, commit in _read_queue_refs(repository).items():
             if commit == tip:
@@ -27,19 +27,19 @@ def follow_rewrite(repository: Repository, tip: str, landed: str) -> None:
 
 
 def _read_queue_refs(repository: Repository) -> dict[str, str]:
-    listed = main_git(repository).text(
-        "for-each-ref", "--format=%(refname) %(objectname)", NEXT, REVIEW
+    listed = open_common_git(repository).run_text(
+        "for-each-ref", "--format=%(refname) %(objectname)", NEXT_REF, REVIEW_REF
     )
     return dict(line.split() for line in listed.splitlines())
 
 
 def _move_ref(repository: Repository, ref: str, commit: str) -> None:
-    if checked_out(repository, ref) is None:
+    if find_checkout_dir(repository, ref) is None:
         reason = "waggle: rebuild the queue"
-        main_git(repository).run("update-ref", "--no-deref", "-m", reason, ref, commit)
+        open_common_git(repository).run("update-ref", "--no-deref", "-m", reason, ref, commit)
 
 
 def find_external_commit(repository: Repository, commit: str) -> str:
     """Return the latest commit at or below `commit` that did not land through the queue."""
     options = ("-1", "--first-parent", "--invert-grep", "--grep=^Waggle-")
-    return main_git(repository).text("rev-list", *options, commit) or commit
+    return open_common_git(repository).run_text("rev-list", *options, commit) or commit

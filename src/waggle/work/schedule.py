@@ -1,7 +1,7 @@
-"""What is to be done next: pure decisions of a worker, from what the log and the branch say.
+"""A worker's scheduling decisions, as pure functions of the queue's state and the branch.
 
-States of tasks are worked out, never stored: each device reaches the same ones from the same
-entries. Times are arguments, so a night can be played in a moment.
+Task states are derived, never stored, so every device computes the same states from the same
+entries. Times are arguments, so a whole queue run can be simulated instantly.
 """
 
 from __future__ import annotations
@@ -13,179 +13,240 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.clock import millis
+from waggle.base.clock import timestamp_to_millis
 from waggle.work.branch import Branch
 from waggle.work.merge_order import list_prerequisites
-from waggle.work.model import Attempt, TaskResult, Work, WorkTask
+from waggle.work.model import Attempt, QueuedCandidate, QueuedTask, QueueState
 
-TRIES = 3
-"""Attempts that may fail before a task has failed; a change of the task gives as many again."""
-MISFITS = 2
-"""So many results that pass, but do not fit into the branch, count as one attempt that failed."""
-KILLS = 3
-"""So many attempts that were killed at the same checkpoint count as one that failed."""
-PAUSES_MS = (60_000, 300_000, 1_800_000)
-"""How long a task rests after its first failure, its second and each later one."""
-VENDOR_PAUSES_MS = (300_000, 600_000, 1_200_000, 2_400_000, 3_600_000)
-"""How long a client rests whose starts end at once without any change, time after time."""
-FRUITLESS = 2
-"""So many such starts in a row, and the client is taken to be at a limit."""
-ALONE_MS = 120_000
-"""So long an attempt has its task for itself: quick tasks are not paid for twice."""
-REFIT_MS = 60_000
-"""In how long a result is due at the earliest while another one that met the same is fitted in: two
-that are fitted in at once meet each other."""
-KNOWN = 3
-"""From so many accepted attempts of a client on it is known how long one usually takes."""
+ATTEMPTS_MAX = 3
+"""A task fails after this many failed attempts. Editing the task resets the count."""
+CONFLICTS_PER_FAILURE = 2
+"""This many passing candidates that cannot be merged count as one failed attempt."""
+KILLS_PER_FAILURE = 3
+"""This many attempts that were killed at the same checkpoint count as one failed attempt."""
+RETRY_DELAYS_MS = (60_000, 300_000, 1_800_000)
+"""The delay before a retry after a task's first, second and each later failure."""
+VENDOR_BACKOFF_MS = (300_000, 600_000, 1_200_000, 2_400_000, 3_600_000)
+"""Increasing delays for a client whose runs keep ending immediately without changes."""
+EARLY_EXITS_MAX = 2
+"""After this many such runs in a row, the client is assumed to be at a usage limit."""
+JOIN_DELAY_MS = 120_000
+"""No agent joins an attempt before this much time, so that quick tasks are not paid for twice."""
+REBASE_DELAY_MS = 60_000
+"""The delay of a rebase while another candidate with the same conflict is being rebased. Two
+concurrent rebases would conflict with each other.
+"""
+DURATION_SAMPLES_MIN = 3
+"""The number of accepted attempts needed to estimate how long a client usually takes."""
 
-State = Literal["waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped"]
+TaskState = Literal[
+    "waiting", "ready", "running", "review", "needs_input", "done", "failed", "dropped"
+]
 
 
 class ScheduledTask(Struct, frozen=True, kw_only=True):
-    """How a task stands, and what its next attempt would be."""
+    """A task's state, and what its next attempt would be."""
 
     task: str
-    state: State
-    why: str = ""
-    """What it waits for, or why it or its last attempt failed, in a few words."""
+    state: TaskState
+    reason: str = ""
+    """Briefly, what it is waiting for, or why it or its last attempt failed."""
     waits_for: tuple[str, ...] = ()
-    """Tasks it depends on that are not done."""
-    result: str | None = None
-    """The one that counts, or that waits for a person."""
+    """Its dependencies that are not done."""
+    candidate: str | None = None
+    """The candidate that is accepted or awaits approval."""
     ready_ms: int = 0
-    """When its next attempt may start, where it rests after a failure."""
-    spent: int = 0
-    """Attempts that failed on what it stands on now."""
-    refit: str | None = None
-    """The result that does not fit into the branch, and that nobody has tried to fit in."""
+    """The earliest start of its next attempt, if it is backing off after a failure."""
+    failures: int = 0
+    """The number of failed attempts on the current candidates of its dependencies."""
+    candidate_to_rebase: str | None = None
+    """A candidate that cannot be merged and that no agent has tried to rebase."""
 
     @property
     def is_retry(self) -> bool:
-        """Whether its next attempt follows a failed one, and is no rebase."""
-        return self.spent > 0 and self.refit is None
+        """Whether its next attempt follows a failed one and is not a rebase."""
+        return self.failures > 0 and self.candidate_to_rebase is None
 
 
-def standings(
-    work: Work, accepted: Branch, now_ms: int, with_review: Branch | None = None
+def compute_task_states(
+    queue_state: QueueState, accepted: Branch, now_ms: int, with_review: Branch | None = None
 ) -> dict[str, ScheduledTask]:
     """Return the state of each task, given `waggle/next` and `waggle/review`."""
     branch = with_review or accepted
     attempts: dict[str, list[Attempt]] = {}
-    for one in work.attempts:
-        attempts.setdefault(one.task, []).append(one)
-    results: dict[str, list[str]] = {}
-    for result in work.results.values():
-        results.setdefault(result.task, []).append(result.id)
-    found = {
-        task.id: _standing(
-            work, branch, task, attempts.get(task.id, ()), results.get(task.id, ()), now_ms
+    for item in queue_state.attempts:
+        attempts.setdefault(item.task, []).append(item)
+    candidate_ids: dict[str, list[str]] = {}
+    for queued in queue_state.candidates.values():
+        candidate_ids.setdefault(queued.task, []).append(queued.id)
+    states = {
+        task.id: _compute_task_state(
+            queue_state,
+            branch,
+            task,
+            attempts.get(task.id, ()),
+            candidate_ids.get(task.id, ()),
+            now_ms,
         )
-        for task in work.tasks.values()
+        for task in queue_state.tasks.values()
     }
-    found |= _describe_review_tasks(work, accepted, branch)
-    begun = fitting(work, branch)
+    states |= _describe_review_tasks(queue_state, accepted, branch)
+    active_rebases = find_active_rebases(queue_state, branch)
     return {
-        task: replace(one, ready_ms=now_ms + REFIT_MS, why="another result is fitted in first")
-        if one.refit and one.state == "ready" and branch.unfit[one.refit] in begun
-        else one
-        for task, one in found.items()
+        task: replace(
+            item,
+            ready_ms=now_ms + REBASE_DELAY_MS,
+            reason="waiting for another candidate to be rebased first",
+        )
+        if item.candidate_to_rebase
+        and item.state == "ready"
+        and branch.excluded[item.candidate_to_rebase] in active_rebases
+        else item
+        for task, item in states.items()
     }
 
 
 def _describe_review_tasks(
-    work: Work, accepted: Branch, with_review: Branch
+    queue_state: QueueState, accepted: Branch, with_review: Branch
 ) -> dict[str, ScheduledTask]:
     """Return the states of the tasks that are only on `waggle/review`: in review, or held."""
     states: dict[str, ScheduledTask] = {}
     in_review: list[str] = []
-    for task, candidate in with_review.taken.items():  # in the order of merging
-        if task in accepted.taken:
+    for task, candidate in with_review.candidate_by_task.items():  # in the order of merging
+        if task in accepted.candidate_by_task:
             continue
-        result = work.results[candidate]
-        if result.awaits_review:
+        queued = queue_state.candidates[candidate]
+        if queued.awaits_review:
             in_review.append(task)
             states[task] = ScheduledTask(
-                task=task, state="review", result=candidate, why=result.review
+                task=task, state="review", candidate=candidate, reason=queued.review
             )
             continue
-        needed = (states[other] for other in list_prerequisites(work, result) if other in states)
+        needed = (
+            states[other] for other in list_prerequisites(queue_state, queued) if other in states
+        )
         blockers = [task for other in needed for task in other.waits_for or (other.task,)]
         states[task] = ScheduledTask(
             task=task,
             state="waiting",
-            result=candidate,
+            candidate=candidate,
             # Without a prerequisite, it is here because it merges only on top of one of them.
             waits_for=tuple(dict.fromkeys(blockers or in_review)),
-            why="finished; it lands once the work that it is built on is approved",
+            reason="finished; it lands once the changes that it is based on are approved",
         )
     return states
 
 
-def fitting(work: Work, branch: Branch) -> dict[str, str]:
-    """The task at which a worker was first, for each reason why results do not fit."""
-    unfit = {(why, work.results[one].task) for one, why in branch.unfit.items()}
-    held = [
-        (work.holders[task].since_ms, task, why)
-        for why, task in unfit
-        if task in work.holders and work.holders[task].is_worker
+def find_active_rebases(queue_state: QueueState, branch: Branch) -> dict[str, str]:
+    """Map each reason for excluding a candidate to the first such task that a worker claimed."""
+    excluded = {
+        (reason, queue_state.candidates[item].task) for item, reason in branch.excluded.items()
+    }
+    claimed = [
+        (queue_state.holders[task].since_ms, task, reason)
+        for reason, task in excluded
+        if task in queue_state.holders and queue_state.holders[task].is_worker
     ]
-    return {why: task for _, task, why in sorted(held, reverse=True)}
+    return {reason: task for _, task, reason in sorted(claimed, reverse=True)}
 
 
-def _standing(  # noqa: PLR0911 - a state each
-    work: Work,
+def _compute_task_state(  # noqa: PLR0911 - one return per state
+    queue_state: QueueState,
     branch: Branch,
-    task: WorkTask,
+    task: QueuedTask,
     attempts: Sequence[Attempt],
-    results: Sequence[str],
+    candidate_ids: Sequence[str],
     now_ms: int,
 ) -> ScheduledTask:
     if task.dropped:
         return ScheduledTask(task=task.id, state="dropped")
-    if task.id in branch.taken:
-        return ScheduledTask(task=task.id, state="done", result=branch.taken[task.id] or None)
-    missing = tuple(one for one in task.depends if one not in branch.taken)
+    if task.id in branch.candidate_by_task:
+        return ScheduledTask(
+            task=task.id, state="done", candidate=branch.candidate_by_task[task.id] or None
+        )
+    missing = tuple(item for item in task.depends if item not in branch.candidate_by_task)
     if missing:
         return ScheduledTask(
-            task=task.id, state="waiting", waits_for=missing, why=_missing(work, missing)
+            task=task.id,
+            state="waiting",
+            waits_for=missing,
+            reason=_describe_missing_dependencies(queue_state, missing),
         )
-    if held := _find_held_candidate(work, branch, results):
-        blockers = tuple(other for other in held.held_for if other not in branch.taken)
+    if held_candidate := _find_held_candidate(queue_state, branch, candidate_ids):
+        blockers = tuple(
+            other for other in held_candidate.held_for if other not in branch.candidate_by_task
+        )
         return ScheduledTask(task=task.id, state="waiting", waits_for=blockers)
-    stands_on = stood_on(branch, task)
-    counted = [one for one in attempts if one.at > task.edited_at and one.stood_on == stands_on]
-    failed = [one for one in counted if one.outcome == "spent"]
-    misfits = sum(one in branch.unfit and work.results[one].at > task.edited_at for one in results)
-    spent = len(failed) + _count_fruitless_kills(counted) + misfits // MISFITS
-    holder = work.holders.get(task.id)
-    if holder is not None and holder.keeps_off(task, now_ms):
-        return ScheduledTask(task=task.id, state="running", why=holder.writer, spent=spent)
-    if question := _find_open_question(task, attempts):
-        return ScheduledTask(task=task.id, state="needs_input", why=question, spent=spent)
-    unfit = sorted((work.results[one] for one in results if one in branch.unfit), key=_get_time)
-    if unfit and unfit[-1].repeats and unfit[-1].breaks and unfit[-1].at > task.edited_at:
-        why = f"rebasing gave the same change, and {branch.unfit[unfit[-1].id]}"
-        return ScheduledTask(task=task.id, state="failed", why=why, spent=spent)
-    refit = _to_refit(work, branch, attempts, results) if misfits < TRIES * MISFITS else None
-    last = max(failed, key=lambda one: one.ended_ms, default=None)
-    why = _summarize_note(last.note) if last else branch.unfit[unfit[-1].id] if misfits else ""
-    if spent >= TRIES and refit is None:
-        said = f"{len(failed) + misfits} attempts" + (f", last: {why}" if why else "")
-        return ScheduledTask(task=task.id, state="failed", why=said, spent=spent)
-    ready_ms = 0
-    # A pause lets passing trouble end, but a rejection is no such trouble.
-    alone = [
-        one.ended_ms for one in failed if not one.is_rejected and not _others_went_on(one, attempts)
+    dependency_candidates = get_dependency_candidates(branch, task)
+    relevant = [
+        item
+        for item in attempts
+        if item.at > task.edited_at and item.based_on == dependency_candidates
     ]
-    if alone and refit is None:
-        ready_ms = max(alone) + PAUSES_MS[min(len(alone), len(PAUSES_MS)) - 1]
+    failed = [item for item in relevant if item.outcome == "spent"]
+    conflicts = sum(
+        item in branch.excluded and queue_state.candidates[item].at > task.edited_at
+        for item in candidate_ids
+    )
+    failures = (
+        len(failed) + _count_kills_without_progress(relevant) + conflicts // CONFLICTS_PER_FAILURE
+    )
+    holder = queue_state.holders.get(task.id)
+    if holder is not None and holder.blocks_workers(task, now_ms):
+        return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
+    if question := _find_open_question(task, attempts):
+        return ScheduledTask(task=task.id, state="needs_input", reason=question, failures=failures)
+    excluded = sorted(
+        (queue_state.candidates[item] for item in candidate_ids if item in branch.excluded),
+        key=_get_publish_time,
+    )
+    if (
+        excluded
+        and excluded[-1].repeats
+        and excluded[-1].breaks
+        and excluded[-1].at > task.edited_at
+    ):
+        reason = f"rebasing gave the same change, and {branch.excluded[excluded[-1].id]}"
+        return ScheduledTask(task=task.id, state="failed", reason=reason, failures=failures)
+    to_rebase = (
+        _find_candidate_to_rebase(queue_state, branch, attempts, candidate_ids)
+        if conflicts < ATTEMPTS_MAX * CONFLICTS_PER_FAILURE
+        else None
+    )
+    last = max(failed, key=lambda item: item.ended_ms, default=None)
+    reason = (
+        _summarize_note(last.note)
+        if last
+        else branch.excluded[excluded[-1].id]
+        if conflicts
+        else ""
+    )
+    if failures >= ATTEMPTS_MAX and to_rebase is None:
+        summary = f"{len(failed) + conflicts} attempts" + (f", last: {reason}" if reason else "")
+        return ScheduledTask(task=task.id, state="failed", reason=summary, failures=failures)
+    ready_ms = 0
+    # A delay lets transient errors pass, but it does not help after a rejection.
+    failure_times = [
+        item.ended_ms
+        for item in failed
+        if not item.is_rejected and not _ended_during_other_attempt(item, attempts)
+    ]
+    if failure_times and to_rebase is None:
+        ready_ms = (
+            max(failure_times) + RETRY_DELAYS_MS[min(len(failure_times), len(RETRY_DELAYS_MS)) - 1]
+        )
     return ScheduledTask(
-        task=task.id, state="ready", why=why, ready_ms=ready_ms, spent=spent, refit=refit
+        task=task.id,
+        state="ready",
+        reason=reason,
+        ready_ms=ready_ms,
+        failures=failures,
+        candidate_to_rebase=to_rebase,
     )
 
 
-def _get_time(result: TaskResult) -> int:
-    return result.at
+def _get_publish_time(queued: QueuedCandidate) -> int:
+    return queued.at
 
 
 def _summarize_note(note: str) -> str:
@@ -193,218 +254,281 @@ def _summarize_note(note: str) -> str:
     return note.partition("\n")[0].removesuffix(":")
 
 
-def _find_held_candidate(work: Work, branch: Branch, results: Iterable[str]) -> TaskResult | None:
-    """Return a good candidate that waits for the replacement of rejected work below it."""
-    candidates = (work.results[candidate] for candidate in results if candidate not in branch.unfit)
-    return next((one for one in candidates if one.counts or one.awaits_review), None)
+def _find_held_candidate(
+    queue_state: QueueState, branch: Branch, candidate_ids: Iterable[str]
+) -> QueuedCandidate | None:
+    """Return a passing candidate that waits for a rejected change below it to be replaced."""
+    candidates = (
+        queue_state.candidates[candidate]
+        for candidate in candidate_ids
+        if candidate not in branch.excluded
+    )
+    return next((item for item in candidates if item.is_eligible or item.awaits_review), None)
 
 
-def _find_open_question(task: WorkTask, attempts: Iterable[Attempt]) -> str:
+def _find_open_question(task: QueuedTask, attempts: Iterable[Attempt]) -> str:
     """Return the unanswered questions of `task`. Editing the task answers them too."""
     questions = (attempt.question for attempt in attempts if attempt.outcome == "asked")
     unanswered = (
-        asked.text
-        for asked in questions
-        if asked and asked.answer is None and asked.at > task.edited_at
+        question.text
+        for question in questions
+        if question and question.answer is None and question.at > task.edited_at
     )
     return "\n\n".join(dict.fromkeys(unanswered))
 
 
-def stood_on(branch: Branch, task: WorkTask) -> frozenset[str]:
-    """Results that a task stands on now: those of the tasks that it depends on."""
-    return frozenset(branch.taken[one] for one in task.depends if branch.taken.get(one))
+def get_dependency_candidates(branch: Branch, task: QueuedTask) -> frozenset[str]:
+    """Return the candidates that currently represent the task's dependencies."""
+    return frozenset(
+        branch.candidate_by_task[dependency]
+        for dependency in task.depends
+        if branch.candidate_by_task.get(dependency)
+    )
 
 
-def _missing(work: Work, missing: Iterable[str]) -> str:
-    unknown = sum(one not in work.tasks for one in missing)
-    dropped = sum(one in work.tasks and work.tasks[one].dropped for one in missing)
+def _describe_missing_dependencies(queue_state: QueueState, missing: Iterable[str]) -> str:
+    unknown = sum(dependency not in queue_state.tasks for dependency in missing)
+    dropped = sum(
+        dependency in queue_state.tasks and queue_state.tasks[dependency].dropped
+        for dependency in missing
+    )
     if dropped:
-        return "what it depends on was dropped: edit `depends`, or take that up again"
-    return "what it depends on is not here yet" if unknown else ""
+        return "a dependency was dropped: edit `depends`, or reopen that task"
+    return "a dependency has not been synced to this device yet" if unknown else ""
 
 
-def _count_fruitless_kills(attempts: Iterable[Attempt]) -> int:
-    """Count the kills that count as failures: so many that came no further."""
-    killed = Counter(one.checkpoint for one in attempts if one.outcome == "running")
-    return sum(many // KILLS for many in killed.values())
+def _count_kills_without_progress(attempts: Iterable[Attempt]) -> int:
+    """Return the number of failures that repeated kills at the same checkpoint amount to."""
+    killed = Counter(attempt.checkpoint for attempt in attempts if attempt.outcome == "running")
+    return sum(count // KILLS_PER_FAILURE for count in killed.values())
 
 
-def _others_went_on(attempt: Attempt, others: Iterable[Attempt]) -> bool:
-    """Tell whether another attempt went on when this one ended."""
-    return any(millis(one.at) < attempt.ended_ms < one.ended_ms for one in others)
+def _ended_during_other_attempt(attempt: Attempt, others: Iterable[Attempt]) -> bool:
+    """Return whether another attempt was still running when this one ended."""
+    return any(
+        timestamp_to_millis(other.at) < attempt.ended_ms < other.ended_ms for other in others
+    )
 
 
-def _to_refit(
-    work: Work, branch: Branch, attempts: Iterable[Attempt], results: Iterable[str]
+def _find_candidate_to_rebase(
+    queue_state: QueueState,
+    branch: Branch,
+    attempts: Iterable[Attempt],
+    candidate_ids: Iterable[str],
 ) -> str | None:
-    """The latest result that does not fit and that no agent was asked to fit in."""
-    tried = {one.refits for one in attempts if one.outcome in {"done", "spent"}}
-    unfit = [one for one in results if one in branch.unfit and one not in tried]
-    return max(unfit, key=lambda one: (work.results[one].at, one), default=None)
+    """Return the latest excluded candidate that no agent has been asked to rebase."""
+    tried = {item.rebases for item in attempts if item.outcome in {"done", "spent"}}
+    excluded = [item for item in candidate_ids if item in branch.excluded and item not in tried]
+    return max(excluded, key=lambda item: (queue_state.candidates[item].at, item), default=None)
 
 
-# --- which task, and by whom ---------------------------------------------------------------------
+# --- choosing tasks and agents -------------------------------------------------------------------
 
 
-def rank_task(task: WorkTask) -> tuple[int, int]:
+def get_task_sort_key(task: QueuedTask) -> tuple[int, int]:
     """Return the key by which tasks start: priority, then the order in which they were written."""
     return task.priority, task.at
 
 
-def startable(work: Work, found: Mapping[str, ScheduledTask], now_ms: int) -> list[ScheduledTask]:
-    """Return the tasks among `found` that an agent may start on now, in the order to start them.
+def list_startable_tasks(
+    queue_state: QueueState, states: Mapping[str, ScheduledTask], now_ms: int
+) -> list[ScheduledTask]:
+    """Return the tasks in `states` that an agent may start now, in the order to start them.
 
     A retry waits until no earlier task is ready or running, because it may need one of them.
     """
     ready: list[ScheduledTask] = []
     is_earlier_task_open = False
-    for task in sorted(found.values(), key=lambda task: rank_task(work.tasks[task.task])):
+    for task in sorted(
+        states.values(), key=lambda task: get_task_sort_key(queue_state.tasks[task.task])
+    ):
         is_due = task.state == "ready" and task.ready_ms <= now_ms
         if is_due and not (task.is_retry and is_earlier_task_open):
             ready.append(task)
-        is_running = task.state == "running" and work.holders[task.task].is_worker
+        is_running = task.state == "running" and queue_state.holders[task.task].is_worker
         is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
     return ready
 
 
-def joinable(
-    work: Work, found: Mapping[str, ScheduledTask], now_ms: int, until_ms: int | None = None
+def list_joinable_tasks(
+    queue_state: QueueState,
+    states: Mapping[str, ScheduledTask],
+    now_ms: int,
+    until_ms: int | None = None,
 ) -> list[ScheduledTask]:
-    """Those of some tasks that a second agent may try beside the first: the most urgent ones.
+    """Return the highest-priority running tasks that a second agent may attempt in parallel.
 
-    The first result that passes counts, so this buys time where an agent would idle. `until_ms` is
-    when the second one would have to stop.
+    The first passing candidate is accepted, so this saves time when an agent would otherwise be
+    idle. `until_ms` is when the second agent would have to stop.
     """
-    good = [one for one in found.values() if _may_join(work, one, now_ms, until_ms)]
-    urgent = min((work.tasks[one.task].priority for one in good), default=0)
-    return [one for one in good if work.tasks[one.task].priority == urgent]
+    joinable = [task for task in states.values() if _may_join(queue_state, task, now_ms, until_ms)]
+    top_priority = min((queue_state.tasks[task.task].priority for task in joinable), default=0)
+    return [task for task in joinable if queue_state.tasks[task.task].priority == top_priority]
 
 
-def _may_join(work: Work, one: ScheduledTask, now_ms: int, until_ms: int | None) -> bool:
-    holder, first = work.holders.get(one.task), at_work(work, one.task)
-    if one.state != "running" or holder is None or holder.is_joined or first is None:
+def _may_join(
+    queue_state: QueueState, scheduled: ScheduledTask, now_ms: int, until_ms: int | None
+) -> bool:
+    holder, running = (
+        queue_state.holders.get(scheduled.task),
+        find_running_attempt(queue_state, scheduled.task),
+    )
+    if scheduled.state != "running" or holder is None or holder.is_joined or running is None:
         return False
-    if work.tasks[one.task].assignee or first.refits or one.spent + 2 > TRIES:
-        return False  # somebody said who does it, it is short, or both might fail
-    if any(other.ended_ms > millis(first.at) for other in work.attempts if other.task == one.task):
+    if (
+        queue_state.tasks[scheduled.task].assignee
+        or running.rebases
+        or scheduled.failures + 2 > ATTEMPTS_MAX
+    ):
+        return False  # it is assigned, it is only a rebase, or two more failures are too many
+    if any(
+        other.ended_ms > timestamp_to_millis(running.at)
+        for other in queue_state.attempts
+        if other.task == scheduled.task
+    ):
         return False  # it was joined before
-    worked_ms, usual_ms = now_ms - holder.since_ms, _usual_ms(work, first.vendor)
-    if worked_ms < ALONE_MS or usual_ms / 2 < worked_ms < usual_ms * 2:
-        return False  # it is probably done before another one could be
+    worked_ms, usual_ms = (
+        now_ms - holder.since_ms,
+        _get_median_duration_ms(queue_state, running.vendor),
+    )
+    if worked_ms < JOIN_DELAY_MS or usual_ms / 2 < worked_ms < usual_ms * 2:
+        return False  # it will probably finish before a second agent could
     return until_ms is None or now_ms + (usual_ms or worked_ms) < until_ms
 
 
-def at_work(work: Work, task: str) -> Attempt | None:
-    """The attempt of the worker that has a task, once it has begun."""
-    holder = work.holders.get(task)
+def find_running_attempt(queue_state: QueueState, task: str) -> Attempt | None:
+    """Return the running attempt of the worker that claimed a task, or None if there is none."""
+    holder = queue_state.holders.get(task)
     if holder is None or not holder.is_worker:
         return None
     replica = holder.writer.partition("/")[0]
-    here = (
-        one
-        for one in work.attempts
-        if one.task == task and one.outcome == "running" and one.replica == replica
+    running = (
+        attempt
+        for attempt in queue_state.attempts
+        if attempt.task == task and attempt.outcome == "running" and attempt.replica == replica
     )
-    return max(here, key=lambda one: one.at, default=None)
+    return max(running, key=lambda attempt: attempt.at, default=None)
 
 
-def _usual_ms(work: Work, vendor: str) -> int:
-    """How long a client's accepted attempts take; 0 where too few are known."""
-    took = sorted(
-        one.ended_ms - millis(one.at)
-        for one in work.attempts
-        if one.vendor == vendor and one.outcome == "done"
+def _get_median_duration_ms(queue_state: QueueState, vendor: str) -> int:
+    """Return the median duration of a client's accepted attempts, or 0 if there are too few."""
+    durations = sorted(
+        attempt.ended_ms - timestamp_to_millis(attempt.at)
+        for attempt in queue_state.attempts
+        if attempt.vendor == vendor and attempt.outcome == "done"
     )
-    return took[len(took) // 2] if len(took) >= KNOWN else 0
+    return durations[len(durations) // 2] if len(durations) >= DURATION_SAMPLES_MIN else 0
 
 
-def is_begun(work: Work, task: str, claims: Mapping[str, int]) -> bool:
-    """Tell whether a device is at work on a task since it claimed it; `claims` say when each did.
+def has_started_since_claim(queue_state: QueueState, task: str, claims: Mapping[str, int]) -> bool:
+    """Return whether a device started a task after claiming it. `claims` maps devices to times.
 
-    It may have heard too late that another one's claim was earlier: then that one gives way.
+    The device may have learned too late that another claim was earlier. The earlier claim then
+    gives way.
     """
     return any(
-        one.task == task and one.outcome == "running" and one.at > claims[one.replica]
-        for one in work.attempts
-        if one.replica in claims
+        attempt.task == task
+        and attempt.outcome == "running"
+        and attempt.at > claims[attempt.replica]
+        for attempt in queue_state.attempts
+        if attempt.replica in claims
     )
 
 
-def resting(attempts: Iterable[Attempt], replica: str, now_ms: int) -> dict[str, int]:
-    """Vendors that start nothing on this device now, and until when.
+def get_vendor_backoffs(attempts: Iterable[Attempt], replica: str, now_ms: int) -> dict[str, int]:
+    """Return the vendors that are backing off on this device, with the time each backoff ends.
 
-    A client that says when its limit ends rests till then. One whose starts end at once without
-    any change, twice in a row, is taken to be at a limit whose words nobody knows.
+    A client that reports when its limit ends waits until then. One whose runs end immediately
+    without changes twice in a row is assumed to be at a limit whose message waggle does not
+    recognize.
     """
-    found: dict[str, int] = {}
-    in_vain: Counter[str] = Counter()
-    mine = [one for one in attempts if one.replica == replica and one.outcome != "running"]
-    for one in sorted(mine, key=lambda one: one.ended_ms):
-        if one.outcome == "paused":
-            if one.at_limit:
-                found[one.vendor] = one.until_ms or one.ended_ms + VENDOR_PAUSES_MS[0]
-            continue  # else its worker stopped it, which says nothing of the client
-        in_vain[one.vendor] = in_vain[one.vendor] + 1 if one.fruitless else 0
-        if in_vain[one.vendor] >= FRUITLESS:
-            step = min(in_vain[one.vendor] - FRUITLESS, len(VENDOR_PAUSES_MS) - 1)
-            found[one.vendor] = one.ended_ms + VENDOR_PAUSES_MS[step]
+    backoffs: dict[str, int] = {}
+    early_exits: Counter[str] = Counter()
+    local_attempts = [
+        attempt
+        for attempt in attempts
+        if attempt.replica == replica and attempt.outcome != "running"
+    ]
+    for attempt in sorted(local_attempts, key=lambda attempt: attempt.ended_ms):
+        if attempt.outcome == "paused":
+            if attempt.at_limit:
+                backoffs[attempt.vendor] = (
+                    attempt.until_ms or attempt.ended_ms + VENDOR_BACKOFF_MS[0]
+                )
+            continue  # otherwise its worker stopped it, which says nothing about the client
+        early_exits[attempt.vendor] = early_exits[attempt.vendor] + 1 if attempt.ended_early else 0
+        if early_exits[attempt.vendor] >= EARLY_EXITS_MAX:
+            step = min(early_exits[attempt.vendor] - EARLY_EXITS_MAX, len(VENDOR_BACKOFF_MS) - 1)
+            backoffs[attempt.vendor] = attempt.ended_ms + VENDOR_BACKOFF_MS[step]
         else:
-            found.pop(one.vendor, None)
-    return {vendor: until for vendor, until in found.items() if until > now_ms}
+            backoffs.pop(attempt.vendor, None)
+    return {vendor: until for vendor, until in backoffs.items() if until > now_ms}
 
 
-# --- the tests of the branch ---------------------------------------------------------------------
+# --- testing the branch --------------------------------------------------------------------------
 
 
 class TreeToTest(Struct, frozen=True):
-    """Which of the branch's trees is to be tested next; 0 is the target's own."""
+    """The index of the branch's tree to test next. 0 is the target's tree."""
 
-    place: int
+    index: int
 
 
 class Culprit(Struct, frozen=True):
-    """The commit of the branch with which its tests begin to fail, by its place; 1 is the first."""
+    """The index of the first commit at which the branch's tests fail. 1 is the first commit."""
 
-    place: int
+    index: int
 
 
-def next_test(
-    trees: Sequence[str], work: Work, busy: Collection[str] = ()
+def find_next_bisect_step(
+    trees: Sequence[str], queue_state: QueueState, busy: Collection[str] = ()
 ) -> TreeToTest | Culprit | None:
-    """What is to be tested to know the tip, by halves; None where it passes.
+    """Return the next tree to test or the culprit, or None if the tip passes.
 
-    `trees` are the target's and those after each commit of the branch, `busy` those that others
-    test now: then it is what tells most besides. A part that fails is looked into before the tip:
-    results come faster than tests run, so the tip would always be a new one.
+    `trees` are the target's tree and the tree after each commit. `busy` are the trees that other
+    devices are testing, so the most informative other tree is chosen. A failing prefix is bisected
+    before the tip is tested, because candidates arrive faster than tests run and the tip would
+    always be new.
     """
     last = len(trees) - 1
-    low = max((n for n in range(last + 1) if trees[n] in work.passing), default=-1)
+    low = max((n for n in range(last + 1) if trees[n] in queue_state.passing), default=-1)
     if low == last:
         return None
-    high = min((n for n in range(low + 1, last + 1) if trees[n] in work.failing), default=None)
+    high = min(
+        (n for n in range(low + 1, last + 1) if trees[n] in queue_state.failing), default=None
+    )
     if high is None:
         return TreeToTest(last)
     if low < 0:
         return TreeToTest(0) if high else Culprit(0)
     if high - low == 1:
         return Culprit(high)
-    known = [low, high, *(n for n in range(low + 1, high) if trees[n] in busy)]
-    return TreeToTest(max(range(low + 1, high), key=lambda n: min(abs(n - one) for one in known)))
+    anchors = [low, high, *(n for n in range(low + 1, high) if trees[n] in busy)]
+    return TreeToTest(
+        max(range(low + 1, high), key=lambda n: min(abs(n - anchor) for anchor in anchors))
+    )
 
 
-def ground(trees: Sequence[str], branch: Branch, work: Work, task: WorkTask | None) -> int | None:
-    """The place up to which the branch passes and holds what a task needs; None: test first.
+def find_base_index(
+    trees: Sequence[str], branch: Branch, queue_state: QueueState, task: QueuedTask | None
+) -> int | None:
+    """Return the length of the longest passing prefix that contains the task's dependencies.
 
-    Agents start on the longest such part, never on one that still holds what was taken back. Where
-    an earlier result did not fit, it has what that one met: else the next one would meet it, too.
+    Return None if more of the branch must be tested first. The prefix never contains a change that
+    is being reverted. If an earlier candidate of the task conflicted, it includes the conflicting
+    commit, because the next candidate would otherwise conflict too.
     """
-    need = {branch.taken[one] for one in (task.depends if task else ()) if branch.taken.get(one)}
-    least = max(1 if branch.taken_back else 0, branch.beside.get(task.id, 0) if task else 0)
-    placed = [one.result for one in branch.placed]
-    need &= {*placed}  # the others are in the target
-    for place in range(len(trees) - 1, least - 1, -1):
-        if not need <= {*placed[:place]}:
+    required = {
+        branch.candidate_by_task[item]
+        for item in (task.depends if task else ())
+        if branch.candidate_by_task.get(item)
+    }
+    lowest = max(1 if branch.reverted else 0, branch.rebase_depths.get(task.id, 0) if task else 0)
+    candidates = [item.candidate for item in branch.commits]
+    required &= {*candidates}  # the others are already in the target
+    for index in range(len(trees) - 1, lowest - 1, -1):
+        if not required <= {*candidates[:index]}:
             return None
-        if trees[place] in work.passing:
-            return place
+        if trees[index] in queue_state.passing:
+            return index
     return None

@@ -6,8 +6,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.work.merge_order import list_prerequisites
-from waggle.work.picture import Picture
-from waggle.work.schedule import ScheduledTask, ground, rank_task
+from waggle.work.picture import Snapshot
+from waggle.work.schedule import ScheduledTask, find_base_index, get_task_sort_key
 
 
 class StartPoint(Struct, frozen=True):
@@ -18,30 +18,38 @@ class StartPoint(Struct, frozen=True):
     """Tasks in review that must be approved before a candidate made on this commit lands."""
 
 
-def find_start_point(picture: Picture, scheduled: ScheduledTask) -> StartPoint | None:
+def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint | None:
     """Return where an agent can start on `scheduled`; None until more of the branch is tested.
 
     A task starts on `waggle/review` only if it needs something there, or if it is retried: it may
     have failed for lack of a predecessor that nobody declared.
     """
-    work, task = picture.work, picture.work.tasks[scheduled.task]
+    queue_state, task = snapshot.queue, snapshot.queue.tasks[scheduled.task]
     is_retry = scheduled.is_retry
-    old = work.results.get(scheduled.refit or "")
-    needed = list_prerequisites(work, old) if old else task.depends
-    accepted, beside = picture.branch, picture.review_branch.beside
-    conflicts_in_review = beside.get(task.id, 0) > len(accepted.placed)
-    if is_retry or conflicts_in_review or any(other not in accepted.taken for other in needed):
-        view = picture.with_review()
+    old = queue_state.candidates.get(scheduled.candidate_to_rebase or "")
+    needed = list_prerequisites(queue_state, old) if old else task.depends
+    accepted, rebase_depths = snapshot.branch, snapshot.review_branch.rebase_depths
+    conflicts_in_review = rebase_depths.get(task.id, 0) > len(accepted.commits)
+    if (
+        is_retry
+        or conflicts_in_review
+        or any(other not in accepted.candidate_by_task for other in needed)
+    ):
+        view = snapshot.with_review()
     else:  # only the review branch knows where a candidate in review conflicts
-        view = replace(picture, branch=replace(accepted, beside=beside))
-    index = ground(view.trees, view.branch, work, replace(task, depends=tuple(needed)))
+        view = replace(snapshot, branch=replace(accepted, rebase_depths=rebase_depths))
+    index = find_base_index(
+        view.trees, view.branch, queue_state, replace(task, depends=tuple(needed))
+    )
     if index is None:
         return None
     if not is_retry:
         return StartPoint(view.tips[index], old.held_for if old else ())
-    placed = [work.results.get(commit.result or "") for commit in view.branch.placed]
-    later_tasks = (work.tasks[result.task] for result in placed[index:] if result)
-    if any(rank_task(other) < rank_task(task) for other in later_tasks):
+    merged = [queue_state.candidates.get(commit.candidate or "") for commit in view.branch.commits]
+    later_tasks = (queue_state.tasks[candidate.task] for candidate in merged[index:] if candidate)
+    if any(get_task_sort_key(other) < get_task_sort_key(task) for other in later_tasks):
         return None
-    held_for = (result.task for result in placed[:index] if result and result.awaits_review)
+    held_for = (
+        candidate.task for candidate in merged[:index] if candidate and candidate.awaits_review
+    )
     return StartPoint(view.tips[index], tuple(held_for))

@@ -1,4 +1,4 @@
-"""The branch that results land on, and `waggle/next`, on which they stand until then."""
+"""The target branch: finding, fetching and moving it, and reading which candidates it contains."""
 
 from __future__ import annotations
 
@@ -8,64 +8,65 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_private
-from waggle.git.host import job_at, read_porcelain, unattended
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.git.host import build_noninteractive_env, create_remote_job, parse_push_porcelain
 from waggle.git.locate import Repository
 from waggle.git.program import Git, GitFailedError
-from waggle.git.trouble import Trouble, classify
-from waggle.work.branch import named_in
-from waggle.work.commit_message import RESULT
-from waggle.work.model import Work
-from waggle.worktree.commits import main_git
+from waggle.git.trouble import Trouble, classify_remote_failure
+from waggle.work.branch import parse_landed_candidates
+from waggle.work.commit_message import CANDIDATE_TRAILER
+from waggle.work.model import QueueState
+from waggle.worktree.commits import open_common_git
 
-PUSH_S = 900.0
-"""How long a push or a fetch may take; hooks of the user's may run tests in it."""
-_NOTE = "work.json"
+TRANSFER_TIMEOUT_S = 900.0
+"""The time limit for a push or fetch. The user's hooks may run tests during it."""
+_SETTINGS_FILE = "work.json"
 
 
 class WorkSettings(Struct, frozen=True, kw_only=True):
-    """What this device's workers were started with last: `next`, `land` and `sync` go by it."""
+    """The settings of this device's last worker, which `next`, `land` and `sync` also use."""
 
     onto: str = ""
     tests: tuple[str, ...] = ()
     setup: str | None = None
 
 
-def settings_of(store_dir: str) -> WorkSettings | None:
-    """What workers were started with here; None where none ever was."""
-    return read_note(f"{store_dir}/{_NOTE}", WorkSettings)
+def load_settings(store_dir: str) -> WorkSettings | None:
+    """Return the settings of the last local worker, or None if none has run."""
+    return read_cache_file(f"{store_dir}/{_SETTINGS_FILE}", WorkSettings)
 
 
-def keep_settings(store_dir: str, settings: WorkSettings) -> None:
-    """Keep that for the commands that follow."""
-    write_private(f"{store_dir}/{_NOTE}", msgspec.json.encode(settings).decode())
+def save_settings(store_dir: str, settings: WorkSettings) -> None:
+    """Store the settings for later commands."""
+    write_private_file(f"{store_dir}/{_SETTINGS_FILE}", msgspec.json.encode(settings).decode())
 
 
 class Target(Struct, frozen=True, kw_only=True):
-    """A branch that results are to land on: a remote's, or one that this repository alone has."""
+    """The branch that candidates land on, either on a remote or only in this repository."""
 
     name: str
     """Without `refs/heads/`."""
     remote: str | None
     ref: str
-    """Where its commit stands here."""
+    """The local ref that holds its commit."""
     commit: str
 
 
-def find(repository: Repository, named: str, environ: Mapping[str, str]) -> Target:
-    """Target of a name, fetched anew; without one, the remote's default branch.
+def resolve_target(repository: Repository, requested: str, environ: Mapping[str, str]) -> Target:
+    """Fetch and return the named branch, or the remote's default branch if no name is given.
 
-    A remote that cannot be reached is as it was seen last. Raises `not_found`.
+    If the remote is unreachable, use its last fetched state. Raise `not_found` if the branch does
+    not exist.
     """
-    git = main_git(repository)
-    remotes = git.text("remote").split()
+    git = open_common_git(repository)
+    remotes = git.run_text("remote").split()
     remote = "origin" if "origin" in remotes else remotes[0] if len(remotes) == 1 else None
-    name = named
-    if remote and named.startswith(f"{remote}/"):
-        name = named.removeprefix(f"{remote}/")
-    name = name or _default(repository, git, remote)
+    name = requested
+    if remote and requested.startswith(f"{remote}/"):
+        name = requested.removeprefix(f"{remote}/")
+    name = name or _get_default_branch(repository, git, remote)
     if remote is not None:
-        _fetch(repository, remote, name, environ)
+        _fetch_branch(repository, remote, name, environ)
         ref = f"refs/remotes/{remote}/{name}"
         if commit := find_commit(git, ref):
             return Target(name=name, remote=remote, ref=ref, commit=commit)
@@ -75,145 +76,180 @@ def find(repository: Repository, named: str, environ: Mapping[str, str]) -> Targ
     raise WaggleError(
         "not_found",
         f"there is no branch {name!r} to land on",
-        "Name one with --onto; a new repository needs a first commit, and a push if it has a "
+        "Specify one with --onto. A new repository needs a first commit, and a push if it has a "
         "remote.",
     )
 
 
 def find_commit(git: Git, ref: str) -> str:
     """Return the commit of `ref`, or "" if there is none."""
-    return git.text("rev-parse", "--verify", "--quiet", f"{ref}^{{commit}}", ok=(0, 1, 128))
+    return git.run_text(
+        "rev-parse", "--verify", "--quiet", f"{ref}^{{commit}}", ok_statuses=(0, 1, 128)
+    )
 
 
-def _default(repository: Repository, git: Git, remote: str | None) -> str:
-    """The remote's default branch, else the one that the user stands on."""
+def _get_default_branch(repository: Repository, git: Git, remote: str | None) -> str:
+    """Return the remote's default branch, or else the current branch."""
     if remote is not None:
-        head = git.text("symbolic-ref", "--quiet", f"refs/remotes/{remote}/HEAD", ok=(0, 1, 128))
+        head = git.run_text(
+            "symbolic-ref", "--quiet", f"refs/remotes/{remote}/HEAD", ok_statuses=(0, 1, 128)
+        )
         if head:
             return head.removeprefix(f"refs/remotes/{remote}/")
-    here = Git(repository.git_dir)
-    return here.text("symbolic-ref", "--quiet", "--short", "HEAD", ok=(0, 1, 128)) or "main"
+    worktree_git = Git(repository.git_dir)
+    return (
+        worktree_git.run_text("symbolic-ref", "--quiet", "--short", "HEAD", ok_statuses=(0, 1, 128))
+        or "main"
+    )
 
 
-def _fetch(repository: Repository, remote: str, name: str, environ: Mapping[str, str]) -> None:
-    git = Git(repository.common_dir, environ=unattended(environ))
+def _fetch_branch(
+    repository: Repository, remote: str, name: str, environ: Mapping[str, str]
+) -> None:
+    git = Git(repository.common_dir, environ=build_noninteractive_env(environ))
     spec = f"+refs/heads/{name}:refs/remotes/{remote}/{name}"
-    asked = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
-    with job_at(git, PUSH_S) as job:
-        job.run(git.command((*asked, "--refmap=", remote, spec)))
+    arguments = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
+    with create_remote_job(git, TRANSFER_TIMEOUT_S) as job:
+        job.run(git.build_command((*arguments, "--refmap=", remote, spec)))
 
 
-# --- what it has ---------------------------------------------------------------------------------
+# --- landed candidates ---------------------------------------------------------------------------
 
 
-def history(repository: Repository, commit: str, work: Work, noted: Iterable[str]) -> list[str]:
-    """Results that a commit holds, the oldest first: by its history, and as was noted."""
-    if not work.results:
+def list_landed_candidates(
+    repository: Repository, commit: str, queue_state: QueueState, recorded: Iterable[str]
+) -> list[str]:
+    """Return the candidates in `commit`, oldest first, from its trailers and from `recorded`."""
+    if not queue_state.candidates:
         return []
-    # Not by dates: a commit with an old one would hide what stands below it.
-    first = min(work.results.values(), key=lambda one: one.at).base
-    asked = ("log", "--reverse", "--topo-order", "--format=%B%x00", "--ignore-missing")
-    named = ("--fixed-strings", "--grep=Waggle-", commit, f"^{first}")
-    said = main_git(repository).run(*asked, *named)
-    messages = said.decode(errors="replace").split("\0")
-    there = named_in(messages)
-    # What was squashed has no message of its own; one that takes it back counts all the same.
-    squashed = named_in([*(f"{RESULT}: {one}" for one in noted if one in work.results), *messages])
-    return [*(one for one in squashed if one not in there), *there]
+    # Do not limit by date: a commit with an old date would hide its ancestors.
+    oldest_base = min(queue_state.candidates.values(), key=lambda candidate: candidate.at).base
+    arguments = ("log", "--reverse", "--topo-order", "--format=%B%x00", "--ignore-missing")
+    filters = ("--fixed-strings", "--grep=Waggle-", commit, f"^{oldest_base}")
+    output = open_common_git(repository).run(*arguments, *filters)
+    messages = output.decode(errors="replace").split("\0")
+    in_history = parse_landed_candidates(messages)
+    # A squashed candidate has no trailer, but a commit that reverts it still applies.
+    squashed = parse_landed_candidates(
+        [
+            *(
+                f"{CANDIDATE_TRAILER}: {candidate}"
+                for candidate in recorded
+                if candidate in queue_state.candidates
+            ),
+            *messages,
+        ]
+    )
+    return [*(candidate for candidate in squashed if candidate not in in_history), *in_history]
 
 
-def noted_in(repository: Repository, commit: str, noted: Sequence[tuple[str, str]]) -> list[str]:
-    """Those of some results whose commit on the target is in its history still."""
-    git, holds = main_git(repository), dict[str, bool]()
-    for _, one in noted:
-        if one not in holds:
-            asked = ("merge-base", "--is-ancestor", one, commit)
-            holds[one] = git.call(*asked, ok=(0, 1, 128))[0] == 0
-    return [result for result, one in noted if holds[one]]
+def filter_still_landed(
+    repository: Repository, commit: str, recorded: Sequence[tuple[str, str]]
+) -> list[str]:
+    """Return the recorded candidates whose landing commit is still an ancestor of `commit`."""
+    git, is_ancestor = open_common_git(repository), dict[str, bool]()
+    for _, landed_commit in recorded:
+        if landed_commit not in is_ancestor:
+            arguments = ("merge-base", "--is-ancestor", landed_commit, commit)
+            is_ancestor[landed_commit] = (
+                git.run_with_status(*arguments, ok_statuses=(0, 1, 128))[0] == 0
+            )
+    return [candidate for candidate, landed_commit in recorded if is_ancestor[landed_commit]]
 
 
 # --- moving branches -----------------------------------------------------------------------------
 
 
-def checked_out(repository: Repository, ref: str) -> str | None:
-    """Folder in which a branch is checked out, if any."""
-    rows = main_git(repository).text("worktree", "list", "--porcelain").split("\n")
-    folder = None
+def find_checkout_dir(repository: Repository, ref: str) -> str | None:
+    """Return the directory in which a branch is checked out, or None."""
+    rows = open_common_git(repository).run_text("worktree", "list", "--porcelain").split("\n")
+    directory = None
     for row in rows:
         if row.startswith("worktree "):
-            folder = row.removeprefix("worktree ")
+            directory = row.removeprefix("worktree ")
         if row == f"branch {ref}":
-            return folder
+            return directory
     return None
 
 
-def move(repository: Repository, target: Target, tip: str, environ: Mapping[str, str]) -> None:
-    """Move the target from the commit that was folded onto to what was tested, or not at all.
+def move_target(
+    repository: Repository, target: Target, tip: str, environ: Mapping[str, str]
+) -> None:
+    """Atomically move the target from the commit that the branch was built on to the tested `tip`.
 
-    The user's own hooks have their say. Raises `busy` where it has moved meanwhile, `not_allowed`
-    where the remote does not let this branch be pushed to, `unreachable`, `would_lose`.
+    The user's hooks run. Raise `busy` if the target has moved since, `not_allowed` if the remote
+    refuses pushes to it, `unreachable` if the push fails otherwise, and `would_lose` if local
+    changes are in the way.
     """
     if target.remote is None:
-        _move_here(repository, target, tip)
+        _move_local_branch(repository, target, tip)
         return
-    where = f"refs/heads/{target.name}"
-    lease = f"--force-with-lease={where}:{target.commit}"
-    if trouble := push(repository, target.remote, {where: tip}, environ, lease):
-        raise _refused(target, trouble)
-    main_git(repository).run("update-ref", "--no-deref", target.ref, tip)
+    ref = f"refs/heads/{target.name}"
+    lease = f"--force-with-lease={ref}:{target.commit}"
+    if error := push_refs(repository, target.remote, {ref: tip}, environ, lease):
+        raise _make_push_error(target, error)
+    open_common_git(repository).run("update-ref", "--no-deref", target.ref, tip)
 
 
-def push(
+def push_refs(
     repository: Repository,
     remote: str,
     refs: Mapping[str, str],
     environ: Mapping[str, str],
     *options: str,
 ) -> Trouble | None:
-    """Point a remote's branches (name to commit) at commits; give why that failed, if it did."""
-    git = Git(repository.common_dir, environ=unattended(environ))
+    """Push `refs` (name to commit) to a remote, and return the failure or None on success."""
+    git = Git(repository.common_dir, environ=build_noninteractive_env(environ))
     specs = [f"{commit}:{name}" for name, commit in refs.items()]
-    asked = git.command(("push", "--porcelain", "--no-follow-tags", *options, remote, *specs))
-    with job_at(git, PUSH_S) as job:
-        done = job.run(asked)
-    if done.status == 0:
+    command = git.build_command(
+        ("push", "--porcelain", "--no-follow-tags", *options, remote, *specs)
+    )
+    with create_remote_job(git, TRANSFER_TIMEOUT_S) as job:
+        result = job.run(command)
+    if result.status == 0:
         return None
-    found = read_porcelain(done.out.decode(errors="replace"), done.said).values()
-    return next(filter(None, found), None) or classify(done.said, done.status or 1)
+    failures = parse_push_porcelain(result.stdout.decode(errors="replace"), result.stderr).values()
+    return next(filter(None, failures), None) or classify_remote_failure(
+        result.stderr, result.status or 1
+    )
 
 
-def _refused(target: Target, trouble: Trouble) -> WaggleError:
-    if trouble.kind in {"rewound", "busy"}:
+def _make_push_error(target: Target, error: Trouble) -> WaggleError:
+    if error.kind in {"rewound", "busy"}:
         return WaggleError(
             "busy",
             f"{target.name} has moved since it was tested; nothing landed",
-            "Repeat: the branch is laid on what is there now, and tested anew.",
+            "Run the command again to rebuild the branch on the new target and retest it.",
         )
-    if trouble.kind in {"denied", "readonly", "layout"}:
+    if error.kind in {"denied", "readonly", "layout"}:
         return WaggleError(
             "not_allowed",
-            f"{target.remote} does not let {target.name} be pushed to: {trouble.text}",
+            f"{target.remote} does not allow pushes to {target.name}: {error.text}",
             "Nothing landed. `waggle land --as NAME` pushes a branch for a pull request.",
         )
     return WaggleError(
         "unreachable",
-        f"no word came that {target.name} has moved; {target.remote}: {trouble.text}",
-        f"{trouble.next_step} Then repeat: what has landed does not land again.",
+        f"could not confirm that {target.name} was updated; {target.remote}: {error.text}",
+        f"{error.next_step} Then run the command again; nothing lands twice.",
     )
 
 
-def _move_here(repository: Repository, target: Target, tip: str) -> None:
-    """Move a branch that this repository alone has; with the files where it is checked out."""
-    folder = checked_out(repository, target.ref)
-    if folder is None:
-        main_git(repository).run("update-ref", target.ref, tip, target.commit)
+def _move_local_branch(repository: Repository, target: Target, tip: str) -> None:
+    """Move a local-only branch, and update its working tree if it is checked out."""
+    directory = find_checkout_dir(repository, target.ref)
+    if directory is None:
+        open_common_git(repository).run("update-ref", target.ref, tip, target.commit)
         return
-    git = Git(main_git(repository).text("-C", folder, "rev-parse", "--absolute-git-dir"), folder)
+    git = Git(
+        open_common_git(repository).run_text("-C", directory, "rev-parse", "--absolute-git-dir"),
+        directory,
+    )
     try:
         git.run("merge", "--ff-only", "--quiet", tip)
     except GitFailedError as error:
         raise WaggleError(
             "would_lose",
-            f"{target.name} is checked out in {folder}, where changed files are in the way",
-            "Commit or stash them there, then repeat; nothing landed.",
+            f"{target.name} is checked out in {directory}, where local changes would be "
+            "overwritten",
+            "Nothing landed. Commit or stash those changes, then run the command again.",
         ) from error

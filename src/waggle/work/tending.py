@@ -1,4 +1,4 @@
-"""Keeps the branch tested: finds the result that breaks it, and lands what passes."""
+"""Keep the integration branch tested: find the candidate that breaks it, and land what passes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.words import counted, few, short
+from waggle.base.words import format_count, format_truncated_list, shorten_id
 from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict
 from waggle.exam.gate import record_verdict
 from waggle.exam.verdict import format_failing
@@ -18,19 +18,19 @@ from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state import branch as noted
 from waggle.state.branch import FAILING_MAX, ResultBreaks, TreeCheck, TreeClaim
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 from waggle.work.landing import HookRejectedError, land_commits
 from waggle.work.model import GATE_VERSION
-from waggle.work.picture import Picture
+from waggle.work.picture import Snapshot
 from waggle.work.reading import read_checks
 from waggle.work.refs import find_external_commit
-from waggle.work.schedule import Culprit, TreeToTest, next_test
-from waggle.work.testing import Tests
+from waggle.work.schedule import Culprit, TreeToTest, find_next_bisect_step
+from waggle.work.testing import QueueTests
 
-LEASE_S = 120
-"""How long others leave a tree to a device that they hear nothing of."""
-PAUSE_S = 30.0
-"""Before the tests are tried again, where they could not run."""
+TREE_LEASE_S = 120
+"""How long a device keeps its claim to test a tree without renewing it."""
+RETRY_DELAY_S = 30.0
+"""The delay before a retry when the tests could not run."""
 BATCH_MAX = 6
 """At most this many candidates wait to be tested together."""
 
@@ -43,137 +43,153 @@ class Urgency(Struct, frozen=True, kw_only=True):
 
 
 class BranchTester:
-    """The tests of the branch on this device, one tree at a time, and its landing."""
+    """Tests the branch on this device, one tree at a time, and lands it."""
 
     def __init__(
         self,
         space: LocalSpace,
         by: Agent,
-        tests: Tests,
+        tests: QueueTests,
         sync: Callable[[], object],
-        say: Callable[..., None],
-        news: asyncio.Event,
+        notify: Callable[..., None],
+        wakeup: asyncio.Event,
     ) -> None:
-        """`sync` exchanges logs, `say` tells whoever listens, `news` is set when there is any."""
+        """Store the dependencies. `notify` reports progress, and `wakeup` is set after a write."""
         self.space = space
         self.by = by
         self.tests = tests
-        self.under_way: asyncio.Task[None] | None = None
+        self.active_job: asyncio.Task[None] | None = None
         self.landed: list[str] = []
-        self._refused = "", ""
-        """The tip that could not land last, and why."""
+        self._last_refusal = "", ""
+        """The last tip that could not land, and the reason."""
         self._retry_landing_ms = 0
         self._sync = sync
-        self._say = say
-        self._news = news
+        self._notify = notify
+        self._wakeup = wakeup
 
     @property
     def is_idle(self) -> bool:
-        """Whether no tests of the branch run here, and nothing lands."""
-        return self.under_way is None or self.under_way.done()
+        """Whether no branch test or landing is running on this device."""
+        return self.active_job is None or self.active_job.done()
 
-    def could_land(self, picture: Picture) -> bool:
-        """Tell whether there is something that has not been refused."""
-        return bool(picture.branch.placed) and picture.tip != self._refused[0]
+    def has_landable_commits(self, snapshot: Snapshot) -> bool:
+        """Return whether the branch has commits, and landing its tip has not already failed."""
+        return bool(snapshot.branch.commits) and snapshot.tip != self._last_refusal[0]
 
-    async def stand_on(self, picture: Picture) -> None:
-        """Run the tests on a target that is new; raise `environment` where they cannot run."""
-        if self.tests.onto == picture.target.commit:
+    async def update_baseline(self, snapshot: Snapshot) -> None:
+        """Run the baseline tests on a new target. Raise `environment` if they cannot run."""
+        if self.tests.onto == snapshot.target.commit:
             return
-        if not self.tests.ran_on(picture.target.commit):
-            self._say("target", f"running the baseline tests on {picture.target.name}")
+        if not self.tests.has_result_for(snapshot.target.commit):
+            self._notify("target", f"running the baseline tests on {snapshot.target.name}")
         warned = self.tests.list_baseline_warnings()
-        check = await self.tests.stand_on(picture.target.commit)
-        recorded = {(known.tree, known.ran, known.failing) for known in self._checks(picture)}
+        check = await self.tests.set_baseline(snapshot.target.commit)
+        recorded = {
+            (previous.tree, previous.ran, previous.failing)
+            for previous in self._read_local_checks(snapshot)
+        }
         if self.tests.commands and (check.tree, check.ran, check.failing) not in recorded:
             self.space.append(Draft(body=check), self.by)
-            self._news.set()
+            self._wakeup.set()
         for warning in self.tests.list_baseline_warnings():
             if warning not in warned:
-                self._say("warning", warning)
+                self._notify("warning", warning)
 
-    def tend(self, picture: Picture, environ: Mapping[str, str] | None, urgency: Urgency) -> None:
+    def test_or_land(
+        self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
+    ) -> None:
         """Test the tree that the branch needs next, unless another device is testing it.
 
         `waggle/review` is tested after `waggle/next`. A passing `waggle/next` lands if `environ`,
-        the environment to push from, is given. Raises whatever the previous test run raised.
+        the environment to push from, is given. Raise any error of the previous test run.
         """
-        if self.under_way is not None:
-            if not self.under_way.done():
+        if self.active_job is not None:
+            if not self.active_job.done():
                 return
-            self.under_way.result()
-            self.under_way = None
-        if not picture.is_tested:
-            self._advance(picture, may_wait=urgency.next_may_wait)
-        elif environ is not None and self._is_landing_due(picture):
-            self.under_way = asyncio.create_task(self._land(picture, environ))
+            self.active_job.result()
+            self.active_job = None
+        if not snapshot.is_tested:
+            self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
+        elif environ is not None and self._is_landing_due(snapshot):
+            self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
         else:
-            self._advance(picture.with_review(), may_wait=urgency.review_may_wait)
+            self._advance_bisection(snapshot.with_review(), may_wait=urgency.review_may_wait)
 
-    def _is_landing_due(self, picture: Picture) -> bool:
-        if not picture.branch.placed or picture.branch.stuck:
+    def _is_landing_due(self, snapshot: Snapshot) -> bool:
+        if not snapshot.branch.commits or snapshot.branch.blocked_reason:
             return False
-        return self.could_land(picture) or self.space.outside.now_ms() >= self._retry_landing_ms
+        return (
+            self.has_landable_commits(snapshot)
+            or self.space.runtime.now_ms() >= self._retry_landing_ms
+        )
 
-    def _advance(self, picture: Picture, *, may_wait: bool) -> None:
+    def _advance_bisection(self, snapshot: Snapshot, *, may_wait: bool) -> None:
         """Take the next step towards a passing tip: test a tree, or blame a candidate."""
-        trees, work = picture.trees, picture.work
-        todo = next_test(trees, work, self._busy())
-        if todo is None:
+        trees, queue_state = snapshot.trees, snapshot.queue
+        step = find_next_bisect_step(trees, queue_state, self._list_trees_claimed_by_others())
+        if step is None:
             return
         recent = trees[-BATCH_MAX:]
-        if may_wait and not work.passing.isdisjoint(recent) and work.failing.isdisjoint(recent):
+        if (
+            may_wait
+            and not queue_state.passing.isdisjoint(recent)
+            and queue_state.failing.isdisjoint(recent)
+        ):
             return
-        todo = self._checked_here(picture, todo)
-        if isinstance(todo, Culprit):
-            self._blame(picture, todo.place)
-        elif todo is not None:
-            self.under_way = asyncio.create_task(self._test(picture, todo.place))
+        step = self._require_local_evidence(snapshot, step)
+        if isinstance(step, Culprit):
+            self._record_blame(snapshot, step.index)
+        elif step is not None:
+            self.active_job = asyncio.create_task(self._test_tree(snapshot, step.index))
 
-    def _checked_here(
-        self, picture: Picture, todo: TreeToTest | Culprit
+    def _require_local_evidence(
+        self, snapshot: Snapshot, step: TreeToTest | Culprit
     ) -> TreeToTest | Culprit | None:
-        """What this device has to test itself before it holds a failure against a result."""
-        trees, shortfalls = picture.trees, picture.work.shortfalls
-        mine = {
+        """Return the step to take, first testing locally whatever a blame would rely on."""
+        trees, shortfalls = snapshot.trees, snapshot.queue.shortfalls
+        failed_locally = {
             check.tree: bool(check.exit) or check.tree in shortfalls
-            for check in self._checks(picture)
+            for check in self._read_local_checks(snapshot)
         }
-        if isinstance(todo, TreeToTest):
-            return None if trees[todo.place] in mine else todo  # that has come since the look
-        for place in (todo.place - 1, todo.place):
-            if place and trees[place] not in mine:
-                return TreeToTest(place)
-        if mine[trees[todo.place]] and not mine.get(trees[todo.place - 1], 0):
-            return todo
-        return None  # it fails here with and without it: others have to judge
+        if isinstance(step, TreeToTest):
+            return (
+                None if trees[step.index] in failed_locally else step
+            )  # tested since the snapshot
+        for index in (step.index - 1, step.index):
+            if index and trees[index] not in failed_locally:
+                return TreeToTest(index)
+        if failed_locally[trees[step.index]] and not failed_locally.get(trees[step.index - 1], 0):
+            return step
+        return None  # the local results do not confirm it, so other devices must decide
 
-    def _checks(self, picture: Picture) -> list[noted.TreeTestResult]:
-        since_ms = picture.work.failures_since_ms
-        return read_checks(self.space.fresh(), self.tests.digest, [self.space.replica], since_ms)
+    def _read_local_checks(self, snapshot: Snapshot) -> list[noted.TreeTestResult]:
+        since_ms = snapshot.queue.failures_since_ms
+        return read_checks(
+            self.space.refresh_view(), self.tests.digest, [self.space.replica], since_ms
+        )
 
-    async def _test(self, picture: Picture, place: int) -> None:
-        tree, last = picture.trees[place], len(picture.tips) - 1
-        many = f"{last} result{'s' * (last != 1)} together"
-        if place < last:
-            many = f"the first {place} of {many}"
+    async def _test_tree(self, snapshot: Snapshot, index: int) -> None:
+        tree, last = snapshot.trees[index], len(snapshot.tips) - 1
+        description = f"{last} candidate{'s' * (last != 1)} together"
+        if index < last:
+            description = f"the first {index} of {description}"
         renewing = None
         try:
-            if tree in self._busy():
+            if tree in self._list_trees_claimed_by_others():
                 return
-            self._claim(tree)
-            await asyncio.to_thread(self._sync)  # two would often begin in the same moment
-            if tree in self._busy() or self._has_changed(picture, place):
+            self._claim_tree(tree)
+            await asyncio.to_thread(self._sync)  # otherwise two devices often start together
+            if tree in self._list_trees_claimed_by_others() or self._has_new_blame(snapshot, index):
                 return
-            renewing = asyncio.create_task(self._renew(tree))
-            self._say("testing", many)
-            check = await self.tests.of_branch(picture.target.commit, picture.tips[place])
+            renewing = asyncio.create_task(self._keep_claim_alive(tree))
+            self._notify("testing", description)
+            check = await self.tests.run_on_branch(snapshot.target.commit, snapshot.tips[index])
             self.space.append(Draft(body=check), self.by)
-            self._news.set()
-            self._say("tested", f"{many}: {self._describe_check(check)}")
+            self._wakeup.set()
+            self._notify("tested", f"{description}: {self._describe_check(check)}")
         except WaggleError as error:
-            self._say("warning", f"{error.message}. {error.next_step}")
-            await asyncio.sleep(PAUSE_S)
+            self._notify("warning", f"{error.message}. {error.next_step}")
+            await asyncio.sleep(RETRY_DELAY_S)
         finally:
             if renewing is not None:
                 renewing.cancel()
@@ -185,108 +201,116 @@ class BranchTester:
             ]
             return format_failing(new_failures or check.failing)
         if check.fails:
-            names = few(check.failing, 3) or counted(check.fails, "test")
+            names = format_truncated_list(check.failing, 3) or format_count(check.fails, "test")
             return f"no new failures; already failing on the target: {names}"
-        return "all pass" if self.tests.commands else "there are no tests to run"
+        return "all tests pass" if self.tests.commands else "there are no tests to run"
 
     @property
     def _writer(self) -> str:
         return f"{self.space.replica}/{self.by.name}"
 
-    def _has_changed(self, picture: Picture, place: int) -> bool:
-        """Tell whether somebody has found out since that a result there does not belong there."""
-        db = self.space.fresh()
-        blamed = noted.read_blame(db, GATE_VERSION, believed(db, self.space.replica))
-        candidates = (placed.result for placed in picture.branch.placed[:place] if placed.result)
-        return any(blamed.get(one) != picture.work.results[one].blame for one in candidates)
+    def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
+        """Return whether a candidate in this prefix has been blamed since the snapshot."""
+        db = self.space.refresh_view()
+        blamed = noted.read_blame(db, GATE_VERSION, get_trusted_replicas(db, self.space.replica))
+        candidates = (
+            commit.candidate for commit in snapshot.branch.commits[:index] if commit.candidate
+        )
+        return any(
+            blamed.get(candidate) != snapshot.queue.candidates[candidate].blame
+            for candidate in candidates
+        )
 
-    def _busy(self) -> set[str]:
-        """Trees that others test now."""
-        now_ms = self.space.outside.now_ms()
-        found = noted.under_test(self.space.fresh(), self.tests.digest, now_ms)
-        return {tree for tree, writer in found.items() if writer != self._writer}
+    def _list_trees_claimed_by_others(self) -> set[str]:
+        """Return the trees that other workers are testing."""
+        now_ms = self.space.runtime.now_ms()
+        claims = noted.read_trees_under_test(self.space.refresh_view(), self.tests.digest, now_ms)
+        return {tree for tree, writer in claims.items() if writer != self._writer}
 
-    def _claim(self, tree: str) -> None:
-        body = TreeClaim(tree=tree, tests=self.tests.digest, lease_s=LEASE_S)
+    def _claim_tree(self, tree: str) -> None:
+        body = TreeClaim(tree=tree, tests=self.tests.digest, lease_s=TREE_LEASE_S)
         self.space.append(Draft(body=body), self.by)
 
-    async def _renew(self, tree: str) -> None:
+    async def _keep_claim_alive(self, tree: str) -> None:
         while True:
-            await asyncio.sleep(LEASE_S / 2)
-            self._claim(tree)
+            await asyncio.sleep(TREE_LEASE_S / 2)
+            self._claim_tree(tree)
 
-    def _blame(self, picture: Picture, place: int) -> None:
-        """Note the result with which the tests begin to fail."""
-        result = picture.branch.placed[place - 1].result
-        if result is None:
-            back = picture.branch.taken_back
-            self._refuse(
-                picture,
-                f"the tests fail without {few(list(map(short, back)), 3)}: nothing can land. "
-                f"`waggle approve {short(back[0])}` lets it stay",
+    def _record_blame(self, snapshot: Snapshot, index: int) -> None:
+        """Record the candidate at which the tests start to fail."""
+        candidate = snapshot.branch.commits[index - 1].candidate
+        if candidate is None:
+            reverted = snapshot.branch.reverted
+            self._report_cannot_land(
+                snapshot,
+                "nothing can land: the tests fail after reverting "
+                f"{format_truncated_list(list(map(shorten_id, reverted)), 3)}. To keep the "
+                f"change, run `waggle approve {shorten_id(reverted[0])}`",
             )
             return
-        tree = picture.trees[place]
-        shortfall = picture.work.shortfalls.get(tree)
-        recorded = next((one.failing for one in self._checks(picture) if one.tree == tree), ())
+        tree = snapshot.trees[index]
+        shortfall = snapshot.queue.shortfalls.get(tree)
+        recorded = next(
+            (check.failing for check in self._read_local_checks(snapshot) if check.tree == tree), ()
+        )
         new_failures = tuple(name for name in recorded if name not in self.tests.baseline.failing)
         failing = (shortfall,) if shortfall else new_failures or recorded
         body = ResultBreaks(
-            candidate=result,
-            without=picture.trees[place - 1],
+            candidate=candidate,
+            without=snapshot.trees[index - 1],
             tree=tree,
             failing=failing[:FAILING_MAX],
             gate=GATE_VERSION,
-            onto=find_external_commit(self.space.repository, picture.target.commit),
+            onto=find_external_commit(self.space.repository, snapshot.target.commit),
         )
         self.space.append(Draft(body=body), self.by)
-        what = f"with {short(result)} beside the others {shortfall or format_failing(failing)}"
-        self._say("unfit", what, picture.work.results[result].task)
-        self._news.set()
+        message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"
+        self._notify("unfit", message, snapshot.queue.candidates[candidate].task)
+        self._wakeup.set()
 
-    def _refuse(self, picture: Picture, why: str) -> None:
-        """Say, once, why the branch as it is cannot land."""
-        refused = picture.tip, why
-        if refused != self._refused:
-            self._say("warning", why)
-        self._refused = refused
+    def _report_cannot_land(self, snapshot: Snapshot, reason: str) -> None:
+        """Report why the current tip cannot land, unless that was already reported."""
+        refusal = snapshot.tip, reason
+        if refusal != self._last_refusal:
+            self._notify("warning", reason)
+        self._last_refusal = refusal
 
-    async def _land(self, picture: Picture, environ: Mapping[str, str]) -> None:
+    async def _land_branch(self, snapshot: Snapshot, environ: Mapping[str, str]) -> None:
         runner = self.tests.runner
         try:
             await land_commits(
                 self.tests.test_env,
-                picture.target,
-                picture.tip,
+                snapshot.target,
+                snapshot.tip,
                 environ,
-                runner.folder,
+                runner.directory,
                 environments=runner.environments,
             )
         except WaggleError as error:
-            if isinstance(error, HookRejectedError) and self._fail_candidate(picture, error):
+            if isinstance(error, HookRejectedError) and self._fail_candidate(snapshot, error):
                 return
-            self._refuse(picture, f"{error.message}. {error.next_step}")
-            self._retry_landing_ms = self.space.outside.now_ms() + int(PAUSE_S * 1000)
+            self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
+            self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
             return
-        self.landed += picture.branch.results
-        many = len(picture.branch.results)
-        self._say("landed", f"{many} result{'s' * (many != 1)} on {picture.target.name}")
-        self._news.set()
+        self.landed += snapshot.branch.candidates
+        count = len(snapshot.branch.candidates)
+        self._notify("landed", f"{count} candidate{'s' * (count != 1)} on {snapshot.target.name}")
+        self._wakeup.set()
 
-    def _fail_candidate(self, picture: Picture, error: HookRejectedError) -> bool:
+    def _fail_candidate(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
         """Record a hook's rejection as a failed attempt, unless the operator has approved it."""
-        result = picture.work.results[error.candidate]
-        if result.approved:
+        candidate = snapshot.queue.candidates[error.candidate]
+        if candidate.approved:
             return False
         reason = error.rejection[:REASON_CHARS_MAX]
-        verdict = replace(result.verdict or Verdict(kind="failed"), kind="failed", reason=reason)
-        record_verdict(self.space, result.id, verdict)
-        self._say("unfit", f"{short(result.id)} cannot land: {reason}", result.task)
-        self._news.set()
+        verdict = replace(candidate.verdict or Verdict(kind="failed"), kind="failed", reason=reason)
+        record_verdict(self.space, candidate.id, verdict)
+        self._notify("unfit", f"{shorten_id(candidate.id)} cannot land: {reason}", candidate.task)
+        self._wakeup.set()
         return True
 
     async def stop(self) -> None:
-        if self.under_way is not None:
-            self.under_way.cancel()
-            with contextlib.suppress(asyncio.CancelledError):  # as it was asked to
-                await self.under_way
+        if self.active_job is not None:
+            self.active_job.cancel()
+            with contextlib.suppress(asyncio.CancelledError):  # the cancellation was requested
+                await self.active_job

@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Sequence
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_note
-from waggle.base.process import last_lines
-from waggle.base.words import counted, few
+from waggle.base.files import read_cache_file, write_cache_file
+from waggle.base.process import read_last_lines
+from waggle.base.words import format_count, format_truncated_list
 from waggle.exam import exam
 from waggle.exam.environments import SetupError
 from waggle.exam.exam import TestEnvironment
@@ -20,66 +20,69 @@ from waggle.exam.suite_run import (
 )
 from waggle.exam.suite_runner import SuiteRunner, TestedTree
 from waggle.state.branch import FAILING_MAX, TreeCheck
-from waggle.work.reading import tests_digest
+from waggle.work.reading import compute_tests_digest
 from waggle.worktree import commits
 
 COLLAPSE_RATIO = 2
 """A target that runs less than half of the tests that it ran before has collapsed."""
 
 
-class Tests:
+class QueueTests:
     """The test commands of the queue, and their baseline on the target."""
 
     def __init__(self, runner: SuiteRunner) -> None:
         self.runner = runner
         self.commands = runner.commands
-        self.digest = tests_digest(runner.commands)
+        self.digest = compute_tests_digest(runner.commands)
         self.onto = ""
-        """The target's commit that the baseline is of."""
+        """The target commit that the baseline was run on."""
         self.baseline = SuiteRun()
-        self._extended: dict[tuple[str, ...], Tests] = {}
+        self._extended: dict[tuple[str, ...], QueueTests] = {}
         self._baseline_lock = asyncio.Lock()
 
     @property
     def test_env(self) -> TestEnvironment:
-        """The environment without any set-up."""
+        """The environment without any setup."""
         return self.runner.environments.base_env
 
-    def ran_on(self, onto: str) -> bool:
+    def has_result_for(self, onto: str) -> bool:
         """Return whether the result on the commit `onto` is known."""
         return self.runner.find_result(onto) is not None
 
-    async def extend(self, commands: Sequence[str]) -> Tests:
+    async def with_extra_commands(self, commands: Sequence[str]) -> QueueTests:
         """Return these tests with a task's own `commands` added, with a baseline of their own."""
         combined = tuple(dict.fromkeys((*self.commands, *commands)))
         if combined == self.commands:
             return self
         if combined not in self._extended:
             runner = self.runner
-            self._extended[combined] = Tests(
+            self._extended[combined] = QueueTests(
                 SuiteRunner(
-                    runner.space, runner.environments, combined, runner.folder, runner.timeout_s
+                    runner.space, runner.environments, combined, runner.directory, runner.timeout_s
                 )
             )
-        await self._extended[combined].stand_on(self.onto)
+        await self._extended[combined].set_baseline(self.onto)
         return self._extended[combined]
 
-    async def stand_on(self, onto: str) -> TreeCheck:
+    async def set_baseline(self, onto: str) -> TreeCheck:
         """Make the target's commit `onto` the baseline, and return the record of its tests.
 
-        Raises `environment` if the tests cannot run there, and `failed` if its set-up fails.
+        Raise `environment` if the tests cannot run there, and `failed` if its setup fails.
         """
         async with self._baseline_lock:
-            note = self.runner.space.notes("target-counts", self.digest)
-            before, tested = read_note(note, int) or 0, await self._run_baseline(onto)
-            if _has_collapsed(before, tested.suite):
-                self.runner.forget(onto)
+            count_path = self.runner.space.get_run_path("target-counts", self.digest)
+            previous_count, tested = (
+                read_cache_file(count_path, int) or 0,
+                await self._run_baseline(onto),
+            )
+            if _has_collapsed(previous_count, tested.suite):
+                self.runner.forget_result(onto)
                 await self.runner.environments.discard(onto)
                 tested = await self._run_baseline(onto)
             count = tested.suite.count_tests()
-            write_note(note, b"%d" % count)
-            if _has_collapsed(before, tested.suite) and (tested.suite.failing or not count):
-                raise _build_collapse_error(before, tested)
+            write_cache_file(count_path, b"%d" % count)
+            if _has_collapsed(previous_count, tested.suite) and (tested.suite.failing or not count):
+                raise _build_collapse_error(previous_count, tested)
             self.onto, self.baseline = onto, tested.suite
         return self.describe_tree(onto, tested, passes=True)
 
@@ -90,16 +93,16 @@ class Tests:
             message = f"no agent was started, because on the target {error.message}"
             raise WaggleError("failed", message, error.next_step) from error
         for test_run in tested.test_runs:
-            blocker = exam.blocker_of(self.test_env, test_run)
-            if blocker is not None and blocker.stops:
-                self.runner.forget(onto)
+            blocker = exam.find_run_blocker(self.test_env, test_run)
+            if blocker is not None and blocker.is_fatal:
+                self.runner.forget_result(onto)
                 environments = self.runner.environments
                 if await asyncio.to_thread(environments.stop_using_checkout, onto):
                     return await self._run_baseline(onto)
                 raise WaggleError(
                     "environment",
-                    f"the tests cannot run here, so no agent was started: {blocker.words}\n"
-                    f"{last_lines(test_run.log)}",
+                    f"the tests cannot run here, so no agent was started: {blocker.message}\n"
+                    f"{read_last_lines(test_run.log)}",
                     blocker.next_step,
                 )
         return tested
@@ -113,23 +116,26 @@ class Tests:
             for command in sorted(self.baseline.failing - excused)
         ]
         if excused:
-            amount, names = counted(len(excused), "test"), few(sorted(excused), 3)
+            amount, names = (
+                format_count(len(excused), "test"),
+                format_truncated_list(sorted(excused), 3),
+            )
             warnings.append(f"{amount} already failing on the target will be ignored: {names}")
         return warnings
 
-    async def of_branch(self, onto: str, commit: str) -> TreeCheck:
+    async def run_on_branch(self, onto: str, commit: str) -> TreeCheck:
         """Test the branch's `commit` as it is, and return the record of its tree.
 
         It passes if it fails nothing but named tests that the target's commit `onto` fails too.
         """
         runner = self.runner
         baseline = self.baseline if onto == self.onto else (await self._run_baseline(onto)).suite
-        known = runner.find_result(commit)
-        if known is not None and _has_problems(baseline, known.suite):
-            runner.forget(commit)  # whoever asks again wants a fresh answer
-        tested = await runner.run(commit, "branch")
+        cached = runner.find_result(commit)
+        if cached is not None and _has_problems(baseline, cached.suite):
+            runner.forget_result(commit)  # a repeated request must rerun the tests
+        tested = await runner.test_commit(commit, "branch")
         if tested.suite.failing and _has_problems(baseline, tested.suite):
-            tested = await runner.confirm(commit)
+            tested = await runner.confirm_failures(commit)
         return self.describe_tree(commit, tested, passes=not _has_problems(baseline, tested.suite))
 
     def describe_tree(self, commit: str, tested: TestedTree, *, passes: bool) -> TreeCheck:
@@ -138,15 +144,15 @@ class Tests:
         status = next((result.exit for result in suite.commands.values() if result.exit), 1)
         # New failures come first, so that a long list of excused ones cannot crowd them out.
         failing = sorted(suite.failing, key=lambda name: (name in self.baseline.failing, name))
-        failing = ["the set-up"] if suite.setup_error else failing[:FAILING_MAX]
+        failing = ["the setup"] if suite.setup_error else failing[:FAILING_MAX]
         return TreeCheck(
-            tree=commits.tree_of(space.repository, commit),
+            tree=commits.get_tree_id(space.repository, commit),
             tests=self.digest,
             exit=0 if passes else status,
             ran=suite.count_tests(),
             fails=len(suite.failing),
             failing=tuple(
-                name[:1024] for name in failing if not space.suspects(name, place="name")
+                name[:1024] for name in failing if not space.scan_for_secrets(name, location="name")
             ),
             duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
         )
@@ -164,13 +170,13 @@ def _has_problems(baseline: SuiteRun, suite: SuiteRun) -> bool:
     )
 
 
-def _build_collapse_error(before: int, tested: TestedTree) -> WaggleError:
+def _build_collapse_error(previous_count: int, tested: TestedTree) -> WaggleError:
     logs = [test_run.log for test_run in tested.test_runs if test_run.ended.exit]
     return WaggleError(
         "environment",
-        f"the target now runs only {tested.suite.count_tests()} of {before} tests,"
-        " even after a fresh set-up, so no more agents were started",
-        f"Read the output in {logs[0] if logs else 'the test logs'}. Fix the target or pass a"
-        " --setup CMD that installs what it needs. If the tests were removed on purpose,"
-        " repeat the command.",
+        f"the target now runs only {tested.suite.count_tests()} of {previous_count} tests, even "
+        "after a fresh setup, so no more agents were started",
+        f"Read the output in {logs[0] if logs else 'the test logs'}. Fix the target or pass a "
+        "--setup CMD that installs what it needs. If the tests were removed on purpose, run the "
+        "command again.",
     )

@@ -1,4 +1,4 @@
-"""Look up files and directories in the trees of commits, reading each tree once."""
+"""Find files and directories in the trees of commits, reading each tree only once."""
 
 from __future__ import annotations
 
@@ -6,8 +6,13 @@ from collections.abc import Mapping
 from functools import lru_cache, partial
 from typing import NamedTuple
 
-from waggle.git.repo import Repo, entries
-from waggle.work.differences import File, malformed_object, parse_file, tree_of
+from waggle.git.repo import Repo, parse_tree
+from waggle.work.differences import (
+    FileEntry,
+    make_malformed_object_error,
+    parse_file_entry,
+    read_tree_id,
+)
 
 CACHED_TREES_MAX = 16_384
 
@@ -15,7 +20,7 @@ CACHED_TREES_MAX = 16_384
 class Listing(NamedTuple):
     """The entries of one directory, by name."""
 
-    files: Mapping[str, File]
+    files: Mapping[str, FileEntry]
     directories: Mapping[str, str]
 
 
@@ -26,7 +31,7 @@ class TreeReader:
     """Reads the trees of one repository. Directory paths end with `/`; the root is empty."""
 
     def __init__(self, repo: Repo) -> None:
-        self._find_root = lru_cache(CACHED_TREES_MAX)(partial(tree_of, repo))
+        self._find_root = lru_cache(CACHED_TREES_MAX)(partial(read_tree_id, repo))
         self._read_listing = lru_cache(CACHED_TREES_MAX)(partial(_read_listing, repo))
 
     def find_directory(self, commit: str, directory: str) -> str | None:
@@ -41,24 +46,24 @@ class TreeReader:
         tree = self.find_directory(commit, directory)
         return self._read_listing(tree) if tree else _EMPTY
 
-    def find_file(self, commit: str, path: str) -> File | None:
+    def find_file(self, commit: str, path: str) -> FileEntry | None:
         """Return the file at `path` in `commit`, or None if there is none."""
         directory, slash, name = path.rpartition("/")
         return self.list_directory(commit, directory + slash).files.get(name)
 
 
 def _read_listing(repo: Repo, tree: str) -> Listing:
-    kind, data = repo.read(tree)
+    kind, data = repo.read_object(tree)
     if kind != "tree":
-        raise malformed_object(tree, "tree")
-    files, directories = dict[str, File](), dict[str, str]()
+        raise make_malformed_object_error(tree, "tree")
+    files, directories = dict[str, FileEntry](), dict[str, str]()
     try:
-        for raw_name, (mode, oid) in entries(data).items():
+        for raw_name, (mode, oid) in parse_tree(data).items():
             name = raw_name.decode(errors="surrogateescape")
-            if file := parse_file(mode.decode().zfill(6), oid):
+            if file := parse_file_entry(mode.decode().zfill(6), oid):
                 files[name] = file
             else:
                 directories[name] = oid
     except ValueError as error:
-        raise malformed_object(tree, "tree") from error
+        raise make_malformed_object_error(tree, "tree") from error
     return Listing(files, directories)

@@ -1,4 +1,4 @@
-"""What a worker is started with, its name, and what it returns."""
+"""A worker's options, dependencies, name and final summary."""
 
 from __future__ import annotations
 
@@ -9,99 +9,104 @@ from msgspec import Struct
 
 from waggle.agents.events import EventName
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked
+from waggle.base.files import hold_lock
 from waggle.git.locate import Repository
 from waggle.space import LocalSpace
 from waggle.work.attempts import AttemptContext
-from waggle.work.model import WORKER
-from waggle.work.picture import Picture
-from waggle.work.testing import Tests
+from waggle.work.model import WORKER_NAME_PREFIX
+from waggle.work.picture import Snapshot
+from waggle.work.testing import QueueTests
 
 WORKERS_MAX = 64
 """How many workers may run in one clone."""
 
 
 class WorkerOptions(Struct, frozen=True, kw_only=True):
-    """What a worker was asked to do."""
+    """The options of a worker."""
 
     agents: tuple[str, ...]
     onto: str = ""
     tests: tuple[str, ...] = ()
     jobs: int = 1
-    """How many agents at once."""
+    """The number of agents that run concurrently."""
     race: int = 1
-    """How many agents try each task, of whose results one is chosen."""
+    """The number of agents that attempt each task. One of their candidates is chosen."""
     joins: bool = True
-    """Whether an agent that would idle tries a task beside another one."""
+    """Whether an idle agent joins a task that another agent is working on."""
     labels: tuple[str, ...] = ()
     until_ms: int | None = None
-    """When it ends; None: when nothing is left to do."""
+    """The end time, or None to stop when nothing is left to do."""
     land: bool = False
     """Whether the target moves whenever the branch passes."""
     budget_microusd: int | None = None
-    """What agents may cost on all devices together, as far as their clients tell."""
+    """The spending limit across all devices, based on the costs that clients report."""
     task_microusd: int | None = None
-    """What all attempts at one task may cost."""
+    """The spending limit for all attempts at one task."""
     since_ms: int = 0
-    """From when on that is counted."""
+    """The start of the budget period."""
 
 
-class Equipment(Struct, frozen=True, kw_only=True):
-    """What a worker goes by, until the target asks for something else."""
+class WorkerConfig(Struct, frozen=True, kw_only=True):
+    """A worker's configuration, valid until the target's policy changes."""
 
-    orders: WorkerOptions
-    hands: AttemptContext
-    tests: Tests
+    options: WorkerOptions
+    attempts: AttemptContext
+    tests: QueueTests
 
 
 class WorkerContext(Struct, frozen=True, kw_only=True):
-    """What a worker needs of the world."""
+    """A worker's external dependencies."""
 
     repository: Repository
     environ: Mapping[str, str]
     open_space: Callable[[], LocalSpace]
     sync: Callable[[], float]
-    """Exchanges logs; gives how long to wait until the next time, in seconds."""
-    equip: Callable[[str], Awaitable[Equipment | None]]
-    """Gives what a new commit of the target asks for, None where that is what it was.
+    """Syncs the logs and returns the number of seconds to wait before the next sync."""
+    reload_config: Callable[[str], Awaitable[WorkerConfig | None]]
+    """Returns the configuration for a new target commit, or None if the policy is unchanged.
 
-    Raises where nobody may work by it.
+    Raises an error if that policy does not allow any work.
     """
     now_ms: Callable[[], int]
-    draw: Callable[[int], int]
-    """Gives a number below another one, by chance: so workers spread over agents."""
-    tell: Callable[[EventName, str, str], None]
-    """Is told what happens: the event, its words, and the task."""
+    random_below: Callable[[int], int]
+    """Returns a random integer below its argument, which spreads workers across agents."""
+    notify: Callable[[EventName, str, str], None]
+    """Receives progress reports: the event name, a message and the task."""
     reserve: Callable[[str], bool] = lambda _task: True
-    """Asks the ledger for a task, where there is one: tells whether no other device has it."""
+    """Reserves a task in the ledger, if there is one. Returns False if another device has it."""
     unreserve: Callable[[str], None] = lambda _task: None
-    """Gives it back."""
+    """Releases that reservation."""
 
 
-class Summary(Struct, frozen=True, kw_only=True):
-    """How a worker's time ended."""
+class WorkerSummary(Struct, frozen=True, kw_only=True):
+    """The final snapshot of a worker, and what it started and landed."""
 
-    picture: Picture
+    snapshot: Snapshot
     started: int
     landed: tuple[str, ...]
 
 
 @contextlib.contextmanager
-def place(store_dir: str) -> Iterator[str]:
-    """A worker's name, which one that was killed here leaves to the next one.
+def acquire_worker_name(store_dir: str) -> Iterator[str]:
+    """Lock and yield the lowest free worker name.
 
-    So its claims are taken up at once, and not when others may.
+    A new worker reuses the name of a killed one, so it can take over that worker's claims
+    immediately instead of waiting for them to expire.
     """
     for number in range(1, WORKERS_MAX + 1):
         with contextlib.ExitStack() as stack:
             try:
-                stack.enter_context(locked(store_dir, f"{WORKER}{number}", wait_ms=0))
+                stack.enter_context(
+                    hold_lock(store_dir, f"{WORKER_NAME_PREFIX}{number}", wait_ms=0)
+                )
             except WaggleError as error:
                 if error.code != "busy":
                     raise
                 continue
-            yield f"{WORKER}{number}"
+            yield f"{WORKER_NAME_PREFIX}{number}"
             return
     raise WaggleError(
-        "busy", f"{WORKERS_MAX} workers run here already", "Wait for one of them; none was started."
+        "busy",
+        f"{WORKERS_MAX} workers are already running in this clone",
+        "No worker was started. Wait for one of them to finish.",
     )

@@ -1,12 +1,17 @@
-"""Work trees: the folders of runs, and the user's own files.
+"""Working trees: the directories of runs, and the user's own files.
 
-folders    a run's folder, with a repository of its own; homes: its agent's home folder
-reading    what somebody did in a work tree
-commits    commits that agents make, written neutrally and read as they are
-messages   the messages of an agent's own commits; hooks: where the user's commit hooks are
-lfs        what git LFS keeps apart from commits
-change     what a candidate changes, and what the user's own tools would obey of it
-apply      a result into the user's files, whole or not at all (exchange); applied: out again
-witness    what else happened to the user's repository meanwhile
-inner      copies of the project within its own tree; earlier: folders that earlier versions made
+run_dirs        a run's directory, with its own repository
+agent_home      safe access to an agent's home directory
+capture         captures the changes in a working tree
+commits         creates and reads the commits that hold agents' work
+messages        the messages of an agent's own commits
+hooks           locates the user's commit hooks
+lfs             files that Git LFS stores outside commits
+diff            a candidate's changes, and which of them the user's tools would execute
+apply           applies a candidate to the user's files
+atomic_replace  replaces a set of files, either all or none
+undo_log        records what was applied, so that it can be undone
+change_monitor  detects other changes to the user's repository during a race
+nested_repos    copies of the project inside its own tree
+legacy_layout   run directories created by earlier versions
 """

@@ -1,11 +1,11 @@
-"""What was applied to a work tree: records on this device, so that it can be taken back exactly.
+"""The undo log: local records of applied candidates, so that each can be undone exactly.
 
-A record is a folder: `record.json` says which files became what, `before/n` is the nth file as it
-was, `after/n` as it was put there. It is named `.part` until every file is in place, so that one
-who comes after a crash knows.
+A record is a directory. `record.json` lists the changed files, `before/n` is the nth file before
+the change, and `after/n` is that file as it was applied. The directory has the suffix `.part` until
+every file is in place, so that an interrupted apply can be detected after a crash.
 
-Only what is in the user's files and in no commit is ours to take back. What a commit took in since
-is git's (`taken_in`), and what a stash holds comes back by itself.
+waggle undoes only uncommitted changes in the user's files. Changes that were committed since must
+be reverted with git, and stashed changes must be popped first.
 """
 
 from __future__ import annotations
@@ -19,25 +19,25 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked, write_private
-from waggle.base.words import few, short
+from waggle.base.files import hold_lock, write_private_file
+from waggle.base.words import format_truncated_list, shorten_id
 from waggle.git.locate import STORE_DIR, Repository
 from waggle.git.program import Git
 from waggle.worktree import commits
-from waggle.worktree.exchange import NOTHING, exchange, mark
+from waggle.worktree.exchange import NO_FILE, fingerprint_file, replace_files
 
 RECORDS_MAX = 20
-"""How many can be taken back; older ones are forgotten."""
-TEXT_MAX = 2**20
-"""Bytes of a file that may be edited after it was put there; larger ones are not kept twice."""
-_NAMED_MAX = 5
-_FILE = "record.json"
-_PART = ".part"
-_AFTER = "after"
+"""The number of applies that can be undone. Older records are dropped."""
+MERGEABLE_BYTES_MAX = 2**20
+"""The largest file whose applied version is kept, which allows an undo after further edits."""
+_PATHS_SHOWN_MAX = 5
+_RECORD_FILE = "record.json"
+_PARTIAL_SUFFIX = ".part"
+_AFTER_DIR = "after"
 
 
 class ChangedFile(Struct, frozen=True, kw_only=True):
-    """A file that was changed, with the marks of what it was and of what it became."""
+    """A changed file, with its fingerprints before and after the change."""
 
     path: bytes
     before: str
@@ -45,366 +45,440 @@ class ChangedFile(Struct, frozen=True, kw_only=True):
 
 
 class AppliedRecord(Struct, frozen=True, kw_only=True):
-    """A candidate that was applied."""
+    """The record of an applied candidate."""
 
     task: str
     candidate: str
     author: str
     """The agent's name."""
     head: str | None = None
-    """The commit that was checked out then; None where there was none."""
+    """The commit that was checked out at the time, if any."""
     files: tuple[ChangedFile, ...] = ()
     stay: tuple[bytes, ...] = ()
-    """Folders that were there before: they stay when all in them is taken back."""
+    """Directories that existed before. An undo keeps them even if they become empty."""
     closed: str | None = None
-    """The entry that called the task done for it."""
+    """The log entry that marked the task as done."""
 
 
 @contextlib.contextmanager
-def records(repository: Repository) -> Iterator[str]:
-    """Hold the folder of this work tree's records."""
-    folder = os.path.join(repository.git_dir, STORE_DIR, "applied")
-    os.makedirs(folder, exist_ok=True)
-    with locked(repository.store_dir, "apply"):
-        yield folder
+def lock_undo_log(repository: Repository) -> Iterator[str]:
+    """Lock this working tree's undo log and yield its directory."""
+    directory = os.path.join(repository.git_dir, STORE_DIR, "applied")
+    os.makedirs(directory, exist_ok=True)
+    with hold_lock(repository.store_dir, "apply"):
+        yield directory
 
 
-def mend(repository: Repository, folder: str) -> None:
-    """Take back what was cut off half-way; where it was touched since, leave it to `undo`."""
-    top = work_tree(repository)
-    for name in os.listdir(folder):
-        part = os.path.join(folder, name)
-        if not name.endswith(_PART):
+def recover_interrupted_applies(repository: Repository, log_dir: str) -> None:
+    """Roll back interrupted applies. If their files changed since, leave them to `undo_apply`."""
+    repo_root = require_work_tree(repository)
+    for name in os.listdir(log_dir):
+        partial_dir = os.path.join(log_dir, name)
+        if not name.endswith(_PARTIAL_SUFFIX):
             continue
-        if part in _kept(folder):
-            record = read(part)
-            if edited(top, record) or _ChangeHistory(repository, part, record).committed:
-                os.rename(part, part.removesuffix(_PART))
+        if partial_dir in _list_record_dirs(log_dir):
+            record = read_record(partial_dir)
+            if (
+                list_edited_files(repo_root, record)
+                or _ChangeHistory(repository, partial_dir, record).committed
+            ):
+                os.rename(partial_dir, partial_dir.removesuffix(_PARTIAL_SUFFIX))
                 continue
-            _take_back(top, part, record)
-        shutil.rmtree(part)
+            _restore_files(repo_root, partial_dir, record)
+        shutil.rmtree(partial_dir)
 
 
-def begin(folder: str) -> str:
-    """Make the folder of a new record."""
-    numbers = (int(name.removesuffix(_PART)) for name in os.listdir(folder))
-    part = os.path.join(folder, f"{max(numbers, default=0) + 1:06}{_PART}")
-    os.mkdir(part)
-    return part
+def create_record_dir(log_dir: str) -> str:
+    """Create the directory for a new, partial record, and return its path."""
+    numbers = (int(name.removesuffix(_PARTIAL_SUFFIX)) for name in os.listdir(log_dir))
+    partial_dir = os.path.join(log_dir, f"{max(numbers, default=0) + 1:06}{_PARTIAL_SUFFIX}")
+    os.mkdir(partial_dir)
+    return partial_dir
 
 
-def change(top: str, part: str, wanted: Mapping[str, str | None], record: AppliedRecord) -> str:
-    """Put files in place, as exchange.py does, and keep the record; give its folder."""
+def apply_and_record(
+    repo_root: str, partial_dir: str, replacements: Mapping[str, str | None], record: AppliedRecord
+) -> str:
+    """Replace files atomically, complete their record, and return the record's directory."""
     files = tuple(
         ChangedFile(
             path=os.fsencode(path),
-            before=mark(os.path.join(top, path)),
-            after=NOTHING if source is None else mark(source),
+            before=fingerprint_file(os.path.join(repo_root, path)),
+            after=NO_FILE if source is None else fingerprint_file(source),
         )
-        for path, source in wanted.items()
+        for path, source in replacements.items()
     )
-    emptied = {folder for path, source in wanted.items() if not source for folder in above(path)}
-    others = {folder for path in wanted for folder in above(path)} - emptied
-    stay = sorted(folder for folder in others if os.path.isdir(os.path.join(top, folder)))
-    encoded = tuple(os.fsencode(folder) for folder in stay)
-    _write(part, msgspec.structs.replace(record, files=files, stay=encoded))
-    os.mkdir(os.path.join(part, _AFTER))
-    for n, (source, one) in enumerate(zip(wanted.values(), files, strict=True)):
-        if source and _is_plain(one.before, one.after) and os.path.getsize(source) <= TEXT_MAX:
-            shutil.copyfile(source, os.path.join(part, _AFTER, str(n)))
-    exchange(top, wanted, os.path.join(part, "before"), stay)
-    whole = part.removesuffix(_PART)
-    os.rename(part, whole)
-    return whole
+    emptied = {
+        directory
+        for path, source in replacements.items()
+        if not source
+        for directory in iter_parent_dirs(path)
+    }
+    others = {directory for path in replacements for directory in iter_parent_dirs(path)} - emptied
+    kept_dirs = sorted(
+        directory for directory in others if os.path.isdir(os.path.join(repo_root, directory))
+    )
+    encoded = tuple(os.fsencode(directory) for directory in kept_dirs)
+    _write_record(partial_dir, msgspec.structs.replace(record, files=files, stay=encoded))
+    os.mkdir(os.path.join(partial_dir, _AFTER_DIR))
+    for n, (source, file) in enumerate(zip(replacements.values(), files, strict=True)):
+        if (
+            source
+            and _are_regular_files(file.before, file.after)
+            and os.path.getsize(source) <= MERGEABLE_BYTES_MAX
+        ):
+            shutil.copyfile(source, os.path.join(partial_dir, _AFTER_DIR, str(n)))
+    replace_files(repo_root, replacements, os.path.join(partial_dir, "before"), kept_dirs)
+    record_dir = partial_dir.removesuffix(_PARTIAL_SUFFIX)
+    os.rename(partial_dir, record_dir)
+    return record_dir
 
 
-def above(path: str) -> Iterator[str]:
-    """Folders that a path lies in, the nearest first."""
+def iter_parent_dirs(path: str) -> Iterator[str]:
+    """Yield the parent directories of `path`, nearest first."""
     while path := os.path.dirname(path):
         yield path
 
 
-def _write(folder: str, record: AppliedRecord) -> None:
-    write_private(os.path.join(folder, _FILE), msgspec.json.encode(record).decode())
+def _write_record(record_dir: str, record: AppliedRecord) -> None:
+    write_private_file(os.path.join(record_dir, _RECORD_FILE), msgspec.json.encode(record).decode())
 
 
-def read(folder: str) -> AppliedRecord:
-    with open(os.path.join(folder, _FILE), "rb") as file:
+def read_record(record_dir: str) -> AppliedRecord:
+    with open(os.path.join(record_dir, _RECORD_FILE), "rb") as file:
         return msgspec.json.decode(file.read(), type=AppliedRecord)
 
 
-def close(folder: str, entry: str) -> None:
-    """Note which entry called the task done."""
-    _write(folder, msgspec.structs.replace(read(folder), closed=entry))
+def record_closing_entry(record_dir: str, entry: str) -> None:
+    """Record the log entry that marked the task as done."""
+    _write_record(record_dir, msgspec.structs.replace(read_record(record_dir), closed=entry))
 
 
-def _kept(folder: str) -> list[str]:
-    """Records, the oldest first."""
-    paths = [os.path.join(folder, name) for name in sorted(os.listdir(folder))]
-    return [path for path in paths if os.path.exists(os.path.join(path, _FILE))]
+def _list_record_dirs(log_dir: str) -> list[str]:
+    """Return the directories of all records, oldest first."""
+    paths = [os.path.join(log_dir, name) for name in sorted(os.listdir(log_dir))]
+    return [path for path in paths if os.path.exists(os.path.join(path, _RECORD_FILE))]
 
 
-def latest(folder: str, task: str | None = None, candidate: str | None = None) -> str | None:
-    """The latest record: of a task, of a candidate, or of all."""
-    for one in reversed(_kept(folder)):
-        record = read(one)
+def find_latest_record(
+    log_dir: str, task: str | None = None, candidate: str | None = None
+) -> str | None:
+    """Return the directory of the latest record, optionally of one task or candidate."""
+    for record_dir in reversed(_list_record_dirs(log_dir)):
+        record = read_record(record_dir)
         if task in {None, record.task} and candidate in {None, record.candidate}:
-            return one
+            return record_dir
     return None
 
 
-def forget_old(folder: str) -> None:
-    """Drop the oldest records beyond the limit."""
-    for old in _kept(folder)[:-RECORDS_MAX]:
-        shutil.rmtree(old)
+def prune_old_records(log_dir: str) -> None:
+    """Remove all but the newest RECORDS_MAX records."""
+    for record_dir in _list_record_dirs(log_dir)[:-RECORDS_MAX]:
+        shutil.rmtree(record_dir)
 
 
-def edited(top: str, record: AppliedRecord) -> list[str]:
-    """Files that are neither as the record left them nor as they were before."""
-    paths = {os.fsdecode(one.path): one for one in record.files}
+def list_edited_files(repo_root: str, record: AppliedRecord) -> list[str]:
+    """Return the files that match neither their applied version nor their previous version."""
+    paths = {os.fsdecode(file.path): file for file in record.files}
     return [
         path
-        for path, one in paths.items()
-        if mark(os.path.join(top, path)) not in {one.before, one.after}
+        for path, file in paths.items()
+        if fingerprint_file(os.path.join(repo_root, path)) not in {file.before, file.after}
     ]
 
 
-def undo(repository: Repository, folder: str) -> list[str]:
-    """Take back what a record says was applied; give the files.
+def undo_apply(repository: Repository, record_dir: str) -> list[str]:
+    """Undo the apply that is recorded in `record_dir`, and return the restored paths.
 
-    What was edited since stays, where it has room without that. Raises `would_lose`, and changes
-    nothing, where it has not, or where git has some of it by now.
+    Later edits are preserved if they do not conflict with the undo. Raises `would_lose`, without
+    changing anything, if they do or if part of the change was committed or stashed.
     """
-    top, record = work_tree(repository), read(folder)
-    _ChangeHistory(repository, folder, record).check()
-    kept = _without(Git(repository.git_dir, top), top, folder, record)
-    if lost := [path for path in edited(top, record) if path not in kept]:
+    repo_root, record = require_work_tree(repository), read_record(record_dir)
+    _ChangeHistory(repository, record_dir, record).require_undoable()
+    merged = _revert_in_edited_files(
+        Git(repository.git_dir, repo_root), repo_root, record_dir, record
+    )
+    if conflicting := [path for path in list_edited_files(repo_root, record) if path not in merged]:
         raise WaggleError(
             "would_lose",
-            f"edited since it was applied: {some(lost)}",
-            f"Nothing was changed. `waggle diff {short(record.candidate)}` shows what was applied: "
-            "take it out of there by hand.",
+            f"edited since it was applied: {format_paths(conflicting)}",
+            "Nothing was changed. Revert the change manually; `waggle diff "
+            f"{shorten_id(record.candidate)}` shows what was applied.",
         )
-    paths = _take_back(top, folder, record, kept)
-    shutil.rmtree(folder)
-    return [commits.readable(path) for path in paths]
+    paths = _restore_files(repo_root, record_dir, record, merged)
+    shutil.rmtree(record_dir)
+    return [commits.to_display_path(path) for path in paths]
 
 
-def _without(git: Git, top: str, folder: str, record: AppliedRecord) -> dict[str, str]:
-    """Make the files that were edited since as they are without what was applied.
+def _revert_in_edited_files(
+    git: Git, repo_root: str, record_dir: str, record: AppliedRecord
+) -> dict[str, str]:
+    """Write copies of the edited files with the applied change reverted.
 
-    Gives them by path; those are missing in which the edits hang on it.
+    Return the copies by path. Files whose edits conflict with the revert are left out.
     """
-    numbers, made = {os.fsdecode(one.path): n for n, one in enumerate(record.files)}, {}
-    for path in edited(top, record):
-        place, name = os.path.join(top, path), str(numbers[path])
-        before, after = os.path.join(folder, "before", name), os.path.join(folder, _AFTER, name)
-        if not (_is_plain(mark(place)) and os.path.exists(after)):
+    index_by_path, merged = (
+        {os.fsdecode(changed_file.path): n for n, changed_file in enumerate(record.files)},
+        {},
+    )
+    for path in list_edited_files(repo_root, record):
+        full_path, name = os.path.join(repo_root, path), str(index_by_path[path])
+        before, after = (
+            os.path.join(record_dir, "before", name),
+            os.path.join(record_dir, _AFTER_DIR, name),
+        )
+        if not (_are_regular_files(fingerprint_file(full_path)) and os.path.exists(after)):
             continue
-        text = three_way(git, place, after, before)
+        text = merge_three_way(git, full_path, after, before)
         if text is not None:
-            made[path] = f"{after}.edited"
-            shutil.copy(place, made[path])
-            with open(made[path], "wb") as file:
+            merged[path] = f"{after}.edited"
+            shutil.copy(full_path, merged[path])
+            with open(merged[path], "wb") as file:
                 file.write(text)
-    return made
+    return merged
 
 
-def _is_plain(*marks: str) -> bool:
-    return all(one != NOTHING and not one.startswith("link ") for one in marks)
+def _are_regular_files(*fingerprints: str) -> bool:
+    return all(value != NO_FILE and not value.startswith("link ") for value in fingerprints)
 
 
-def three_way(git: Git, ours: str, old: str, new: str, marks: Sequence[str] = ()) -> bytes | None:
-    """Our file with what changed from `old` to `new`; None where both changed the same.
+def merge_three_way(
+    git: Git, ours: str, old: str, new: str, labels: Sequence[str] = ()
+) -> bytes | None:
+    """Return the file `ours` with the changes from `old` to `new`, or None if they conflict.
 
-    With `marks`, what to call the three files, both versions stand there between git's marks; then
-    it is None for what is no text.
+    If `labels` names the three files, conflicts are written with git's conflict markers instead,
+    and None means that a file is binary.
     """
-    names = [word for mark in marks for word in ("-L", mark)]
-    status, text = git.call("merge-file", "-p", "--quiet", *names, ours, old, new, ok=range(256))
-    return text if status == 0 or (marks and status < 128) else None
+    label_args = [arg for label in labels for arg in ("-L", label)]
+    status, text = git.run_with_status(
+        "merge-file", "-p", "--quiet", *label_args, ours, old, new, ok_statuses=range(256)
+    )
+    return text if status == 0 or (labels and status < 128) else None
 
 
-def _take_back(
-    top: str, folder: str, record: AppliedRecord, kept: Mapping[str, str] = {}
+def _restore_files(
+    repo_root: str, record_dir: str, record: AppliedRecord, merged: Mapping[str, str] = {}
 ) -> list[str]:
-    """Put back what was there before, or the files that are `kept` in its place."""
-    wanted = {
-        path: kept.get(path, os.path.join(folder, "before", str(n)) if one.before else None)
-        for n, one in enumerate(record.files)
-        if mark(os.path.join(top, path := os.fsdecode(one.path))) != one.before
+    """Restore the previous version of each file, or its version in `merged` if there is one."""
+    replacements = {
+        path: merged.get(path, os.path.join(record_dir, "before", str(n)) if file.before else None)
+        for n, file in enumerate(record.files)
+        if fingerprint_file(os.path.join(repo_root, path := os.fsdecode(file.path))) != file.before
     }
-    aside = os.path.join(folder, "undone")
-    shutil.rmtree(aside, ignore_errors=True)  # of an undo that was cut off
-    exchange(top, wanted, aside, {os.fsdecode(one) for one in record.stay})
-    return list(wanted)
+    backup_dir = os.path.join(record_dir, "undone")
+    shutil.rmtree(backup_dir, ignore_errors=True)  # left by an interrupted undo
+    replace_files(repo_root, replacements, backup_dir, {os.fsdecode(file) for file in record.stay})
+    return list(replacements)
 
 
-def way_back(repository: Repository, folder: str, paths: Collection[str]) -> str | None:
-    """The command that takes back what was applied to one of these files; None without one.
+def find_undo_command(repository: Repository, log_dir: str, paths: Collection[str]) -> str | None:
+    """Return the command that undoes the apply that changed one of `paths`, or None.
 
-    That is where a file is still as a record left it, and no commit has anything of that record.
+    There is one if such a file is still as it was applied and no part of that apply is committed.
     """
-    top, met = work_tree(repository), set[str]()
-    for one in reversed(_kept(folder)):
-        record = read(one)
-        left = {os.fsdecode(file.path): file.after for file in record.files}
-        stands = any(left.get(path) == mark(os.path.join(top, path)) for path in paths)
+    repo_root, seen_tasks = require_work_tree(repository), set[str]()
+    for record_dir in reversed(_list_record_dirs(log_dir)):
+        record = read_record(record_dir)
+        applied_fingerprints = {os.fsdecode(file.path): file.after for file in record.files}
+        is_still_applied = any(
+            applied_fingerprints.get(path) == fingerprint_file(os.path.join(repo_root, path))
+            for path in paths
+        )
         if (
-            stands
-            and record.task not in met
-            and not _ChangeHistory(repository, one, record).committed
+            is_still_applied
+            and record.task not in seen_tasks
+            and not _ChangeHistory(repository, record_dir, record).committed
         ):
-            return f"waggle apply {short(record.task)} --undo" if met else "waggle apply --undo"
-        met.add(record.task)
+            return (
+                f"waggle apply {shorten_id(record.task)} --undo"
+                if seen_tasks
+                else "waggle apply --undo"
+            )
+        seen_tasks.add(record.task)
     return None
 
 
-# --- what git has of it --------------------------------------------------------------------------
+# --- --- Applied changes that were committed or stashed ----------------------------------------------
 
-SETTINGS = (
+TEMP_INDEX_CONFIG = (
     "-c", "core.fsmonitor=false", "-c", "core.untrackedCache=false", "-c", "core.splitIndex=false",
     "-c", "core.sparseCheckout=false", "-c", "core.safecrlf=false",
 )  # fmt: skip
-"""For indexes of our own, which live for a moment."""
+"""Git configuration for waggle's short-lived index files."""
 _COMMITS_MAX = 3
 
 
-def check_out(git: Git, commit: str, paths: Collection[str], folder: str) -> None:
-    """Make files of a commit in a folder of their own, as git would check them out."""
-    env = {"GIT_INDEX_FILE": f"{folder}.whole"}
+def check_out_files(git: Git, commit: str, paths: Collection[str], directory: str) -> None:
+    """Write `paths` from `commit` to `directory`, as git would check them out."""
+    env = {"GIT_INDEX_FILE": f"{directory}.whole"}
     data = b"".join(os.fsencode(path) + b"\0" for path in paths)
-    git.run(*SETTINGS, "read-tree", commit, env=env)
-    words = ("checkout-index", "-z", "--stdin", f"--prefix={folder}/")
-    git.run(*SETTINGS, *words, data=data, env=env)
+    git.run(*TEMP_INDEX_CONFIG, "read-tree", commit, env=env)
+    args = ("checkout-index", "-z", "--stdin", f"--prefix={directory}/")
+    git.run(*TEMP_INDEX_CONFIG, *args, data=data, env=env)
 
 
 class _ChangeHistory:
-    """What became of an applied change in git since it was applied."""
+    """What has happened in git to an applied change since it was applied."""
 
-    def __init__(self, repository: Repository, folder: str, record: AppliedRecord) -> None:
-        self.top, self.folder, self.record = work_tree(repository), folder, record
-        self.git = Git(repository.git_dir, self.top)
-        self.files = {os.fsdecode(one.path): n for n, one in enumerate(record.files)}
-        head = self.git.call("rev-parse", "-q", "--verify", "HEAD", ok=(0, 1))[1].decode().strip()
+    def __init__(self, repository: Repository, record_dir: str, record: AppliedRecord) -> None:
+        self.repo_root, self.record_dir, self.record = (
+            require_work_tree(repository),
+            record_dir,
+            record,
+        )
+        self.git = Git(repository.git_dir, self.repo_root)
+        self.files = {os.fsdecode(file.path): n for n, file in enumerate(record.files)}
+        head = (
+            self.git.run_with_status("rev-parse", "-q", "--verify", "HEAD", ok_statuses=(0, 1))[1]
+            .decode()
+            .strip()
+        )
         self.clean: set[str] = set()
-        """Files that are as the commit has them that is checked out now."""
+        """The files that match the current HEAD."""
         self.committed: list[str] = []
-        """Files in which that commit has what was applied."""
-        self.moved = bool(record.head) and head != record.head
+        """The files in which HEAD contains the applied change."""
+        self.has_head_moved = bool(record.head) and head != record.head
         if head and head != record.head:
-            self.committed = self._having(head, self._differing(record.head, head))
+            self.committed = self._find_applied_in_commit(
+                head, self._find_differing_files(record.head, head)
+            )
 
-    def check(self) -> None:
-        """Raise where it is not ours to take back."""
+    def require_undoable(self) -> None:
+        """Raise if the change was committed or stashed, or is not in the current checkout."""
         if self.committed:
             raise WaggleError(
                 "would_lose",
-                f"committed since it was applied: {some(self.committed)}",
-                f"Nothing was changed: what is committed git takes back. {self._revert()}",
+                f"committed since it was applied: {format_paths(self.committed)}",
+                "Nothing was changed. Use git to undo committed changes. "
+                f"{self._format_revert_hint()}",
             )
-        marks = {path: mark(os.path.join(self.top, path)) for path in self.files}
+        fingerprints = {
+            path: fingerprint_file(os.path.join(self.repo_root, path)) for path in self.files
+        }
         absent = {
             path
             for path, n in self.files.items()
-            if path in self.clean or marks[path] == self.record.files[n].before
+            if path in self.clean or fingerprints[path] == self.record.files[n].before
         }
-        for number, stash in enumerate(self._stashes() if absent else ()):
-            if found := self._stashed(stash, absent):
+        for number, stash in enumerate(self._list_stashes() if absent else ()):
+            if stashed := self._find_applied_in_stash(stash, absent):
                 raise WaggleError(
                     "would_lose",
-                    f"stashed since it was applied: {some(found)}",
-                    f"Nothing was changed. `git stash pop stash@{{{number}}}` puts that back into "
-                    "your files; then repeat the command.",
+                    f"stashed since it was applied: {format_paths(stashed)}",
+                    "Nothing was changed. Restore the stash with `git stash pop "
+                    f"stash@{{{number}}}`, then repeat the command.",
                 )
-        if self.moved and len(absent) == len(self.files):
+        if self.has_head_moved and len(absent) == len(self.files):
             raise WaggleError(
                 "not_found",
-                f"nothing of {self.record.author}'s work is in your files, as far as git has "
-                "another commit checked out than when it was applied",
-                "Nothing was changed. If it lies on another branch, go there first; only its task "
-                f"is opened again by `waggle task edit {short(self.record.task)} --state open`.",
+                f"none of {self.record.author}'s changes are in your files, and a different "
+                "commit is checked out than when they were applied",
+                "Nothing was changed. If the changes are on another branch, switch to it first. "
+                f"To reopen only the task, run `waggle task edit {shorten_id(self.record.task)} "
+                "--state open`.",
             )
 
-    def _revert(self) -> str:
-        """Say which commit to revert."""
+    def _format_revert_hint(self) -> str:
+        """Return a hint that tells the user which commit to revert."""
         since = [f"^{self.record.head}"] if self.record.head else []
-        words = ("rev-list", "--no-merges", "--abbrev-commit", f"--max-count={_COMMITS_MAX}")
+        args = ("rev-list", "--no-merges", "--abbrev-commit", f"--max-count={_COMMITS_MAX}")
         paths = self.committed[:_COMMITS_MAX]
-        _, out = self.git.call(*words, "HEAD", *since, "--", *paths, ok=(0, 128))
-        found = out.decode().split()
-        if len(found) == 1:
-            return f"`git revert {found[0]}` does it."
-        return "`git log -p` shows which commits have it, `git revert COMMIT` takes one back."
+        _, out = self.git.run_with_status(*args, "HEAD", *since, "--", *paths, ok_statuses=(0, 128))
+        commit_ids = out.decode().split()
+        if len(commit_ids) == 1:
+            return f"Run `git revert {commit_ids[0]}`."
+        return "Find the commits with `git log -p`, and undo each with `git revert COMMIT`."
 
-    def _differing(self, old: str | None, new: str) -> set[str]:
-        """Those of the files that two commits have otherwise; all where git lacks the old."""
+    def _find_differing_files(self, old: str | None, new: str) -> set[str]:
+        """Return the record's files that differ between two commits; all if `old` is unavailable."""
         if old is None:
             return set(self.files)
-        words = ("diff-tree", "-r", "-z", "--name-only", "--no-renames", old, new)
-        status, out = self.git.call(*words, ok=(0, 128))
-        return self.files.keys() & paths_in(out) if status == 0 else set(self.files)
+        args = ("diff-tree", "-r", "-z", "--name-only", "--no-renames", old, new)
+        status, out = self.git.run_with_status(*args, ok_statuses=(0, 128))
+        return (
+            self.files.keys() & parse_nul_separated_paths(out) if status == 0 else set(self.files)
+        )
 
-    def _stashes(self) -> list[str]:
-        _, out = self.git.call("rev-list", "-g", "refs/stash", "--", ok=(0, 128))
+    def _list_stashes(self) -> list[str]:
+        _, out = self.git.run_with_status(
+            "rev-list", "-g", "refs/stash", "--", ok_statuses=(0, 128)
+        )
         return out.decode().split()
 
-    def _stashed(self, stash: str, paths: set[str]) -> list[str]:
-        """Those of some files in which a stash has what was applied."""
-        found = self._having(stash, paths & self._differing(f"{stash}^1", stash))
-        status, out = self.git.call("ls-tree", "-r", "-z", "--name-only", f"{stash}^3", ok=(0, 128))
-        if status == 0:  # files that git did not know
-            found += self._having(f"{stash}^3", paths & paths_in(out))
-        return found
+    def _find_applied_in_stash(self, stash: str, paths: set[str]) -> list[str]:
+        """Return the `paths` in which `stash` contains the applied change."""
+        stashed = self._find_applied_in_commit(
+            stash, paths & self._find_differing_files(f"{stash}^1", stash)
+        )
+        status, out = self.git.run_with_status(
+            "ls-tree", "-r", "-z", "--name-only", f"{stash}^3", ok_statuses=(0, 128)
+        )
+        if status == 0:  # the stash has untracked files
+            stashed += self._find_applied_in_commit(
+                f"{stash}^3", paths & parse_nul_separated_paths(out)
+            )
+        return stashed
 
-    def _having(self, commit: str, paths: Collection[str]) -> list[str]:
-        """Those of some files in which a commit has what was applied; note which are clean."""
+    def _find_applied_in_commit(self, commit: str, paths: Collection[str]) -> list[str]:
+        """Return the `paths` in which `commit` contains the applied change, and update `clean`."""
         if not paths:
             return []
-        place = os.path.join(self.folder, "seen")
-        names = paths_in(self.git.run("ls-tree", "-r", "-z", "--name-only", commit))
+        checkout_dir = os.path.join(self.record_dir, "seen")
+        names = parse_nul_separated_paths(
+            self.git.run("ls-tree", "-r", "-z", "--name-only", commit)
+        )
         try:
-            check_out(self.git, commit, names.intersection(paths), place)
+            check_out_files(self.git, commit, names.intersection(paths), checkout_dir)
             self.clean |= {
                 path
                 for path in paths
-                if mark(os.path.join(place, path)) == mark(os.path.join(self.top, path))
+                if fingerprint_file(os.path.join(checkout_dir, path))
+                == fingerprint_file(os.path.join(self.repo_root, path))
             }
-            return [path for path in sorted(paths) if self._has(os.path.join(place, path), path)]
+            return [
+                path
+                for path in sorted(paths)
+                if self._contains_applied_change(os.path.join(checkout_dir, path), path)
+            ]
         finally:
-            shutil.rmtree(place, ignore_errors=True)
-            os.remove(f"{place}.whole")
+            shutil.rmtree(checkout_dir, ignore_errors=True)
+            os.remove(f"{checkout_dir}.whole")
 
-    def _has(self, there: str, path: str) -> bool:
-        """Tell whether a version of a file has what was applied: taking it out would change it."""
+    def _contains_applied_change(self, version_path: str, path: str) -> bool:
+        """Return whether reverting the applied change would alter this version of the file."""
         number = self.files[path]
-        one, found = self.record.files[number], mark(there)
-        if found in {one.before, one.after}:
-            return found == one.after
-        after = os.path.join(self.folder, _AFTER, str(number))
-        if not (_is_plain(found) and os.path.exists(after)):
+        changed_file, actual = self.record.files[number], fingerprint_file(version_path)
+        if actual in {changed_file.before, changed_file.after}:
+            return actual == changed_file.after
+        after = os.path.join(self.record_dir, _AFTER_DIR, str(number))
+        if not (_are_regular_files(actual) and os.path.exists(after)):
             return False
-        text = three_way(self.git, there, after, os.path.join(self.folder, "before", str(number)))
-        with open(there, "rb") as file:
+        text = merge_three_way(
+            self.git, version_path, after, os.path.join(self.record_dir, "before", str(number))
+        )
+        with open(version_path, "rb") as file:
             return text is not None and text != file.read()
 
 
-def paths_in(raw: bytes) -> set[str]:
-    """What git lists with a NUL behind each."""
+def parse_nul_separated_paths(raw: bytes) -> set[str]:
+    """Parse a NUL-terminated list of paths from git."""
     return {os.fsdecode(path) for path in raw.split(b"\0")[:-1]}
 
 
-def some(paths: Collection[str]) -> str:
-    """Name files; of many, the first few."""
-    return few([commits.readable(path) for path in paths], _NAMED_MAX)
+def format_paths(paths: Collection[str]) -> str:
+    """Format `paths` for a message, showing only the first few."""
+    return format_truncated_list(
+        [commits.to_display_path(path) for path in paths], _PATHS_SHOWN_MAX
+    )
 
 
-def work_tree(repository: Repository) -> str:
-    """Top of the user's work tree; raise `environment` where there is none."""
+def require_work_tree(repository: Repository) -> str:
+    """Return the root of the user's working tree. Raise `environment` if there is none."""
     if repository.work_tree is None:
         raise WaggleError(
             "environment",
-            "a bare repository has no work tree to apply to",
-            "Run it in a clone or worktree, or merge the candidate's commit with git.",
+            "a bare repository has no working tree to apply to",
+            "Run the command in a clone or worktree, or merge the candidate's commit with git.",
         )
     return repository.work_tree

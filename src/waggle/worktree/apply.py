@@ -1,8 +1,8 @@
-"""Putting a candidate's change into the user's work tree, whole or not at all.
+"""Applying a candidate's change to the user's working tree, either completely or not at all.
 
-All files are first made as git would check them out (line ends, filters, LFS), beside the work
-tree. A file that the user changed too is merged where both changes have room. Only when every file
-is there does the first one change (exchange.py).
+All files are first written outside the working tree as git would check them out (line endings,
+filters, LFS). A file that the user also changed is merged if the changes do not conflict. The
+working tree is modified only once every file is ready (atomic_replace.py).
 """
 
 from __future__ import annotations
@@ -15,258 +15,354 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.words import short
+from waggle.base.words import shorten_id
 from waggle.git.locate import Repository
 from waggle.git.program import Git, GitFailedError
 from waggle.worktree import commits, lfs
 from waggle.worktree.applied import (
-    SETTINGS,
+    TEMP_INDEX_CONFIG,
     AppliedRecord,
-    above,
-    begin,
-    change,
-    check_out,
-    forget_old,
-    mend,
-    paths_in,
-    records,
-    some,
-    three_way,
-    way_back,
-    work_tree,
+    apply_and_record,
+    check_out_files,
+    create_record_dir,
+    find_undo_command,
+    format_paths,
+    iter_parent_dirs,
+    lock_undo_log,
+    merge_three_way,
+    parse_nul_separated_paths,
+    prune_old_records,
+    recover_interrupted_applies,
+    require_work_tree,
 )
-from waggle.worktree.commits import ABSENT, FileChange, file_changes
-from waggle.worktree.exchange import NOTHING, mark
+from waggle.worktree.commits import ABSENT, FileChange, list_file_changes
+from waggle.worktree.exchange import NO_FILE, fingerprint_file
 
 
 class ApplyResult(Struct, frozen=True, kw_only=True):
-    """What came of applying."""
+    """The outcome of applying a change."""
 
     paths: list[str]
-    """What was changed; empty where everything was there already."""
+    """The changed paths. Empty if the working tree already had the change."""
     submodules: list[str]
-    """Submodules that the candidate has at another commit: those are the user's to move."""
+    """Submodules that the candidate moves to another commit. The user must update these."""
     record: str | None
-    """The folder of the record with which it can be taken back."""
-    met: list[str]
-    """Files in which both versions of some lines stand, marked as git marks them."""
+    """The directory of the undo record."""
+    conflicts: list[str]
+    """Files that now contain git's conflict markers."""
 
 
-def apply(
+def apply_change(
     repository: Repository,
     base: str,
     commit: str,
     record: AppliedRecord,
-    agree: Callable[[list[str]], None] = lambda _paths: None,
+    confirm: Callable[[list[str]], None] = lambda _paths: None,
     *,
-    marking: bool = False,
+    mark_conflicts: bool = False,
 ) -> ApplyResult:
-    """Put the change from `base` to `commit` into the user's work tree, uncommitted.
+    """Apply the change from `base` to `commit` to the user's working tree, without committing.
 
-    `agree` is told which files are about to change, and raises where they may not. With `marking`,
-    lines that the user changed, too, are put beside the candidate's, between marks.
-    Raises `would_lose` where it does not fit what is there, `environment` where a file cannot be
-    made or written; nothing is changed then.
+    `confirm` receives the paths that are about to change and may raise to prevent that. With
+    `mark_conflicts`, lines that the user also changed are written with conflict markers.
+
+    Raises `would_lose` on a conflict, and `environment` if a file cannot be checked out or written.
+    Nothing is changed in either case.
     """
-    top = work_tree(repository)
-    changes = file_changes(repository, base, commit)
-    files = [change for change in changes if not change.is_submodule]
-    with records(repository) as folder:
-        mend(repository, folder)
-        part = begin(folder)
+    repo_root = require_work_tree(repository)
+    changes = list_file_changes(repository, base, commit)
+    files = [file_change for file_change in changes if not file_change.is_submodule]
+    with lock_undo_log(repository) as log_dir:
+        recover_interrupted_applies(repository, log_dir)
+        partial_dir = create_record_dir(log_dir)
         try:
-            fit = _ChangeFit(repository, top, part, base, commit, record, marking=marking)
-            wanted = fit.wanted(files)
-            paths = [commits.readable(path) for path in wanted]
-            agree(paths)
-            kept = change(top, part, wanted, _at(repository, record)) if wanted else None
+            planner = _ApplyPlanner(
+                repository,
+                repo_root,
+                partial_dir,
+                base,
+                commit,
+                record,
+                mark_conflicts=mark_conflicts,
+            )
+            replacements = planner.plan_replacements(files)
+            paths = [commits.to_display_path(path) for path in replacements]
+            confirm(paths)
+            record_dir = (
+                apply_and_record(
+                    repo_root, partial_dir, replacements, _with_current_head(repository, record)
+                )
+                if replacements
+                else None
+            )
         except BaseException as error:
             if not (isinstance(error, WaggleError) and error.code == "in_doubt"):
-                shutil.rmtree(part)
+                shutil.rmtree(partial_dir)
             raise
-        shutil.rmtree(part, ignore_errors=True)  # it has another name where it is kept
-        forget_old(folder)
+        shutil.rmtree(partial_dir, ignore_errors=True)  # a kept record was already renamed
+        prune_old_records(log_dir)
     return ApplyResult(
         paths=paths,
-        submodules=[commits.readable(change.path) for change in changes if change.is_submodule],
-        record=kept,
-        met=[commits.readable(path) for path in fit.met],
+        submodules=[
+            commits.to_display_path(file_change.path)
+            for file_change in changes
+            if file_change.is_submodule
+        ],
+        record=record_dir,
+        conflicts=[commits.to_display_path(path) for path in planner.conflicts],
     )
 
 
-def _at(repository: Repository, record: AppliedRecord) -> AppliedRecord:
-    """Note the commit that is checked out."""
-    asked = Git(repository.git_dir).call("rev-parse", "-q", "--verify", "HEAD", ok=(0, 1))
-    return msgspec.structs.replace(record, head=asked[1].decode().strip() or None)
+def _with_current_head(repository: Repository, record: AppliedRecord) -> AppliedRecord:
+    """Return `record` with the commit that is currently checked out."""
+    head_result = Git(repository.git_dir).run_with_status(
+        "rev-parse", "-q", "--verify", "HEAD", ok_statuses=(0, 1)
+    )
+    return msgspec.structs.replace(record, head=head_result[1].decode().strip() or None)
 
 
-class _ChangeFit:
-    """How a change fits the work tree; everything is made in a folder of its own."""
+class _ApplyPlanner:
+    """Works out how a change applies to the working tree, preparing files in its own directory."""
 
     def __init__(
         self,
         repository: Repository,
-        top: str,
-        folder: str,
+        repo_root: str,
+        directory: str,
         base: str,
         commit: str,
         record: AppliedRecord,
         *,
-        marking: bool,
+        mark_conflicts: bool,
     ) -> None:
-        self.repository, self.top, self.folder = repository, top, folder
+        self.repository, self.repo_root, self.directory = repository, repo_root, directory
         self.base, self.commit, self.record = base, commit, record
-        self.marks = ("yours", "before", record.author) if marking else ()
-        self.met: list[str] = []
-        self.git = Git(repository.git_dir, top)
+        self.conflict_labels = ("yours", "before", record.author) if mark_conflicts else ()
+        self.conflicts: list[str] = []
+        self.git = Git(repository.git_dir, repo_root)
 
-    def wanted(self, files: Sequence[FileChange]) -> dict[str, str | None]:
-        """The file to put at each path that is not yet as the candidate has it, or none.
+    def plan_replacements(self, files: Sequence[FileChange]) -> dict[str, str | None]:
+        """Return the new file, or None to delete, for each path that differs from the candidate.
 
-        Raises `would_lose` where a change of the user's is in the way.
+        Raises `would_lose` if one of the user's changes conflicts.
         """
-        there = self._equal("there", {one.path: (one.mode, one.blob) for one in files})
-        files = [one for one in files if one.path not in there]
-        new = self._made("new", self.commit, [one for one in files if not one.is_gone])
-        base = {one.path: (one.old_mode, one.old_blob) for one in files if not one.is_new}
-        untouched = self._equal("base", base)
-        untouched |= self._left_out(base.keys() - untouched)
-        gone = {one.path for one in files if one.is_gone} & untouched
-        fits = {
-            one.path: self._free(one.path, gone) if one.is_new else one.path in untouched
-            for one in files
+        already_applied = self._find_matching_paths(
+            "there",
+            {file_change.path: (file_change.mode, file_change.blob) for file_change in files},
+        )
+        files = [file_change for file_change in files if file_change.path not in already_applied]
+        new_files = self._check_out_files(
+            "new", self.commit, [file_change for file_change in files if not file_change.is_deleted]
+        )
+        base = {
+            file_change.path: (file_change.old_mode, file_change.old_blob)
+            for file_change in files
+            if not file_change.is_new
         }
-        self._merge([one for one in files if not fits[one.path]], new)
-        found = {one.path: new.get(one.path) for one in files}
-        return {path: file for path, file in found.items() if not self._has(path, file)}
+        untouched = self._find_matching_paths("base", base)
+        untouched |= self._find_sparse_paths(base.keys() - untouched)
+        deleted = {file_change.path for file_change in files if file_change.is_deleted} & untouched
+        applies_cleanly = {
+            file_change.path: self._can_create(file_change.path, deleted)
+            if file_change.is_new
+            else file_change.path in untouched
+            for file_change in files
+        }
+        self._merge_user_changes(
+            [file_change for file_change in files if not applies_cleanly[file_change.path]],
+            new_files,
+        )
+        replacements = {file_change.path: new_files.get(file_change.path) for file_change in files}
+        return {
+            path: file for path, file in replacements.items() if not self._is_up_to_date(path, file)
+        }
 
-    def _has(self, path: str, file: str | None) -> bool:
-        return file is not None and mark(file) == mark(os.path.join(self.top, path))
+    def _is_up_to_date(self, path: str, file: str | None) -> bool:
+        return file is not None and fingerprint_file(file) == fingerprint_file(
+            os.path.join(self.repo_root, path)
+        )
 
-    def _equal(self, name: str, stated: Mapping[str, tuple[str, str]]) -> set[str]:
-        """Paths at which the work tree has what is stated, as git would see it."""
-        absent = {path for path, (mode, _) in stated.items() if mode == ABSENT}
+    def _find_matching_paths(self, name: str, expected: Mapping[str, tuple[str, str]]) -> set[str]:
+        """Return the paths at which git finds the `expected` mode and blob in the working tree."""
+        absent = {path for path, (mode, _) in expected.items() if mode == ABSENT}
         rows = [
             f"{mode} {blob}\t".encode() + os.fsencode(path) + b"\0"
-            for path, (mode, blob) in stated.items()
+            for path, (mode, blob) in expected.items()
             if path not in absent
         ]
-        env = {"GIT_INDEX_FILE": os.path.join(self.folder, f"{name}.index")}
-        self._run("update-index", "-z", "--index-info", data=b"".join(rows), env=env)
-        self.git.call(*SETTINGS, "update-index", "-q", "--refresh", env=env, ok=(0, 1))
-        differing = paths_in(self._run("diff-files", "-z", "--name-only", env=env))
-        gone = {path for path in absent if mark(os.path.join(self.top, path)) == NOTHING}
-        return (stated.keys() - absent - differing) | gone
+        env = {"GIT_INDEX_FILE": os.path.join(self.directory, f"{name}.index")}
+        self._run_git("update-index", "-z", "--index-info", data=b"".join(rows), env=env)
+        self.git.run_with_status(
+            *TEMP_INDEX_CONFIG, "update-index", "-q", "--refresh", env=env, ok_statuses=(0, 1)
+        )
+        differing = parse_nul_separated_paths(
+            self._run_git("diff-files", "-z", "--name-only", env=env)
+        )
+        missing = {
+            path
+            for path in absent
+            if fingerprint_file(os.path.join(self.repo_root, path)) == NO_FILE
+        }
+        return (expected.keys() - absent - differing) | missing
 
-    def _run(self, *args: str, data: bytes = b"", env: Mapping[str, str] | None = None) -> bytes:
-        return self.git.run(*SETTINGS, *args, data=data, env=env)
+    def _run_git(
+        self, *args: str, data: bytes = b"", env: Mapping[str, str] | None = None
+    ) -> bytes:
+        return self.git.run(*TEMP_INDEX_CONFIG, *args, data=data, env=env)
 
-    def _left_out(self, paths: Collection[str]) -> set[str]:
-        """Paths that a sparse checkout leaves out: they are as git has them."""
-        missing = {path for path in paths if mark(os.path.join(self.top, path)) == NOTHING}
+    def _find_sparse_paths(self, paths: Collection[str]) -> set[str]:
+        """Return the `paths` that a sparse checkout omits. They count as unmodified."""
+        missing = {
+            path
+            for path in paths
+            if fingerprint_file(os.path.join(self.repo_root, path)) == NO_FILE
+        }
         if not missing:
             return set()
-        listed = paths_in(self.git.run("ls-files", "-t", "-z"))
-        return {path for path in missing if f"S {path}" in listed}
+        index_entries = parse_nul_separated_paths(self.git.run("ls-files", "-t", "-z"))
+        return {path for path in missing if f"S {path}" in index_entries}
 
-    def _made(self, name: str, commit: str, files: Sequence[FileChange]) -> dict[str, str]:
-        """Make files of a commit as git would check them out, and give where each one is."""
+    def _check_out_files(
+        self, name: str, commit: str, files: Sequence[FileChange]
+    ) -> dict[str, str]:
+        """Check out `files` from `commit` into a temporary directory, and return their locations."""
         if not files:
             return {}
-        folder = os.path.join(self.folder, name)
+        directory = os.path.join(self.directory, name)
         try:
-            check_out(self.git, commit, [one.path for one in files], folder)
+            check_out_files(
+                self.git, commit, [file_change.path for file_change in files], directory
+            )
         except GitFailedError as error:
-            raise self._unmade(files, error) from error
-        return {one.path: os.path.join(folder, one.path) for one in files}
+            raise self._build_checkout_error(files, error) from error
+        return {
+            file_change.path: os.path.join(directory, file_change.path) for file_change in files
+        }
 
-    def _unmade(self, files: Sequence[FileChange], error: GitFailedError) -> WaggleError:
-        """Error for files that git cannot make: most often LFS lacks their content."""
-        missing = lacking(self.repository, files)
+    def _build_checkout_error(
+        self, files: Sequence[FileChange], error: GitFailedError
+    ) -> WaggleError:
+        """Return the error for files that git cannot check out, usually for lack of LFS content."""
+        missing = find_missing_lfs_objects(self.repository, files)
         if missing:
             return WaggleError(
                 "environment",
-                f"the content of {some(missing)} is not on this device: git LFS keeps it apart",
-                "Nothing was changed. On the device that made it run `git lfs push --object-id "
-                f"REMOTE {' '.join(missing.values())}`, then repeat the command here.",
+                f"the Git LFS content of {format_paths(missing)} is not on this device",
+                "Nothing was changed. On the device that made the candidate, run `git lfs push "
+                f"--object-id REMOTE {' '.join(missing.values())}`, then repeat the command here.",
             )
         return WaggleError(
             "environment",
-            f"the files cannot be made: {' / '.join(error.stderr.strip().splitlines()[-3:])}",
-            "Nothing was changed. Make room, or put right what git says, then repeat the command.",
+            f"cannot check out the files: {' / '.join(error.stderr.strip().splitlines()[-3:])}",
+            "Nothing was changed. Free some disk space or fix the error that git reports, then "
+            "repeat the command.",
         )
 
-    def _free(self, path: str, gone: Collection[str]) -> bool:
-        """Tell whether nothing of the user's stands where a new file is to be."""
-        for folder in above(path):
-            place = os.path.join(self.top, folder)
-            if os.path.islink(place) or os.path.isfile(place):
-                return folder in gone
-        place = os.path.join(self.top, path)
-        if os.path.islink(place) or not os.path.isdir(place):
-            return not os.path.lexists(place)
-        inside = (os.path.join(here, name) for here, _, names in os.walk(place) for name in names)
-        return all(os.path.relpath(file, self.top) in gone for file in inside)
+    def _can_create(self, path: str, deleted: Collection[str]) -> bool:
+        """Return whether a new file can be created at `path` without overwriting the user's files."""
+        for directory in iter_parent_dirs(path):
+            full_path = os.path.join(self.repo_root, directory)
+            if os.path.islink(full_path) or os.path.isfile(full_path):
+                return directory in deleted
+        full_path = os.path.join(self.repo_root, path)
+        if os.path.islink(full_path) or not os.path.isdir(full_path):
+            return not os.path.lexists(full_path)
+        contained_files = (
+            os.path.join(parent, name) for parent, _, names in os.walk(full_path) for name in names
+        )
+        return all(os.path.relpath(file, self.repo_root) in deleted for file in contained_files)
 
-    def _merge(self, files: Sequence[FileChange], new: Mapping[str, str]) -> None:
-        """Merge what the user changed in these files into those at `new`.
+    def _merge_user_changes(
+        self, files: Sequence[FileChange], new_files: Mapping[str, str]
+    ) -> None:
+        """Merge the user's changes to `files` into their versions in `new_files`.
 
-        Raises `would_lose` where both changed the same lines, or a file cannot be merged.
+        Raises `would_lose` if both changed the same lines or a file cannot be merged.
         """
-        able = [one for one in files if self._mergeable(one)]
-        old = self._made("old", self.base, able)
-        merged = {one.path for one in able if self._merged(one, old[one.path], new[one.path])}
-        refused = [one for one in files if one.path not in merged]
-        if refused:
-            raise self._refusal(refused)
+        mergeable = [file_change for file_change in files if self._is_mergeable(file_change)]
+        base_files = self._check_out_files("old", self.base, mergeable)
+        merged = {
+            file_change.path
+            for file_change in mergeable
+            if self._try_merge_file(
+                file_change, base_files[file_change.path], new_files[file_change.path]
+            )
+        }
+        conflicting = [file_change for file_change in files if file_change.path not in merged]
+        if conflicting:
+            raise self._build_conflict_error(conflicting)
 
-    def _mergeable(self, one: FileChange) -> bool:
-        place = os.path.join(self.top, one.path)
-        ours = [place, *(os.path.join(self.top, folder) for folder in above(one.path))]
-        files = one.old_mode.startswith("100") and one.is_file
-        return files and os.path.isfile(place) and not any(os.path.islink(path) for path in ours)
+    def _is_mergeable(self, file_change: FileChange) -> bool:
+        full_path = os.path.join(self.repo_root, file_change.path)
+        local_paths = [
+            full_path,
+            *(
+                os.path.join(self.repo_root, directory)
+                for directory in iter_parent_dirs(file_change.path)
+            ),
+        ]
+        are_regular_files = file_change.old_mode.startswith("100") and file_change.is_file
+        return (
+            are_regular_files
+            and os.path.isfile(full_path)
+            and not any(os.path.islink(path) for path in local_paths)
+        )
 
-    def _merged(self, one: FileChange, old: str, new: str) -> bool:
-        """Merge one file, and tell whether both changes had room."""
-        place = os.path.join(self.top, one.path)
-        text = three_way(self.git, place, old, new)
-        if text is None and self.marks:
-            text = three_way(self.git, place, old, new, self.marks)
-            self.met += [one.path] if text is not None else []
+    def _try_merge_file(self, file_change: FileChange, old: str, new: str) -> bool:
+        """Merge one file into `new`, and return whether that succeeded."""
+        full_path = os.path.join(self.repo_root, file_change.path)
+        text = merge_three_way(self.git, full_path, old, new)
+        if text is None and self.conflict_labels:
+            text = merge_three_way(self.git, full_path, old, new, self.conflict_labels)
+            self.conflicts += [file_change.path] if text is not None else []
         if text is not None:
             with open(new, "wb") as file:
                 file.write(text)
-            if one.mode == one.old_mode:
-                shutil.copymode(place, new)
+            if file_change.mode == file_change.old_mode:
+                shutil.copymode(full_path, new)
         return text is not None
 
-    def _refusal(self, files: Sequence[FileChange]) -> WaggleError:
-        way = [commits.readable(one.path) for one in files if one.is_new]
-        changed = [commits.readable(one.path) for one in files if not one.is_new]
-        words = [f"{some(changed)} changed here too"] if changed else []
-        words += [f"{some(way)} in the way"] if way else []
-        merge = f"waggle apply {short(self.record.candidate)} --merge"
-        if not all(map(self._mergeable, files)):  # git knows more of what is no text
-            merge = f"git merge --squash {self.commit[:12]}"
-            next_step = f"Commit your own changes, if there are any; then `{merge}` puts both "
+    def _build_conflict_error(self, files: Sequence[FileChange]) -> WaggleError:
+        obstructing = [
+            commits.to_display_path(file_change.path) for file_change in files if file_change.is_new
+        ]
+        changed = [
+            commits.to_display_path(file_change.path)
+            for file_change in files
+            if not file_change.is_new
+        ]
+        problems = [f"you also changed {format_paths(changed)}"] if changed else []
+        problems += [f"{format_paths(obstructing)} would be overwritten"] if obstructing else []
+        merge_command = f"waggle apply {shorten_id(self.record.candidate)} --merge"
+        if not all(map(self._is_mergeable, files)):  # git handles non-text changes better
+            merge_command = f"git merge --squash {self.commit[:12]}"
+            next_step = (
+                f"Commit your own changes, if you have any, then run `{merge_command}` to merge "
+                "both "
+            )
         else:
-            next_step = f"`{merge}` puts both "
-        next_step += "together, and marks where they meet."
-        records_of = os.path.dirname(self.folder)
-        if back := way_back(self.repository, records_of, {one.path for one in files}):
-            next_step = f"Another candidate is applied there: `{back}` takes it back. {next_step}"
+            next_step = f"Run `{merge_command}` to merge both "
+        next_step += "changes and mark the conflicts."
+        log_dir = os.path.dirname(self.directory)
+        if undo_command := find_undo_command(
+            self.repository, log_dir, {file_change.path for file_change in files}
+        ):
+            next_step = (
+                f"Another candidate is applied to these files; `{undo_command}` undoes it. "
+                f"{next_step}"
+            )
         return WaggleError(
             "would_lose",
-            f"the change does not fit your work tree: {'; '.join(words)}",
+            f"the change conflicts with your working tree: {'; '.join(problems)}",
             f"Nothing was changed. {next_step}",
         )
 
 
-def lacking(repository: Repository, files: Iterable[FileChange]) -> dict[str, str]:
-    """Files whose content git LFS keeps and this device has not, with its ids."""
-    store = lfs.store(repository)
+def find_missing_lfs_objects(repository: Repository, files: Iterable[FileChange]) -> dict[str, str]:
+    """Return the object ID, by path, of each LFS file whose content is not on this device."""
+    store = lfs.get_store_dir(repository)
     return {
-        commits.readable(path): content
-        for path, content in lfs.pointers(repository, files).items()
-        if not os.path.exists(lfs.place(store, content))
+        commits.to_display_path(path): oid
+        for path, oid in lfs.find_pointers(repository, files).items()
+        if not os.path.exists(lfs.get_object_path(store, oid))
     }

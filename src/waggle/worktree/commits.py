@@ -1,4 +1,4 @@
-"""Commits that agents make: written with a neutral author, and read as they are."""
+"""Writing agents' commits with a neutral author, and reading commits exactly as stored."""
 
 from __future__ import annotations
 
@@ -10,31 +10,31 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.git.locate import Repository, tip_of_head
+from waggle.git.locate import Repository, read_head_commit
 from waggle.git.program import EMPTY_TREE, Git
-from waggle.git.repo import TREE, entries
+from waggle.git.repo import TREE_MODE, parse_tree
 
-DIFF = ("-p", "-M", "--text", "--unified=0")
-"""A diff that nothing in the candidate (attributes, drivers) can hide content from."""
+DIFF_OPTIONS = ("-p", "-M", "--text", "--unified=0")
+"""Options for a diff from which a candidate's attributes or drivers cannot hide content."""
 DIFFED_BYTES_MAX = 32 << 20
-AUTHOR = {
+NEUTRAL_AUTHOR = {
     "GIT_AUTHOR_NAME": "candidate",
     "GIT_AUTHOR_EMAIL": "candidate@waggle.invalid",
     "GIT_COMMITTER_NAME": "candidate",
     "GIT_COMMITTER_EMAIL": "candidate@waggle.invalid",
 }
-"""Candidate commits carry a neutral author, for blind voting."""
+"""Candidate commits have a neutral author, so that voting is blind."""
 ABSENT = "000000"
-"""The mode of a file that is not there."""
+"""The mode of a file that does not exist."""
 LINK = "120000"
 SUBMODULE = "160000"
 
 
 class FileChange(Struct, frozen=True, kw_only=True):
-    """One file that differs: its mode and content in the base, and in the candidate."""
+    """A changed file, with its mode and blob in the base and in the candidate."""
 
     path: str
-    """From the top, with `/`; bytes that are no UTF-8 are surrogates."""
+    """Relative to the repository root, with `/`. Non-UTF-8 bytes are surrogate escapes."""
     old_mode: str
     mode: str
     old_blob: str
@@ -46,301 +46,337 @@ class FileChange(Struct, frozen=True, kw_only=True):
         return self.old_mode == ABSENT
 
     @property
-    def is_gone(self) -> bool:
+    def is_deleted(self) -> bool:
         """Whether the candidate has no such file."""
         return self.mode == ABSENT
 
     @property
     def is_file(self) -> bool:
-        """Whether the candidate has a plain file there, executable or not."""
+        """Whether the candidate has a regular file at this path, executable or not."""
         return self.mode.startswith("100")
 
     @property
     def is_submodule(self) -> bool:
-        """Whether it names a commit of another repository, on either side."""
+        """Whether the path is a submodule on either side."""
         return SUBMODULE in {self.old_mode, self.mode}
 
 
-def main_git(repository: Repository) -> Git:
-    """Git at the repository itself, for objects and refs."""
+def open_common_git(repository: Repository) -> Git:
+    """Return a Git for the repository's common directory, which holds its objects and refs."""
     return Git(repository.common_dir)
 
 
-# --- how much there is to walk -------------------------------------------------------------------
-# A folder that holds the same folder ten times, eight levels deep, is a few hundred bytes and a
-# hundred million files: git walks them all, and a checkout writes them. So whatever walks a commit
-# goes through `compare` or `listed`, which count first; equal folders are counted once.
+# --- --- Limits on the size of a tree ----------------------------------------------------------------
+# A directory that contains the same subdirectory ten times, eight levels deep, takes a few hundred
+# bytes but has a hundred million files. Git would walk them all, and a checkout would write them.
+# Everything that walks a commit therefore goes through `run_diff_tree` or `run_ls_tree`, which
+# count first and read identical directories only once.
 
 FILES_MAX = 2_000_000
-"""Files and folders of one commit: some projects have half a million."""
+"""The limit for the files and directories of one commit. Some projects have half a million."""
 CHANGED_MAX = 250_000
-"""Files and folders that differ between two commits."""
+"""The limit for the files and directories that differ between two commits."""
 DEPTH_MAX = 256
-_Sides = tuple[str | None, str | None]
-"""A folder before and after: a tree's name, None where there is none."""
-_BOUNDED: set[tuple[str, str | None, str]] = set()
-"""What `bounded` let pass in this process, by repository: a race asks of the same commits often."""
+_TreePair = tuple[str | None, str | None]
+"""The tree IDs of a directory before and after a change; None if it does not exist."""
+_SIZE_CHECKED: set[tuple[str, str | None, str]] = set()
+"""The commits that passed `check_tree_size` in this process. A race checks each many times."""
 
 
-def compare(repository: Repository, base: str | None, commit: str, *options: str) -> bytes:
-    """Difference of commits as it is, by `git diff-tree`; raise as `bounded` does.
+def run_diff_tree(repository: Repository, base: str | None, commit: str, *options: str) -> bytes:
+    """Return the output of `git diff-tree` for two commits, after `check_tree_size`.
 
-    That is plumbing, so the user's settings of `git diff` have no say.
+    This is a plumbing command, so the user's `git diff` settings do not affect it.
     """
-    bounded(repository, base, commit)
-    asked = ("diff-tree", "-r", "--no-ext-diff", "--no-textconv", *options)
-    return main_git(repository).run(
-        "-c", "core.quotePath=false", *asked, base or EMPTY_TREE, commit
+    check_tree_size(repository, base, commit)
+    args = ("diff-tree", "-r", "--no-ext-diff", "--no-textconv", *options)
+    return open_common_git(repository).run(
+        "-c", "core.quotePath=false", *args, base or EMPTY_TREE, commit
     )
 
 
-def listed(repository: Repository, commit: str, *options: str) -> bytes:
-    """Files of a commit as `git ls-tree` does, each ended by NUL; raise as `bounded`."""
-    bounded(repository, None, commit)
-    return main_git(repository).run("ls-tree", "-r", "-z", "--full-tree", *options, commit)
+def run_ls_tree(repository: Repository, commit: str, *options: str) -> bytes:
+    """Return the NUL-terminated output of `git ls-tree -r`, after `check_tree_size`."""
+    check_tree_size(repository, None, commit)
+    return open_common_git(repository).run("ls-tree", "-r", "-z", "--full-tree", *options, commit)
 
 
-def bounded(repository: Repository, base: str | None, commit: str) -> None:
-    """Raise `limit` where more of a commit is new against a base than anybody could look through.
+def check_tree_size(repository: Repository, base: str | None, commit: str) -> None:
+    """Raise `limit` if `commit` differs from `base` in too many files to process.
 
-    Without a base all of it is new. What git lacks of them is not counted.
+    Without a base, every file counts. Trees that git does not have are not counted.
     """
-    asked = (repository.common_dir, base, commit)
-    if asked in _BOUNDED:
+    cache_key = (repository.common_dir, base, commit)
+    if cache_key in _SIZE_CHECKED:
         return
-    most, is_whole = FILES_MAX if base is None else CHANGED_MAX, True
-    with main_git(repository).reading() as git:
+    limit, is_complete = FILES_MAX if base is None else CHANGED_MAX, True
+    with open_common_git(repository).open_batch_reader() as git:
 
-        def read(name: str) -> bytes:
-            nonlocal is_whole
+        def read_tree(name: str) -> bytes:
+            nonlocal is_complete
             tree = git(name)
-            is_whole = is_whole and bool(tree or not name)
+            is_complete = is_complete and bool(tree or not name)
             return tree
 
-        found = _count(read, base, commit, most)
-    if found > most:
+        count = _count_changed_entries(read_tree, base, commit, limit)
+    if count > limit:
         raise WaggleError(
             "limit",
-            f"commit {commit[:12]} has more than {most} new files, or folders too deep to be real",
-            "Nothing was written. Leave out what is generated (.gitignore); let a stranger's be.",
+            f"commit {commit[:12]} has more than {limit} new files, or directories that are "
+            "nested too deeply",
+            "Nothing was written. Add generated files to .gitignore. If the commit comes from an "
+            "untrusted device, ignore it.",
         )
-    if is_whole:  # else there may be more once git has the rest
-        _BOUNDED.add(asked)
+    if is_complete:  # otherwise the count may grow once git has the missing trees
+        _SIZE_CHECKED.add(cache_key)
 
 
-def _count(read: Callable[[str], bytes], base: str | None, commit: str, most: int) -> int:
-    """Count files and folders that differ, up to a little more than `most`.
+def _count_changed_entries(
+    read_tree: Callable[[str], bytes], base: str | None, commit: str, limit: int
+) -> int:
+    """Count the files and directories that differ, stopping once the count exceeds `limit`.
 
-    Level by level, each pair of folders once, however often it stands there.
+    The trees are compared level by level, and each distinct pair is read only once.
     """
-    pairs = Counter[_Sides]({(base and f"{base}^{{tree}}", f"{commit}^{{tree}}"): 1})
-    found = looked = 0
+    pairs = Counter[_TreePair]({(base and f"{base}^{{tree}}", f"{commit}^{{tree}}"): 1})
+    changed = visited = 0
     for _ in range(DEPTH_MAX):
-        below = Counter[_Sides]()
-        for (before, after), many in pairs.items():
-            old, new = entries(read(before or "")), entries(read(after or ""))
+        next_level = Counter[_TreePair]()
+        for (before, after), occurrences in pairs.items():
+            old, new = parse_tree(read_tree(before or "")), parse_tree(read_tree(after or ""))
             names = [name for name in old.keys() | new.keys() if old.get(name) != new.get(name)]
-            found += many * len(names)
-            looked += len(old) + len(new)
-            if found > most or looked > 2 * FILES_MAX:
-                return most + 1
+            changed += occurrences * len(names)
+            visited += len(old) + len(new)
+            if changed > limit or visited > 2 * FILES_MAX:
+                return limit + 1
             for name in names:
-                below[_folder(old.get(name)), _folder(new.get(name))] += many
-        del below[None, None]
-        if not below:
-            return found
-        pairs = below
-    return most + 1
+                next_level[_get_subtree_id(old.get(name)), _get_subtree_id(new.get(name))] += (
+                    occurrences
+                )
+        del next_level[None, None]
+        if not next_level:
+            return changed
+        pairs = next_level
+    return limit + 1
 
 
-def _folder(entry: tuple[bytes, str] | None) -> str | None:
-    return entry[1] if entry is not None and entry[0] == TREE else None
+def _get_subtree_id(entry: tuple[bytes, str] | None) -> str | None:
+    return entry[1] if entry is not None and entry[0] == TREE_MODE else None
 
 
-def head_commit(repository: Repository) -> str:
-    """The commit the user stands on; raise `not_found` where there is none yet."""
-    commit = tip_of_head(repository)
+def resolve_head_commit(repository: Repository) -> str:
+    """Return the commit at the user's HEAD. Raise `not_found` if there is none yet."""
+    commit = read_head_commit(repository)
     if commit is None:
-        asked = ("rev-parse", "--verify", "--quiet", "HEAD^{commit}")
-        commit = Git(repository.git_dir).text(*asked, ok=(0, 1, 128))
+        args = ("rev-parse", "--verify", "--quiet", "HEAD^{commit}")
+        commit = Git(repository.git_dir).run_text(*args, ok_statuses=(0, 1, 128))
     if not commit:
         raise WaggleError(
             "not_found",
-            "this repository has no commit yet, so there is nothing for agents to start from",
-            "Make a first commit (it may be empty: git commit --allow-empty), then repeat.",
+            "this repository has no commits yet, so agents have nothing to start from",
+            "Create a first commit (`git commit --allow-empty` is enough), then repeat the "
+            "command.",
         )
     return commit
 
 
-def uncommitted(repository: Repository) -> list[str]:
-    """Paths that the user has changed or made since the last commit."""
+def list_uncommitted_paths(repository: Repository) -> list[str]:
+    """Return the paths that the user has changed or created since the last commit."""
     if repository.work_tree is None:
         return []
     git = Git(repository.git_dir, repository.work_tree)
-    rows = git.text("status", "--porcelain", "-z", "--no-renames").split("\0")
-    return [readable(row[3:]) for row in rows if row]
+    rows = git.run_text("status", "--porcelain", "-z", "--no-renames").split("\0")
+    return [to_display_path(row[3:]) for row in rows if row]
 
 
-def files_of(repository: Repository, commit: str) -> list[str]:
-    """Paths of a commit's files."""
-    rows = listed(repository, commit, "--name-only")
+def list_commit_files(repository: Repository, commit: str) -> list[str]:
+    """Return the paths of all files in `commit`."""
+    rows = run_ls_tree(repository, commit, "--name-only")
     return [os.fsdecode(row) for row in rows.split(b"\0") if row]
 
 
-def is_known(repository: Repository, folder: str) -> bool:
-    """Tell whether git tracks something in a folder of the work tree, or ignores it."""
-    top = os.path.realpath(repository.work_tree or repository.git_dir)
-    if not f"{folder}/".startswith(f"{top}/"):
+def is_tracked_or_ignored(repository: Repository, directory: str) -> bool:
+    """Return whether git tracks any file in `directory`, or ignores the directory."""
+    repo_root = os.path.realpath(repository.work_tree or repository.git_dir)
+    if not f"{directory}/".startswith(f"{repo_root}/"):
         return False
-    git, inside = Git(repository.git_dir, top), os.path.relpath(folder, top)
-    ignored, _ = git.call("check-ignore", "-q", "--", inside, ok=(0, 1))
-    return ignored == 0 or bool(git.run("ls-files", "--", inside))
+    git, relative_dir = Git(repository.git_dir, repo_root), os.path.relpath(directory, repo_root)
+    ignore_status, _ = git.run_with_status(
+        "check-ignore", "-q", "--", relative_dir, ok_statuses=(0, 1)
+    )
+    return ignore_status == 0 or bool(git.run("ls-files", "--", relative_dir))
 
 
-def bring(repository: Repository, here: Repository, revision: str) -> str:
-    """The commit that a revision names where the caller stands, brought over from a clone."""
-    commit = Git(here.git_dir).commit_id(revision)
-    if os.path.realpath(here.common_dir) != os.path.realpath(repository.common_dir):
-        git = main_git(repository)
-        git.run("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", here.git_dir, commit)
+def import_revision(repository: Repository, source: Repository, revision: str) -> str:
+    """Resolve `revision` in `source`, and fetch the commit from there if it is another clone."""
+    commit = Git(source.git_dir).resolve_commit(revision)
+    if os.path.realpath(source.common_dir) != os.path.realpath(repository.common_dir):
+        git = open_common_git(repository)
+        git.run("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", source.git_dir, commit)
     return commit
 
 
-def holds(repository: Repository, commit: str | None, path: str) -> bool:
-    """Tell whether a commit has a file or folder."""
+def commit_has_path(repository: Repository, commit: str | None, path: str) -> bool:
+    """Return whether `commit` has a file or directory at `path`."""
     if not commit:
         return False
-    status, _ = main_git(repository).call(
-        "cat-file", "-e", f"{commit}:{os.path.normpath(path)}", ok=(0, 1, 128)
+    status, _ = open_common_git(repository).run_with_status(
+        "cat-file", "-e", f"{commit}:{os.path.normpath(path)}", ok_statuses=(0, 1, 128)
     )
     return status == 0
 
 
-def readable(path: str) -> str:
-    """Path as valid text: bytes that are no UTF-8 are replaced."""
+def to_display_path(path: str) -> str:
+    """Return `path` as valid text, with non-UTF-8 bytes replaced."""
     return path.encode(errors="surrogateescape").decode(errors="replace")
 
 
-def fork_point(repository: Repository, one: str, other: str) -> str | None:
-    """The newest commit that two have in common; None where they have none."""
-    return main_git(repository).text("merge-base", one, other, ok=(0, 1)) or None
+def find_merge_base(repository: Repository, first: str, second: str) -> str | None:
+    """Return the newest common ancestor of two commits, or None if they have none."""
+    return (
+        open_common_git(repository).run_text("merge-base", first, second, ok_statuses=(0, 1))
+        or None
+    )
 
 
-def tree_of(repository: Repository, commit: str) -> str:
-    return _tree_of(repository.common_dir, commit)
+def get_tree_id(repository: Repository, commit: str) -> str:
+    return _get_cached_tree_id(repository.common_dir, commit)
 
 
 @functools.lru_cache
-def _tree_of(common_dir: str, commit: str) -> str:
-    return Git(common_dir).text("rev-parse", f"{commit}^{{tree}}")
+def _get_cached_tree_id(common_dir: str, commit: str) -> str:
+    return Git(common_dir).run_text("rev-parse", f"{commit}^{{tree}}")
 
 
-def commit_tree(repository: Repository, tree: str, base: str | None, text: str) -> str:
-    """Write a commit of `tree` on `base` with the neutral author; give its id."""
+def commit_tree(repository: Repository, tree: str, base: str | None, message: str) -> str:
+    """Commit `tree` on top of `base` with the neutral author, and return the commit's ID."""
     parents = ("-p", base) if base else ()
-    return main_git(repository).text("commit-tree", tree, *parents, "-m", text, env=AUTHOR)
+    return open_common_git(repository).run_text(
+        "commit-tree", tree, *parents, "-m", message, env=NEUTRAL_AUTHOR
+    )
 
 
-def tree_with(repository: Repository, base: str, entries: bytes, gone: Iterable[bytes] = ()) -> str:
-    """Tree of `base` without the paths that are gone, and with entries over it.
+def write_modified_tree(
+    repository: Repository, base: str, entries: bytes, removed: Iterable[bytes] = ()
+) -> str:
+    """Write the tree of `base` without the `removed` paths and with `entries`, and return its ID.
 
-    These are as `git ls-tree -z` lists them.
+    `entries` is in the format of `git ls-tree -z`.
     """
-    import tempfile  # here, with all that it loads: `task add` only asks where HEAD is
+    import tempfile  # imported here because it is slow, and `task add` only needs HEAD
 
-    git = main_git(repository)
-    absent = b"".join(b"0 %s\t%s\0" % (b"0" * len(base), path) for path in gone)
-    with tempfile.TemporaryDirectory(prefix="waggle-") as folder:
-        env = {"GIT_INDEX_FILE": os.path.join(folder, "index")}
+    git = open_common_git(repository)
+    removals = b"".join(b"0 %s\t%s\0" % (b"0" * len(base), path) for path in removed)
+    with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
+        env = {"GIT_INDEX_FILE": os.path.join(directory, "index")}
         git.run("read-tree", base, env=env)
-        git.run("update-index", "-z", "--index-info", data=absent + entries, env=env)
-        return git.text("write-tree", env=env)
+        git.run("update-index", "-z", "--index-info", data=removals + entries, env=env)
+        return git.run_text("write-tree", env=env)
 
 
-def with_part(repository: Repository, base: str, tree: str, path: str) -> str:
-    """Tree of `base` with what `tree` has at one path; raise `not_found`."""
-    git, place = main_git(repository), os.path.normpath(path)
-    if place == os.curdir:
+def restrict_changes_to_path(repository: Repository, base: str, tree: str, path: str) -> str:
+    """Return the tree of `base` with only the changes that `tree` has under `path`.
+
+    Raises `not_found` if there are none.
+    """
+    git, normalized = open_common_git(repository), os.path.normpath(path)
+    if normalized == os.curdir:
         return tree
-    plain = ("diff-tree", "-r", "-z", "--name-only", "--no-renames")
-    outside = place.split(os.sep)[0] == os.pardir
-    # What is on this disk was counted there.
-    changed = b"" if outside else git.run(*plain, base, tree, "--", place)
+    diff_args = ("diff-tree", "-r", "-z", "--name-only", "--no-renames")
+    is_outside = normalized.split(os.sep)[0] == os.pardir
+    # No size check is needed, because this tree was captured from the local disk.
+    changed = b"" if is_outside else git.run(*diff_args, base, tree, "--", normalized)
     if not changed:
         raise WaggleError(
-            "not_found", f"nothing differs from the base at {path}", "Name another path, or none."
+            "not_found",
+            f"nothing under {path} differs from the base",
+            "Give another path, or omit it.",
         )
-    kept = git.run("ls-tree", "-r", "-z", tree, "--", place)
-    return tree_with(repository, base, kept, gone=changed.split(b"\0")[:-1])
+    tree_entries = git.run("ls-tree", "-r", "-z", tree, "--", normalized)
+    return write_modified_tree(repository, base, tree_entries, removed=changed.split(b"\0")[:-1])
 
 
-def without(repository: Repository, base: str, commit: str, paths: Sequence[str]) -> str:
-    """A commit in which some paths are as in `base`."""
+def revert_paths(repository: Repository, base: str, commit: str, paths: Sequence[str]) -> str:
+    """Return a commit like `commit`, but with `paths` as they are in `base`."""
     if not paths:
         return commit
-    before = main_git(repository).run("ls-tree", "-r", "-z", base, "--", *paths)
-    tree = tree_with(repository, commit, before, gone=map(os.fsencode, paths))
+    base_entries = open_common_git(repository).run("ls-tree", "-r", "-z", base, "--", *paths)
+    tree = write_modified_tree(repository, commit, base_entries, removed=map(os.fsencode, paths))
     return commit_tree(repository, tree, base, "candidate")
 
 
-def difference(repository: Repository, base: str | None, commit: str) -> str:
-    """What is new in `commit` against `base`, as a diff without context lines."""
-    return compare(repository, base, commit, *DIFF).decode(errors="replace")
+def build_contextless_diff(repository: Repository, base: str | None, commit: str) -> str:
+    """Return the diff from `base` to `commit` without context lines."""
+    return run_diff_tree(repository, base, commit, *DIFF_OPTIONS).decode(errors="replace")
 
 
-def size_of_change(repository: Repository, base: str | None, commit: str) -> int:
-    """How many bytes the difference has, where a file of over `DIFFED_BYTES_MAX` counts whole.
+def measure_change_size(repository: Repository, base: str | None, commit: str) -> int:
+    """Return the size of the diff in bytes. A file over `DIFFED_BYTES_MAX` counts in full.
 
-    To write out the difference of a disk image takes minutes and as much memory.
+    Generating the diff of a disk image would take minutes and as much memory as the image.
     """
-    found = [one for one in file_changes(repository, base, commit) if not one.is_submodule]
+    changes = [
+        change for change in list_file_changes(repository, base, commit) if not change.is_submodule
+    ]
     large: dict[str, int] = {}
     for side in ("old_blob", "blob"):
-        known = [(one.path, getattr(one, side)) for one in found if getattr(one, side).strip("0")]
-        each = zip(known, sizes(repository, [blob for _, blob in known]), strict=True)
-        large |= {path: size for (path, _), size in each if size > DIFFED_BYTES_MAX}
-    small = without(repository, base, commit, list(large)) if base and large else commit
-    return len(difference(repository, base, small).encode()) + sum(large.values())
+        path_blobs = [
+            (change.path, getattr(change, side))
+            for change in changes
+            if getattr(change, side).strip_signatures("0")
+        ]
+        with_sizes = zip(
+            path_blobs, get_object_sizes(repository, [blob for _, blob in path_blobs]), strict=True
+        )
+        large |= {path: size for (path, _), size in with_sizes if size > DIFFED_BYTES_MAX}
+    reduced_commit = (
+        revert_paths(repository, base, commit, list(large)) if base and large else commit
+    )
+    return len(build_contextless_diff(repository, base, reduced_commit).encode()) + sum(
+        large.values()
+    )
 
 
-def file_changes(repository: Repository, base: str | None, commit: str) -> list[FileChange]:
-    """Files that differ between two commits, a rename as two."""
-    raw = compare(repository, base, commit, "--raw", "--no-abbrev", "--no-renames", "-z")
+def list_file_changes(repository: Repository, base: str | None, commit: str) -> list[FileChange]:
+    """Return the files that differ between two commits. A rename counts as two changes."""
+    raw = run_diff_tree(repository, base, commit, "--raw", "--no-abbrev", "--no-renames", "-z")
     fields = raw.decode(errors="surrogateescape").split("\0")
-    found = []
+    changes = []
     for meta, path in zip(fields[::2], fields[1::2], strict=False):
         old_mode, mode, old_blob, blob, _ = meta.removeprefix(":").split(" ")
-        found.append(
+        changes.append(
             FileChange(path=path, old_mode=old_mode, mode=mode, old_blob=old_blob, blob=blob)
         )
-    return found
+    return changes
 
 
-def blobs(repository: Repository, ids: Sequence[str]) -> Mapping[str, bytes]:
-    """Content of blobs; for small ones only, since all are held in memory."""
+def read_blobs(repository: Repository, ids: Sequence[str]) -> Mapping[str, bytes]:
+    """Return the content of each blob by ID. All are held in memory, so they should be small."""
     if not ids:
         return {}
-    asked = "".join(f"{one}\n" for one in ids).encode()
-    raw = main_git(repository).run("cat-file", "--batch", data=asked)
-    found, at = {}, 0
-    for one in ids:
-        end = raw.index(b"\n", at)
-        size = int(raw[at:end].split(b" ")[2])
-        found[one] = raw[end + 1 : end + 1 + size]
-        at = end + size + 2
-    return found
+    query = "".join(f"{blob_id}\n" for blob_id in ids).encode()
+    raw = open_common_git(repository).run("cat-file", "--batch", data=query)
+    contents, offset = {}, 0
+    for blob_id in ids:
+        end = raw.index(b"\n", offset)
+        size = int(raw[offset:end].split(b" ")[2])
+        contents[blob_id] = raw[end + 1 : end + 1 + size]
+        offset = end + size + 2
+    return contents
 
 
-def sizes(repository: Repository, ids: Iterable[str]) -> list[int]:
-    """Sizes of objects in bytes."""
-    asked = "".join(f"{one}\n" for one in ids).encode()
-    found = main_git(repository).run("cat-file", "--batch-check=%(objectsize)", data=asked)
-    return [int(size) for size in found.split()]
+def get_object_sizes(repository: Repository, ids: Iterable[str]) -> list[int]:
+    """Return the size of each object in bytes."""
+    query = "".join(f"{object_id}\n" for object_id in ids).encode()
+    output = open_common_git(repository).run("cat-file", "--batch-check=%(objectsize)", data=query)
+    return [int(size) for size in output.split()]
 
 
-def oversized(repository: Repository, base: str, commit: str, limit: int) -> list[str]:
-    """New and changed files that are larger than `limit` bytes."""
-    changes = file_changes(repository, base, commit)
-    found = [one for one in changes if one.mode not in {ABSENT, SUBMODULE}]
-    each = zip(found, sizes(repository, [one.blob for one in found]), strict=True)
-    return [one.path for one, size in each if size > limit]
+def find_oversized_files(repository: Repository, base: str, commit: str, limit: int) -> list[str]:
+    """Return the new or changed files that are larger than `limit` bytes."""
+    changes = list_file_changes(repository, base, commit)
+    files = [change for change in changes if change.mode not in {ABSENT, SUBMODULE}]
+    with_sizes = zip(
+        files, get_object_sizes(repository, [change.blob for change in files]), strict=True
+    )
+    return [change.path for change, size in with_sizes if size > limit]

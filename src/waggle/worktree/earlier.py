@@ -1,7 +1,7 @@
-"""Folders of runs that earlier versions laid out: what an agent left there goes on in today's.
+"""Migrating the run directories of earlier versions, so that the work in them is not lost.
 
-RUN, RUN.ready       the first versions: the tree itself, a work tree of the user's repository
-RUN/tree, RUN/whole  later: as today, but for `laid`
+RUN, RUN.ready       the first versions: RUN is a linked worktree of the user's repository
+RUN/tree, RUN/whole  later versions: the current layout, but without the file `laid`
 """
 
 from __future__ import annotations
@@ -17,72 +17,79 @@ from waggle.worktree import folders
 from waggle.worktree.folders import TreeGit, Worktree
 
 
-def is_earlier(folder: str) -> bool:
-    """Tell whether a whole run of an earlier version lies there."""
-    laid = Worktree(folder=folder, base="").laid
-    return any(map(os.path.exists, (f"{folder}.ready", f"{folder}/whole"))) and not (
-        os.path.exists(laid)
+def is_legacy_run_dir(directory: str) -> bool:
+    """Return whether `directory` is a complete run directory of an earlier version."""
+    initial_index = Worktree(folder=directory, base="").initial_index
+    return any(map(os.path.exists, (f"{directory}.ready", f"{directory}/whole"))) and not (
+        os.path.exists(initial_index)
     )
 
 
-def take_over(repository: Repository, folder: str, base: str) -> None:
-    """Bring a run's folder into today's layout, with all files that its agent left.
+def migrate_run_dir(repository: Repository, directory: str, base: str) -> None:
+    """Convert a run directory to the current layout, keeping all of its agent's files.
 
-    Nobody may be at work there. Cut off, it is begun anew: until the end the old folder is whole.
+    No process may be using it. The old directory stays intact until the last step, so an
+    interrupted migration can simply be repeated.
     """
-    old = f"{folder}.earlier"
-    if os.path.isdir(old) and not os.path.exists(folder):
-        os.rename(old, folder)
-    if os.path.exists(f"{folder}.ready"):
-        made = folders.add(repository, _emptied(f"{folder}.new"), base)
-        for name in os.listdir(made.tree):
+    backup_dir = f"{directory}.earlier"
+    if os.path.isdir(backup_dir) and not os.path.exists(directory):
+        os.rename(backup_dir, directory)
+    if os.path.exists(f"{directory}.ready"):
+        new_worktree = folders.create_worktree(repository, _clear_path(f"{directory}.new"), base)
+        for name in os.listdir(new_worktree.tree):
             if name != ".git":
-                remove(repository, os.path.join(made.tree, name))
-        left_out = partial(_left_out, folder)
-        shutil.copytree(folder, made.tree, symlinks=True, dirs_exist_ok=True, ignore=left_out)
-        _drop_note(repository, folder)
-        os.rename(folder, old)
-        os.rename(made.folder, folder)
-        os.remove(f"{folder}.ready")
-        folders.remove(old)
+                remove_path(repository, os.path.join(new_worktree.tree, name))
+        ignore = partial(_list_uncopyable, directory)
+        shutil.copytree(
+            directory, new_worktree.tree, symlinks=True, dirs_exist_ok=True, ignore=ignore
+        )
+        _unregister_worktree(repository, directory)
+        os.rename(directory, backup_dir)
+        os.rename(new_worktree.folder, directory)
+        os.remove(f"{directory}.ready")
+        folders.remove_run_dir(backup_dir)
         return
-    tree = Worktree(folder=folder, base=base)
-    with contextlib.suppress(FileNotFoundError):  # it was cut off elsewhere
+    tree = Worktree(folder=directory, base=base)
+    with contextlib.suppress(FileNotFoundError):  # no index was written yet
         os.remove(tree.index)
     TreeGit(repository, tree).run("read-tree", "--reset", base)
-    os.rename(tree.index, tree.laid)
+    os.rename(tree.index, tree.initial_index)
 
 
-def _emptied(folder: str) -> str:
-    folders.remove(folder)
-    return folder
+def _clear_path(directory: str) -> str:
+    folders.remove_run_dir(directory)
+    return directory
 
 
-def _left_out(run: str, folder: str, names: Sequence[str]) -> list[str]:
-    """Leave out the tree's own `.git`, and pipes, sockets and the like."""
-    paths = [os.path.join(folder, name) for name in names]
-    kinds = os.path.islink, os.path.isfile, os.path.isdir
+def _list_uncopyable(run_dir: str, directory: str, names: Sequence[str]) -> list[str]:
+    """Return the `names` to skip: the tree's own `.git`, and pipes, sockets and devices."""
+    paths = [os.path.join(directory, name) for name in names]
+    type_checks = os.path.islink, os.path.isfile, os.path.isdir
     return [
         os.path.basename(path)
         for path in paths
-        if path == os.path.join(run, ".git") or not any(kind(path) for kind in kinds)
+        if path == os.path.join(run_dir, ".git")
+        or not any(has_type(path) for has_type in type_checks)
     ]
 
 
-def remove(repository: Repository, path: str) -> None:
-    """Take away what lies at a path: a folder, a file, or a work tree that git has a note of."""
+def remove_path(repository: Repository, path: str) -> None:
+    """Remove the file, directory or registered git worktree at `path`."""
     if os.path.islink(path) or not os.path.isdir(path):
         os.remove(path)
         return
-    _drop_note(repository, path)
-    folders.remove(path)
+    _unregister_worktree(repository, path)
+    folders.remove_run_dir(path)
 
 
-def _drop_note(repository: Repository, path: str) -> None:
-    """Let the user's git forget a work tree."""
-    notes = os.path.join(repository.common_dir, "worktrees")
-    for name in os.listdir(notes) if os.path.isdir(notes) else ():
-        # Git drops what is not whole itself.
-        with contextlib.suppress(OSError), open(os.path.join(notes, name, "gitdir"), "rb") as file:
+def _unregister_worktree(repository: Repository, path: str) -> None:
+    """Remove the worktree at `path` from the user's repository's list of worktrees."""
+    admin_dir = os.path.join(repository.common_dir, "worktrees")
+    for name in os.listdir(admin_dir) if os.path.isdir(admin_dir) else ():
+        # Git prunes incomplete entries itself.
+        with (
+            contextlib.suppress(OSError),
+            open(os.path.join(admin_dir, name, "gitdir"), "rb") as file,
+        ):
             if os.fsdecode(file.read()).strip() == os.path.join(path, ".git"):
-                folders.remove(os.path.join(notes, name))
+                folders.remove_run_dir(os.path.join(admin_dir, name))

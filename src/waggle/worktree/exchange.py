@@ -1,8 +1,8 @@
-"""Files of the user's replaced together: all of them or none, and what was there is kept.
+"""Replacing a set of the user's files, either all or none, with a backup of the originals.
 
-Every file is written elsewhere first, so that a full disk or a failing filter is met before the
-first one changes; then each is put in place by a rename. What cannot be renamed has all others put
-back. The kept files are the very ones that were there, with their times and permissions.
+Every file is written elsewhere first, so a full disk or a failing filter is detected before
+anything changes. Each file is then renamed into place, and if one rename fails, the others are
+rolled back. The backups are the original files, with their timestamps and permissions.
 """
 
 from __future__ import annotations
@@ -16,122 +16,134 @@ from collections.abc import Collection, Iterator, Mapping
 
 from waggle.base.errors import WaggleError
 
-NOTHING = ""
-"""The mark where no file is, but nothing or a folder."""
+NO_FILE = ""
+"""The fingerprint of a path that does not exist or is a directory."""
 
 
-def mark(path: str) -> str:
-    """What tells a file's content, kind and executability from any other's."""
+def fingerprint_file(path: str) -> str:
+    """Return a string that identifies a file's content, type and executable bit."""
     if os.path.islink(path):
         return f"link {os.fsencode(os.readlink(path)).hex()}"
     if not os.path.lexists(path) or os.path.isdir(path):
-        return NOTHING
+        return NO_FILE
     with open(path, "rb") as file:
         digest = hashlib.file_digest(file, "sha256").hexdigest()
     return f"{'program' if os.stat(path).st_mode & 0o100 else 'file'} {digest}"
 
 
-def exchange(
-    top: str, wanted: Mapping[str, str | None], aside: str, stay: Collection[str] = ()
+def replace_files(
+    repo_root: str,
+    replacements: Mapping[str, str | None],
+    backup_dir: str,
+    kept_dirs: Collection[str] = (),
 ) -> None:
-    """Put the file `wanted[path]` at each path below `top`, or none; keep what was there.
+    """Move `replacements[path]` to each path below `repo_root`, or delete the path if it is None.
 
-    The kept file of the nth path is `aside`/n. Folders that become empty go, as git has it, but
-    those of `stay`. Raises `environment` where a file cannot be put in place: then all are as they
-    were; `in_doubt`, naming `aside`, where they could not be put back.
+    The original of the nth path is kept as `backup_dir`/n. As in git, directories that become empty
+    are removed, except for `kept_dirs`.
+
+    Raises `environment` if a file cannot be replaced, after restoring all files. Raises
+    `list_effects_in_doubt`, naming `backup_dir`, if they could not be restored.
     """
-    os.makedirs(aside, exist_ok=True)
-    done: list[tuple[str, str | None, str]] = []
+    os.makedirs(backup_dir, exist_ok=True)
+    completed: list[tuple[str, str | None, str]] = []
     try:
-        for n, path in enumerate(wanted):
-            _keep(os.path.join(top, path), os.path.join(aside, str(n)))
-        for path, source, kept in _in_order(wanted, aside):
-            done.append((path, source, kept))
-            _put(top, path, source, stay)
+        for n, path in enumerate(replacements):
+            _back_up_file(os.path.join(repo_root, path), os.path.join(backup_dir, str(n)))
+        for path, source, backup in _iter_deletions_first(replacements, backup_dir):
+            completed.append((path, source, backup))
+            _replace_or_delete(repo_root, path, source, kept_dirs)
     except BaseException as error:
-        _back(top, done, aside, stay)
+        _roll_back(repo_root, completed, backup_dir, kept_dirs)
         if isinstance(error, OSError):
             raise WaggleError(
                 "environment",
                 f"cannot write {error.filename2 or error.filename}: {error.strerror}",
-                "Nothing was changed. Make room or the folder writable, then repeat the command.",
+                "Nothing was changed. Free some disk space or make the directory writable, then "
+                "repeat the command.",
             ) from error
         raise
 
 
-def _in_order(
-    wanted: Mapping[str, str | None], aside: str
+def _iter_deletions_first(
+    replacements: Mapping[str, str | None], backup_dir: str
 ) -> Iterator[tuple[str, str | None, str]]:
-    """What goes before what comes: a file may take the place of a folder, or the reverse."""
+    """Yield deletions before additions, since a file may replace a directory or vice versa."""
     rows = [
-        (path, new, os.path.join(aside, str(n))) for n, (path, new) in enumerate(wanted.items())
+        (path, source, os.path.join(backup_dir, str(n)))
+        for n, (path, source) in enumerate(replacements.items())
     ]
     yield from (row for row in rows if row[1] is None)
     yield from (row for row in rows if row[1] is not None)
 
 
-def _keep(path: str, kept: str) -> None:
-    """Hold a file under a second name; a copy where the disk knows no such thing."""
+def _back_up_file(path: str, backup: str) -> None:
+    """Hard-link `path` to `backup`, or copy it if that is not possible."""
     if not os.path.lexists(path) or (os.path.isdir(path) and not os.path.islink(path)):
-        return  # what is in a folder has a path of its own
+        return  # the files in a directory are listed separately
     try:
-        os.link(path, kept, follow_symlinks=False)
-    except OSError:  # another disk, or links are not allowed
-        shutil.copy2(path, kept, follow_symlinks=False)
+        os.link(path, backup, follow_symlinks=False)
+    except OSError:  # another file system, or hard links are not allowed
+        shutil.copy2(path, backup, follow_symlinks=False)
 
 
-def _put(top: str, path: str, source: str | None, stay: Collection[str]) -> None:
-    place = os.path.join(top, path)
+def _replace_or_delete(
+    repo_root: str, path: str, source: str | None, kept_dirs: Collection[str]
+) -> None:
+    target = os.path.join(repo_root, path)
     if source is not None:
-        os.makedirs(os.path.dirname(place), exist_ok=True)
-        _move(source, place)
+        os.makedirs(os.path.dirname(target), exist_ok=True)
+        _move_atomically(source, target)
         return
-    with contextlib.suppress(FileNotFoundError):  # it was not there before either
-        os.remove(place)
-    _leave(top, path, stay)
+    with contextlib.suppress(FileNotFoundError):  # it did not exist
+        os.remove(target)
+    _remove_empty_parents(repo_root, path, kept_dirs)
 
 
-def _leave(top: str, path: str, stay: Collection[str]) -> None:
-    """Take away the folders that a file was the last one in."""
-    folder = os.path.dirname(path)
-    with contextlib.suppress(OSError):  # something else is in it
-        while folder and folder not in stay:
-            os.rmdir(os.path.join(top, folder))
-            folder = os.path.dirname(folder)
+def _remove_empty_parents(repo_root: str, path: str, kept_dirs: Collection[str]) -> None:
+    """Remove the parent directories of `path` that are now empty."""
+    directory = os.path.dirname(path)
+    with contextlib.suppress(OSError):  # the directory is not empty
+        while directory and directory not in kept_dirs:
+            os.rmdir(os.path.join(repo_root, directory))
+            directory = os.path.dirname(directory)
 
 
-def _move(source: str, place: str) -> None:
+def _move_atomically(source: str, target: str) -> None:
     try:
-        os.replace(source, place)
+        os.replace(source, target)
     except OSError as error:
         if error.errno != errno.EXDEV:
             raise
-        beside = f"{place}.waggle-new"
+        temp_path = f"{target}.waggle-new"
         try:
-            shutil.copy2(source, beside, follow_symlinks=False)
-            os.replace(beside, place)
+            shutil.copy2(source, temp_path, follow_symlinks=False)
+            os.replace(temp_path, target)
         finally:
-            with contextlib.suppress(FileNotFoundError):  # it is in its place
-                os.remove(beside)
+            with contextlib.suppress(FileNotFoundError):  # it was renamed into place
+                os.remove(temp_path)
 
 
-def _back(
-    top: str, done: list[tuple[str, str | None, str]], aside: str, stay: Collection[str]
+def _roll_back(
+    repo_root: str,
+    completed: list[tuple[str, str | None, str]],
+    backup_dir: str,
+    kept_dirs: Collection[str],
 ) -> None:
-    """Undo what was done, the last first; what was put in place goes back to where it came from."""
+    """Undo the `completed` steps in reverse order, moving each new file back to its source."""
     try:
-        for path, source, kept in reversed(done):
-            place = os.path.join(top, path)
+        for path, source, backup in reversed(completed):
+            target = os.path.join(repo_root, path)
             if source is not None and not os.path.lexists(source):
-                _move(place, source)
-            if os.path.lexists(kept):
-                os.makedirs(os.path.dirname(place), exist_ok=True)
-                _move(kept, place)
+                _move_atomically(target, source)
+            if os.path.lexists(backup):
+                os.makedirs(os.path.dirname(target), exist_ok=True)
+                _move_atomically(backup, target)
             else:
-                _leave(top, path, stay)
+                _remove_empty_parents(repo_root, path, kept_dirs)
     except OSError as error:
         raise WaggleError(
             "in_doubt",
-            f"{error.filename} could not be put back: {error.strerror}",
-            f"What was there is kept in {aside}; copy it from there.",
+            f"could not restore {error.filename}: {error.strerror}",
+            f"The original files are in {backup_dir}. Copy them back from there.",
         ) from error

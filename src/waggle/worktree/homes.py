@@ -1,7 +1,7 @@
-"""Files in a run's home folder, which belongs to its agent: it may have put anything there.
+"""Safe access to files in a run's home directory, where its agent may have put anything.
 
-No link is followed, and nothing but a plain file with one name is read or written: what is not in
-the folder stays out of reach, though its agent wants it otherwise.
+Symlinks are never followed, and only regular files with a single hard link are read or written, so
+an agent cannot redirect waggle to a file outside the directory.
 """
 
 from __future__ import annotations
@@ -12,91 +12,91 @@ import stat
 from collections.abc import Iterator
 
 FILE_BYTES_MAX = 64 * 1024
-"""The largest file that is read or written whole."""
+"""The size limit for a file that is read or written as a whole."""
 
 
 @contextlib.contextmanager
-def _folder(home: str, place: str, *, make: bool) -> Iterator[int]:
-    """Open the folder of a file in a home, part by part, so that no link leads elsewhere.
+def _open_parent_dir(home: str, path: str, *, create: bool) -> Iterator[int]:
+    """Open the parent of `path` in `home` one component at a time, without following symlinks.
 
-    Raises OSError where there is none, or where it is none.
+    Raises OSError if a component is missing or is not a directory.
     """
     flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
-    at = os.open(home, flags)
+    dir_fd = os.open(home, flags)
     try:
-        for part in place.split("/")[:-1]:
-            if make:
-                with contextlib.suppress(FileExistsError):  # it is there, then
-                    os.mkdir(part, 0o700, dir_fd=at)
-            inner = os.open(part, flags, dir_fd=at)
-            os.close(at)
-            at = inner
-        yield at
+        for part in path.split("/")[:-1]:
+            if create:
+                with contextlib.suppress(FileExistsError):  # it already exists
+                    os.mkdir(part, 0o700, dir_fd=dir_fd)
+            child_fd = os.open(part, flags, dir_fd=dir_fd)
+            os.close(dir_fd)
+            dir_fd = child_fd
+        yield dir_fd
     finally:
-        os.close(at)
+        os.close(dir_fd)
 
 
 @contextlib.contextmanager
-def _plain_file(home: str, place: str, flags: int) -> Iterator[int]:
-    """Open a file; raise OSError where it is no plain one with one name."""
-    with _folder(home, place, make=False) as folder:
-        name = place.rpartition("/")[2]
-        file = os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=folder)
+def _open_regular_file(home: str, path: str, flags: int) -> Iterator[int]:
+    """Open a file. Raise OSError unless it is a regular file with a single hard link."""
+    with _open_parent_dir(home, path, create=False) as dir_fd:
+        name = path.rpartition("/")[2]
+        fd = os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=dir_fd)
     try:
-        found = os.fstat(file)
-        if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
-            raise OSError(f"{place} is no plain file")
-        yield file
+        file_stat = os.fstat(fd)
+        if not stat.S_ISREG(file_stat.st_mode) or file_stat.st_nlink != 1:
+            raise OSError(f"{path} is not a regular file")
+        yield fd
     finally:
-        os.close(file)
+        os.close(fd)
 
 
-def read(home: str, place: str) -> bytes | None:
-    """Read a small file; None where there is none that we would touch."""
-    found = beginning(home, place, FILE_BYTES_MAX + 1)
-    return found if found is not None and len(found) <= FILE_BYTES_MAX else None
+def read_small_file(home: str, path: str) -> bytes | None:
+    """Return a file's content, or None if it is missing, unsafe or too large."""
+    data = read_file_start(home, path, FILE_BYTES_MAX + 1)
+    return data if data is not None and len(data) <= FILE_BYTES_MAX else None
 
 
-def beginning(home: str, place: str, limit: int) -> bytes | None:
-    """Read at most so many bytes of a file; None where there is none that we would touch."""
+def read_file_start(home: str, path: str, limit: int) -> bytes | None:
+    """Return up to `limit` bytes of a file, or None if it is missing or unsafe."""
     try:
-        with _plain_file(home, place, os.O_RDONLY) as file:
-            return os.read(file, limit)
-    except OSError:  # there is none, or none of that kind
+        with _open_regular_file(home, path, os.O_RDONLY) as fd:
+            return os.read(fd, limit)
+    except OSError:  # missing, or not a regular file
         return None
 
 
-def overwrite(home: str, place: str, data: bytes) -> None:
-    """Write a file in place: a running box may not see a new one that takes its name.
+def overwrite_in_place(home: str, path: str, data: bytes) -> None:
+    """Overwrite a file in place, because a running sandbox may not see a file renamed over it.
 
-    It is written at once and filled up with spaces, so that who reads meanwhile has a whole one.
-    Raises OSError where there is no small plain file.
+    The data is padded with spaces and written in one call, so a concurrent reader sees a complete
+    file. Raises OSError unless the file is a small regular file.
     """
-    with _plain_file(home, place, os.O_RDWR) as file:
-        size = os.fstat(file).st_size
+    with _open_regular_file(home, path, os.O_RDWR) as fd:
+        size = os.fstat(fd).st_size
         if size > FILE_BYTES_MAX:
-            raise OSError(f"{place} is too large")
-        os.pwrite(file, data.ljust(size), 0)
+            raise OSError(f"{path} is too large")
+        os.pwrite(fd, data.ljust(size), 0)
 
 
-def places(home: str, folder: str, end: str) -> list[str]:
-    """Places below a folder whose names end so; links are not followed."""
-    top = os.path.join(home, folder)
+def list_files(home: str, directory: str, suffix: str) -> list[str]:
+    """Return the files below `directory` that end in `suffix`, without following symlinks."""
+    root = os.path.join(home, directory)
     return sorted(
-        os.path.relpath(os.path.join(at, name), home)
-        for at, _, names in os.walk(top)
+        os.path.relpath(os.path.join(parent, name), home)
+        for parent, _, names in os.walk(root)
         for name in names
-        if name.endswith(end)
+        if name.endswith(suffix)
     )
 
 
-def create(home: str, place: str, data: bytes, mode: int) -> None:
-    """Write a file where there is none."""
+def create_if_missing(home: str, path: str, data: bytes, mode: int) -> None:
+    """Create a file unless something already exists at `path`."""
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW
-    # There is one already, or the agent put something else in its place: that is its own affair.
+    # The file exists, or the agent put something else there, which affects only the agent.
     with (
         contextlib.suppress(OSError),
-        _folder(home, place, make=True) as folder,
-        os.fdopen(os.open(place.rpartition("/")[2], flags, mode, dir_fd=folder), "wb") as file,
+        _open_parent_dir(home, path, create=True) as dir_fd,
+        os.fdopen(os.open(path.rpartition("/")[2], flags, mode, dir_fd=dir_fd), "wb") as file,
     ):
         file.write(data)

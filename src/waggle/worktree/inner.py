@@ -1,7 +1,7 @@
-"""Copies of the project within its own tree: work trees and clones that somebody left there.
+"""Copies of the project inside its own tree: linked worktrees and clones.
 
-Clients let their helpers work in such, in `.claude/worktrees/x` say. All that is in one is there
-already, so nothing of it is anybody's work; what was committed there is found by its branch.
+Clients run their subagents in such copies, for example in `.claude/worktrees/x`. Their files
+duplicate the project, so they do not count as work. Commits made there are found by branch.
 """
 
 from __future__ import annotations
@@ -17,32 +17,40 @@ _WORKTREES = "worktrees"
 _BYTES_MAX = 4096
 
 
-def worktrees(git_dir: str, top: str) -> Iterator[str]:
-    """Paths below `top` of work trees that belong to the repository `git_dir`.
+def find_nested_worktrees(git_dir: str, root: str) -> Iterator[str]:
+    """Yield the paths below `root` of the linked worktrees of the repository `git_dir`.
 
-    In a box they were made under another path, so where they are is told by how that ends.
+    In a sandbox they were created under a different path, so they are located by path suffix.
     """
     names: list[str] = []
-    with contextlib.suppress(OSError):  # there never was one
+    with contextlib.suppress(OSError):  # no worktree was ever added
         names = sorted(os.listdir(os.path.join(git_dir, _WORKTREES)))
     for name in names:
-        named = homes.beginning(git_dir, f"{_WORKTREES}/{name}/gitdir", _BYTES_MAX) or b""
-        parts = os.fsdecode(named).strip().split("/")[:-1]
-        ends = ("/".join(parts[n:]) for n in range(len(parts)) if parts[n] not in {"", ".", ".."})
-        found = next((path for path in ends if _links_to(top, path, name)), None)
-        if found is not None:
-            yield found
+        recorded_path = (
+            homes.read_file_start(git_dir, f"{_WORKTREES}/{name}/gitdir", _BYTES_MAX) or b""
+        )
+        parts = os.fsdecode(recorded_path).strip().split("/")[:-1]
+        suffixes = (
+            "/".join(parts[n:]) for n in range(len(parts)) if parts[n] not in {"", ".", ".."}
+        )
+        worktree_path = next(
+            (path for path in suffixes if _is_linked_worktree(root, path, name)), None
+        )
+        if worktree_path is not None:
+            yield worktree_path
 
 
-def _links_to(top: str, path: str, name: str) -> bool:
-    link = homes.beginning(top, f"{path}/.git", _BYTES_MAX) or b""
+def _is_linked_worktree(root: str, path: str, name: str) -> bool:
+    link = homes.read_file_start(root, f"{path}/.git", _BYTES_MAX) or b""
     return os.fsdecode(link).strip().endswith(f"/{_WORKTREES}/{name}")
 
 
-def is_clone(git: Git, top: str, path: str) -> bool:
-    """Tell whether a repository in a folder began with a commit that the project has."""
-    log = homes.beginning(top, os.path.join(path, ".git/logs/HEAD"), _BYTES_MAX) or b""
-    words = log.decode(errors="replace").split(" ", 2)
-    if len(words) < 3 or not words[1].isalnum():
+def is_project_clone(git: Git, root: str, path: str) -> bool:
+    """Return whether the repository at `path` started from a commit that the project has."""
+    reflog = homes.read_file_start(root, os.path.join(path, ".git/logs/HEAD"), _BYTES_MAX) or b""
+    fields = reflog.decode(errors="replace").split(" ", 2)
+    if len(fields) < 3 or not fields[1].isalnum():
         return False
-    return not git.call("cat-file", "-e", f"{words[1]}^{{commit}}", ok=(0, 1, 128))[0]
+    return not git.run_with_status(
+        "cat-file", "-e", f"{fields[1]}^{{commit}}", ok_statuses=(0, 1, 128)
+    )[0]

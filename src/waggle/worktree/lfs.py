@@ -1,4 +1,4 @@
-"""Git LFS: a commit has pointers, and their content is in a store of its own, perhaps elsewhere."""
+"""Git LFS: commits contain pointers, whose content is in a separate, possibly remote, store."""
 
 from __future__ import annotations
 
@@ -7,38 +7,44 @@ import re
 from collections.abc import Iterable
 
 from waggle.git.locate import Repository
-from waggle.worktree.commits import FileChange, blobs, main_git, sizes
+from waggle.worktree.commits import FileChange, get_object_sizes, open_common_git, read_blobs
 
 POINTER_BYTES_MAX = 1024
-"""No pointer is longer."""
+"""The maximum size of a pointer file."""
 _POINTER = re.compile(
     rb"version https://git-lfs\.github\.com/spec/.*^oid sha256:([0-9a-f]{64})$",
     re.DOTALL | re.MULTILINE,
 )
 
 
-def named(pointer: bytes) -> str | None:
-    """Id of the content that a pointer names; None for what is no pointer."""
-    found = _POINTER.match(pointer)
-    return found[1].decode() if found else None
+def parse_pointer_oid(pointer: bytes) -> str | None:
+    """Return the object ID in `pointer`, or None if it is not an LFS pointer."""
+    match = _POINTER.match(pointer)
+    return match[1].decode() if match else None
 
 
-def store(repository: Repository) -> str:
-    """Folder in which this device keeps content."""
-    folder = main_git(repository).text("config", "--type=path", "--default=lfs", "lfs.storage")
-    return os.path.join(repository.common_dir, folder, "objects")
+def get_store_dir(repository: Repository) -> str:
+    """Return the directory in which this device stores LFS objects."""
+    directory = open_common_git(repository).run_text(
+        "config", "--type=path", "--default=lfs", "lfs.storage"
+    )
+    return os.path.join(repository.common_dir, directory, "objects")
 
 
-def place(store: str, content: str) -> str:
-    """Where a store has the content with this id."""
-    return os.path.join(store, content[:2], content[2:4], content)
+def get_object_path(store: str, oid: str) -> str:
+    """Return the path of the object `oid` in `store`."""
+    return os.path.join(store, oid[:2], oid[2:4], oid)
 
 
-def pointers(repository: Repository, files: Iterable[FileChange]) -> dict[str, str]:
-    """Files of a candidate that are pointers, each with the id of its content."""
-    found = [one for one in files if one.is_file]
-    each = zip(found, sizes(repository, [one.blob for one in found]), strict=True)
-    small = {one.path: one.blob for one, size in each if size <= POINTER_BYTES_MAX}
-    texts = blobs(repository, list(small.values()))
-    ids = {path: named(texts[blob]) for path, blob in small.items()}
-    return {path: content for path, content in ids.items() if content}
+def find_pointers(repository: Repository, files: Iterable[FileChange]) -> dict[str, str]:
+    """Return the object ID, by path, of each of `files` that is an LFS pointer."""
+    regular_files = [change for change in files if change.is_file]
+    with_sizes = zip(
+        regular_files,
+        get_object_sizes(repository, [change.blob for change in regular_files]),
+        strict=True,
+    )
+    small = {change.path: change.blob for change, size in with_sizes if size <= POINTER_BYTES_MAX}
+    texts = read_blobs(repository, list(small.values()))
+    ids = {path: parse_pointer_oid(texts[blob]) for path, blob in small.items()}
+    return {path: oid for path, oid in ids.items() if oid}

@@ -15,12 +15,12 @@ from collections.abc import Iterator
 
 from waggle.git.locate import Repository
 from waggle.worktree import homes
-from waggle.worktree.commits import AUTHOR, main_git
+from waggle.worktree.commits import NEUTRAL_AUTHOR, open_common_git
 from waggle.worktree.folders import Worktree
 
 COMMITS_MAX = 100
 MESSAGE_CHARS_MAX = 4096
-"""A candidate's entry holds no longer message."""
+"""The longest message that a candidate's entry can hold."""
 _COMMIT_BYTES_MAX = 256 << 10
 _PACKED_BYTES_MAX = 64 << 20
 """The limit for `packed-refs`, and for all packs together."""
@@ -33,14 +33,14 @@ def read_agent_message(repository: Repository, tree: Worktree, base: str) -> str
 
     Return "" if the agent made no commit or its repository is unreadable. The text is untrusted.
     """
-    git = main_git(repository)
+    git = open_common_git(repository)
     # `git commit --amend --no-edit` copies the message of `base`, which describes another change.
-    _, base_message = _split_commit(git.run("cat-file", "commit", base, ok=(0, 128)))
+    _, base_message = _split_commit(git.run("cat-file", "commit", base, ok_statuses=(0, 128)))
     messages = [
         message
         for headers, message in _walk_agent_commits(repository, tree, base)
         if message not in {"", base_message}
-        and f"<{AUTHOR['GIT_AUTHOR_EMAIL']}>" not in headers
+        and f"<{NEUTRAL_AUTHOR['GIT_AUTHOR_EMAIL']}>" not in headers
         and not _WAGGLE_TRAILER.search(message)
     ]
     return "\n\n".join(dict.fromkeys(reversed(messages)))[:MESSAGE_CHARS_MAX].rstrip()
@@ -85,12 +85,12 @@ def _resolve_head(tree: Worktree) -> str | None:
 
 
 def _read_text(tree: Worktree, path: str, bytes_max: int = 4096) -> str:
-    return os.fsdecode(homes.beginning(tree.tree, f".git/{path}", bytes_max) or b"").strip()
+    return os.fsdecode(homes.read_file_start(tree.tree, f".git/{path}", bytes_max) or b"").strip()
 
 
 def _read_loose_commit(tree: Worktree, commit: str) -> bytes:
     path = f".git/objects/{commit[:2]}/{commit[2:]}"
-    compressed = homes.beginning(tree.tree, path, _COMMIT_BYTES_MAX) or b""
+    compressed = homes.read_file_start(tree.tree, path, _COMMIT_BYTES_MAX) or b""
     try:
         data = zlib.decompressobj().decompress(compressed, _COMMIT_BYTES_MAX)
     except zlib.error:  # it is missing or corrupt, so there is no message
@@ -100,16 +100,19 @@ def _read_loose_commit(tree: Worktree, commit: str) -> bytes:
 
 def _read_packed_commit(repository: Repository, tree: Worktree, commit: str, base: str) -> bytes:
     """Read `commit` from copies of the agent's packs, where `git gc` moves it."""
-    git = main_git(repository)
-    if git.call("merge-base", "--is-ancestor", commit, base, ok=(0, 1, 128))[0] == 0:
+    git = open_common_git(repository)
+    if (
+        git.run_with_status("merge-base", "--is-ancestor", commit, base, ok_statuses=(0, 1, 128))[0]
+        == 0
+    ):
         return b""
     with tempfile.TemporaryDirectory(prefix="waggle-") as objects:
         _copy_packs(tree, os.path.join(objects, "pack"))
         env = {"GIT_OBJECT_DIRECTORY": objects, "GIT_ALLOW_PROTOCOL": ""}  # no lazy fetch
-        size = git.text("cat-file", "-s", commit, env=env, ok=(0, 128))
+        size = git.run_text("cat-file", "-s", commit, env=env, ok_statuses=(0, 128))
         if not size.isdecimal() or int(size) > _COMMIT_BYTES_MAX:
             return b""
-        return git.run("cat-file", "commit", commit, env=env, ok=(0, 128))
+        return git.run("cat-file", "commit", commit, env=env, ok_statuses=(0, 128))
 
 
 def _copy_packs(tree: Worktree, destination: str) -> None:
@@ -120,7 +123,7 @@ def _copy_packs(tree: Worktree, destination: str) -> None:
     bytes_left = _PACKED_BYTES_MAX
     for name in names:
         if name.endswith((".idx", ".pack")):
-            data = homes.beginning(tree.tree, f".git/objects/pack/{name}", bytes_left) or b""
+            data = homes.read_file_start(tree.tree, f".git/objects/pack/{name}", bytes_left) or b""
             bytes_left -= len(data)
             with open(os.path.join(destination, name), "wb") as file:
                 file.write(data)

@@ -1,8 +1,8 @@
-"""What happened to the user's repository while agents worked in their own folders.
+"""Detecting changes to the user's repository while agents work in their own directories.
 
-waggle itself never touches the user's work tree, index, branches, stash, configuration or hooks.
-An agent can, so everything is looked at before and after, and differences are reported. The user
-may have worked too; the report says what changed, not who did it.
+waggle itself never modifies the user's working tree, index, branches, stash, configuration or
+hooks. An unsandboxed agent can, so all of these are compared before and after a race. The user may
+have been working too, so the report says what changed but not who changed it.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from msgspec import Struct
 
 from waggle.git.locate import Repository
 from waggle.git.program import Git
-from waggle.worktree.commits import readable
-from waggle.worktree.reading import NO_WORK
+from waggle.worktree.commits import to_display_path
+from waggle.worktree.reading import EXCLUDE_TOOL_ARTIFACTS
 
-_SETTINGS = ("config", "info/exclude", "info/attributes")
-"""What tells git how to behave in a repository."""
+_CONFIG_FILES = ("config", "info/exclude", "info/attributes")
+"""The files that configure git's behavior in a repository."""
 
 
 class RepositorySnapshot(Struct, frozen=True, kw_only=True):
-    """A repository as it stands: refs by name, HEAD, index, files by path, settings, hooks."""
+    """The state of a repository: its refs, HEAD, index, files, configuration and hooks."""
 
     refs: dict[str, str]
     head: str
@@ -36,8 +36,8 @@ class RepositorySnapshot(Struct, frozen=True, kw_only=True):
     hooks: str
 
 
-def _digest(paths: Iterable[str]) -> str:
-    """Digest of files, by path and content; what is none counts by its path."""
+def _hash_files(paths: Iterable[str]) -> str:
+    """Return a digest of the paths and contents of `paths`. A missing file adds only its path."""
     hasher = blake2b(digest_size=16)
     for path in paths:
         hasher.update(path.encode(errors="surrogateescape"))
@@ -47,43 +47,52 @@ def _digest(paths: Iterable[str]) -> str:
     return hasher.hexdigest()
 
 
-def _work_tree(repository: Repository) -> tuple[str, dict[str, str]]:
-    """Digest of the user's index, and all files that git does not ignore.
+def _scan_work_tree(repository: Repository) -> tuple[str, dict[str, str]]:
+    """Return a digest of the user's index, and an entry for each file that git does not ignore.
 
-    Through an index and an object store of our own, so nothing is left in the user's.
+    A temporary index and object store are used, so that nothing is written to the user's.
     """
     if repository.work_tree is None:
         return "", {}
     git = Git(repository.git_dir, repository.work_tree)
-    staged = blake2b(git.run("ls-files", "--stage", "-z"), digest_size=16).hexdigest()
-    with tempfile.TemporaryDirectory(prefix="waggle-") as folder:
-        index = os.path.join(folder, "index")
-        own = os.path.join(repository.git_dir, "index")
-        if os.path.exists(own):
-            shutil.copyfile(own, index)
+    index_digest = blake2b(git.run("ls-files", "--stage", "-z"), digest_size=16).hexdigest()
+    with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
+        index = os.path.join(directory, "index")
+        user_index = os.path.join(repository.git_dir, "index")
+        if os.path.exists(user_index):
+            shutil.copyfile(user_index, index)
         env = {
             "GIT_INDEX_FILE": index,
-            "GIT_OBJECT_DIRECTORY": folder,
+            "GIT_OBJECT_DIRECTORY": directory,
             "GIT_ALTERNATE_OBJECT_DIRECTORIES": os.path.join(repository.common_dir, "objects"),
         }
-        git.call("add", "--all", "--ignore-errors", "--", ".", *NO_WORK, env=env, ok=(0, 1))
-        rows = git.text("ls-files", "--stage", "-z", env=env).split("\0")
+        git.run_with_status(
+            "add",
+            "--all",
+            "--ignore-errors",
+            "--",
+            ".",
+            *EXCLUDE_TOOL_ARTIFACTS,
+            env=env,
+            ok_statuses=(0, 1),
+        )
+        rows = git.run_text("ls-files", "--stage", "-z", env=env).split("\0")
         pairs = (row.partition("\t") for row in rows if row)
-        return staged, {path: meta for meta, _, path in pairs}
+        return index_digest, {path: meta for meta, _, path in pairs}
 
 
-def look(repository: Repository) -> RepositorySnapshot:
+def take_snapshot(repository: Repository) -> RepositorySnapshot:
     git = Git(repository.git_dir)
-    rows = git.text("for-each-ref", "--format=%(objectname) %(refname)").splitlines()
+    rows = git.run_text("for-each-ref", "--format=%(objectname) %(refname)").splitlines()
     pairs = (row.split(" ", 1) for row in rows)
     refs = {name: oid for oid, name in pairs if not name.startswith("refs/waggle")}
-    index, files = _work_tree(repository)
+    index, files = _scan_work_tree(repository)
     settings = [
-        *(os.path.join(repository.common_dir, name) for name in _SETTINGS),
+        *(os.path.join(repository.common_dir, name) for name in _CONFIG_FILES),
         os.path.join(repository.git_dir, "config.worktree"),
     ]
-    inside = os.walk(os.path.join(repository.common_dir, "hooks"))
-    hooks = [os.path.join(folder, name) for folder, _, names in inside for name in names]
+    hook_dirs = os.walk(os.path.join(repository.common_dir, "hooks"))
+    hooks = [os.path.join(directory, name) for directory, _, names in hook_dirs for name in names]
     with open(os.path.join(repository.git_dir, "HEAD"), "rb") as file:
         head = file.read().decode(errors="replace").strip()
     return RepositorySnapshot(
@@ -91,32 +100,34 @@ def look(repository: Repository) -> RepositorySnapshot:
         head=head,
         index=index,
         files=files,
-        config=_digest(settings),
-        hooks=_digest(sorted(hooks)),
+        config=_hash_files(settings),
+        hooks=_hash_files(sorted(hooks)),
     )
 
 
-def compare(before: RepositorySnapshot, after: RepositorySnapshot) -> list[str]:
-    """Say what differs between two snapshots, a sentence each."""
-    said = []
+def describe_changes(before: RepositorySnapshot, after: RepositorySnapshot) -> list[str]:
+    """Return one sentence for each difference between two snapshots."""
+    changes = []
     for name in sorted(before.refs.keys() | after.refs.keys()):
         old, new = before.refs.get(name), after.refs.get(name)
         if old is None and new is not None:
-            said.append(f"{name} appeared, at {new[:12]}")
+            changes.append(f"{name} was created at {new[:12]}")
         elif old is not None and new is None:
-            said.append(f"{name} is gone, it was at {old[:12]}")
+            changes.append(f"{name} was deleted; it was at {old[:12]}")
         elif old is not None and new is not None and old != new:
-            said.append(f"{name} moved from {old[:12]} to {new[:12]}")
+            changes.append(f"{name} moved from {old[:12]} to {new[:12]}")
     if before.head != after.head:
-        said.append(f"HEAD was {before.head}, is {after.head}")
+        changes.append(f"HEAD changed from {before.head} to {after.head}")
     if before.index != after.index:
-        said.append("the index (what is staged) changed")
+        changes.append("the index (staging area) changed")
     paths = sorted(dict(before.files.items() ^ after.files.items()))
     if paths:
-        shown = ", ".join(readable(path) for path in paths[:5])
-        said.append(f"{len(paths)} files of the work tree changed: {shown}")
+        first_paths = ", ".join(to_display_path(path) for path in paths[:5])
+        changes.append(
+            f"{len(paths)} file{'s' * (len(paths) != 1)} in the working tree changed: {first_paths}"
+        )
     if before.config != after.config:
-        said.append("the repository's configuration changed")
+        changes.append("the repository's configuration changed")
     if before.hooks != after.hooks:
-        said.append("the repository's hooks changed")
-    return said
+        changes.append("the repository's hooks changed")
+    return changes

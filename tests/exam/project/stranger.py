@@ -1,4 +1,4 @@
-"""Strangers' projects for tests: laid out in a folder, their own commands run for real."""
+"""Helpers that write sample projects to a directory and run their real test commands."""
 
 from __future__ import annotations
 
@@ -9,44 +9,44 @@ from collections.abc import Mapping
 from pathlib import Path
 
 HOME = Path.home()
-"""The user's own, noted before a test hides it: compilers keep their parts there."""
+"""The real home directory, read before tests replace it. Toolchains are installed there."""
 
 
-def environment(**more: str) -> dict[str, str]:
-    """What a race's tests get: the Python of this suite first, no network for the clients."""
-    here = os.path.dirname(sys.executable)
+def build_environment(**variables: str) -> dict[str, str]:
+    """Return a race's test environment: this suite's Python first, and package managers offline."""
+    python_dir = os.path.dirname(sys.executable)
     return {
         **{name: value for name, value in os.environ.items() if name != "VIRTUAL_ENV"},
-        "PATH": f"{here}{os.pathsep}{os.environ['PATH']}",
+        "PATH": f"{python_dir}{os.pathsep}{os.environ['PATH']}",
         "CARGO_HOME": os.environ.get("CARGO_HOME", str(HOME / ".cargo")),
         "RUSTUP_HOME": os.environ.get("RUSTUP_HOME", str(HOME / ".rustup")),
         "GOCACHE": os.environ.get("GOCACHE", str(HOME / ".cache" / "go-build")),
         "GOPROXY": "off",
         "GOTOOLCHAIN": "local",
-        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",  # this suite's own, slow to load
-        **more,
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",  # this suite's plugins are slow to load
+        **variables,
     }
 
 
-def lay_out(top: Path, files: Mapping[str, str]) -> str:
-    """Write a project's files; give its top folder."""
+def write_project(root: Path, files: Mapping[str, str]) -> str:
+    """Write a project's files and return its root directory."""
     for name, text in files.items():
-        path = top / name
+        path = root / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")
-    return str(top)
+    return str(root)
 
 
-def run(top: str, command: str, **more: str) -> tuple[int, str]:
-    """Run a test command as an exam does; give its exit status and its output."""
-    done = subprocess.run(
+def run_command(root: str, command: str, **variables: str) -> tuple[int, str]:
+    """Run a test command as a test run does. Return its exit status and output."""
+    completed = subprocess.run(
         ["sh", "-c", command],
-        cwd=top,
-        env=environment(**more),
+        cwd=root,
+        env=build_environment(**variables),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         timeout=120,
         check=False,
     )
-    return done.returncode, done.stdout.decode(errors="replace")
+    return completed.returncode, completed.stdout.decode(errors="replace")

@@ -1,4 +1,4 @@
-"""Tests that cannot run are told from tests that fail, by what real runners say."""
+"""Tests that cannot run are distinguished from tests that fail, using real runners' output."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.exam.project.stranger import lay_out, run
+from tests.exam.project.stranger import run_command, write_project
 
 from waggle.exam.blockers import find_blocker
 from waggle.exam.ecosystems.ecosystem import Blocker
@@ -18,28 +18,30 @@ OUTPUTS = Path(__file__).parent / "outputs"
 TEST = "def test_it():\n    assert {}\n"
 PROJECT = '[project]\nname = "calc"\nversion = "1"\ndependencies = ["rich", "Scrapy>=2"]\n'
 PACKAGE = json.dumps({"scripts": {"test": "vitest run"}, "devDependencies": {"vitest": "*"}})
-NEEDS = json.dumps({"dependencies": {"@some/where": "1", "left": "1"}})
+PACKAGE_WITH_DEPENDENCIES = json.dumps({"dependencies": {"@some/where": "1", "left": "1"}})
 
 
-def seen(tmp_path: Path, files: dict[str, str], command: str, **more: str) -> Blocker | None:
-    """Run the tests of a project for real and give what hinders them."""
+def run_and_find_blocker(
+    tmp_path: Path, files: dict[str, str], command: str, **variables: str
+) -> Blocker | None:
+    """Run a project's tests for real and return the blocker, if any."""
     program = command.split(maxsplit=1)[0]
     if program in {"cargo", "go", "node", "npm", "make"} and shutil.which(program) is None:
         pytest.skip(f"{program} is not installed")
-    top = lay_out(tmp_path, files)
-    status, output = run(top, command, **more)
+    root = write_project(tmp_path, files)
+    status, output = run_command(root, command, **variables)
     print(status, output)  # noqa: T201
-    return find_blocker(command, status, output, top)
+    return find_blocker(command, status, output, root)
 
 
-def test_signs_within_quotes_are_meant() -> None:
-    found = find_blocker("pytest -k 'user\u2019s \u2013x'", 127, "sh: pytest: not found", "/tmp")  # noqa: S108
-    assert found is not None
-    assert found.words == "the program `pytest` is missing"
+def test_typographic_characters_inside_quotes_are_ignored() -> None:
+    blocker = find_blocker("pytest -k 'user\u2019s \u2013x'", 127, "sh: pytest: not found", "/tmp")  # noqa: S108
+    assert blocker is not None
+    assert blocker.message == "the program `pytest` is missing"
 
 
 @pytest.mark.parametrize(
-    ("command", "status", "output", "way"),
+    ("command", "status", "output", "hint"),
     [
         ("cargo test", 127, "sh: 1: cargo: not found", "https://rustup.rs"),
         ("cargo nextest run", 101, "error: no such command: `nextest`", "cargo install"),
@@ -48,17 +50,17 @@ def test_signs_within_quotes_are_meant() -> None:
         ("make test", 2, "make: go: No such file or directory", "https://go.dev"),
     ],
 )
-def test_a_missing_program_is_told_with_where_it_comes_from(
-    command: str, status: int, output: str, way: str, tmp_path: Path
+def test_missing_program_hint_names_its_source(
+    command: str, status: int, output: str, hint: str, tmp_path: Path
 ) -> None:
-    found = find_blocker(command, status, output, str(tmp_path))
-    assert found is not None
-    assert found.stops
-    assert way in found.next_step
+    blocker = find_blocker(command, status, output, str(tmp_path))
+    assert blocker is not None
+    assert blocker.is_fatal
+    assert hint in blocker.next_step
 
 
 CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
-    # name: files, the command, what is missing, the way out
+    # name: files, command, expected message, expected hint
     "a program": ({}, "pytset-x -q", "`pytset-x` is missing", "--test CMD"),
     "a misspelt program, beside tests": (
         {"test_a.py": TEST.format("1")},
@@ -172,13 +174,17 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "--setup 'npm ci'",
     ),
     "packages of node": (
-        {"package.json": NEEDS, "a.test.js": "require('@some/where/deep')"},
+        {"package.json": PACKAGE_WITH_DEPENDENCIES, "a.test.js": "require('@some/where/deep')"},
         "node --test",
         "@some/where is not installed",
         "--setup 'npm install'",
     ),
     "packages of node's modules": (
-        {"package.json": NEEDS, "pnpm-lock.yaml": "", "a.test.mjs": "import 'left'"},
+        {
+            "package.json": PACKAGE_WITH_DEPENDENCIES,
+            "pnpm-lock.yaml": "",
+            "a.test.mjs": "import 'left'",
+        },
         "node --test",
         "left is not installed",
         "--setup 'pnpm install --frozen-lockfile'",
@@ -189,51 +195,55 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
 
 
 @pytest.mark.parametrize("name", CANNOT_RUN)
-def test_what_is_missing_is_told_with_the_way_out(name: str, tmp_path: Path) -> None:
-    files, command, words, way = CANNOT_RUN[name]
-    found = seen(tmp_path, files, command)
-    assert found is not None
-    assert found.stops
-    assert words in found.words
-    assert way in found.next_step
+def test_missing_requirement_is_reported_with_a_hint(name: str, tmp_path: Path) -> None:
+    files, command, message, hint = CANNOT_RUN[name]
+    blocker = run_and_find_blocker(tmp_path, files, command)
+    assert blocker is not None
+    assert blocker.is_fatal
+    assert message in blocker.message
+    assert hint in blocker.next_step
 
 
-def test_dependencies_that_were_never_downloaded(tmp_path: Path) -> None:
+def test_missing_crates_suggest_cargo_fetch(tmp_path: Path) -> None:
     files = {
         "Cargo.toml": '[package]\nname="calc"\nversion="0.1.0"\n[dependencies]\nsmallvec = "1"\n',
         "src/lib.rs": "",
     }
     command = "cargo test --offline"
-    found = seen(tmp_path / "rust", files, command, CARGO_HOME=str(tmp_path / "empty"))
-    assert found is not None
-    assert found.words == "the crate smallvec was never downloaded"
-    assert found.next_step.endswith("--setup 'cargo fetch'")
+    blocker = run_and_find_blocker(
+        tmp_path / "rust", files, command, CARGO_HOME=str(tmp_path / "empty")
+    )
+    assert blocker is not None
+    assert blocker.message == "the crate smallvec was never downloaded"
+    assert blocker.next_step.endswith("--setup 'cargo fetch'")
 
 
-def test_modules_that_were_never_downloaded(tmp_path: Path) -> None:
+def test_missing_go_modules_suggest_go_mod_download(tmp_path: Path) -> None:
     files = {
         "go.mod": "module example.com/m\n\ngo 1.20\n\nrequire github.com/google/uuid v1.6.0\n",
         "go.sum": "github.com/google/uuid v1.6.0 h1:NIvaJDMOsjHA8n1jAhLSgzrAzy1Hgr+hNrb57e+94F0=\n"
         "github.com/google/uuid v1.6.0/go.mod h1:TIyPZe4MgqvfeYDBFedMoGGpEw/LqOeaOT+nhxU+yHo=\n",
         "m_test.go": 'package m\n\nimport _ "github.com/google/uuid"\n',
     }
-    found = seen(tmp_path / "go", files, "go test ./...", GOMODCACHE=str(tmp_path / "empty"))
-    assert found is not None
-    assert found.words == "modules that it needs were never downloaded"
-    assert found.next_step.endswith("--setup 'go mod download'")
+    blocker = run_and_find_blocker(
+        tmp_path / "go", files, "go test ./...", GOMODCACHE=str(tmp_path / "empty")
+    )
+    assert blocker is not None
+    assert blocker.message == "modules that it needs were never downloaded"
+    assert blocker.next_step.endswith("--setup 'go mod download'")
 
 
-def test_projects_in_folders_are_prepared_there(tmp_path: Path) -> None:
-    files = {"a/go.mod": "", "b/go.mod": "", "page/package.json": NEEDS}
-    top, text = lay_out(tmp_path, files), (OUTPUTS / "go-no-modules.txt").read_text()
+def test_setup_hint_changes_to_each_subproject(tmp_path: Path) -> None:
+    files = {"a/go.mod": "", "b/go.mod": "", "page/package.json": PACKAGE_WITH_DEPENDENCIES}
+    root, text = write_project(tmp_path, files), (OUTPUTS / "go-no-modules.txt").read_text()
     both = "(cd a && go mod download) && (cd b && go mod download)"
     for command, output, setup in (
         ("(cd a && go test ./...) && (cd b && go test ./...)", text, both),
         ("cd page && npm test", "Error: Cannot find module 'left'", "cd page && npm install"),
     ):
-        found = find_blocker(command, 1, output, top)
-        assert found is not None
-        assert found.next_step.endswith(f"--setup '{setup}'")
+        blocker = find_blocker(command, 1, output, root)
+        assert blocker is not None
+        assert blocker.next_step.endswith(f"--setup '{setup}'")
 
 
 MERELY_FAILS: dict[str, tuple[dict[str, str], str]] = {
@@ -263,11 +273,11 @@ MERELY_FAILS: dict[str, tuple[dict[str, str], str]] = {
     ),
     "a command that is to be written": ({}, "./greet --loud"),
     "a file of node's that is to be written": (
-        {"package.json": NEEDS, "a.test.js": "require('./shiny')"},
+        {"package.json": PACKAGE_WITH_DEPENDENCIES, "a.test.js": "require('./shiny')"},
         "node --test",
     ),
     "a package of node's that nobody declares": (
-        {"package.json": NEEDS, "a.test.js": "require('shiny')"},
+        {"package.json": PACKAGE_WITH_DEPENDENCIES, "a.test.js": "require('shiny')"},
         "node --test",
     ),
     "an assertion of node's": (
@@ -305,11 +315,13 @@ MERELY_FAILS: dict[str, tuple[dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("name", MERELY_FAILS)
-def test_tests_that_merely_fail_hinder_nothing(name: str, tmp_path: Path) -> None:
-    """Where not one can run before something is written, that is told."""
+def test_ordinary_failures_do_not_stop_a_race(name: str, tmp_path: Path) -> None:
+    """If no test can run until some code is written, there is only a warning."""
     files, command = MERELY_FAILS[name]
-    found = seen(tmp_path, files, command)
-    assert found is None or (not found.stops and "not one test can run yet" in found.words)
+    blocker = run_and_find_blocker(tmp_path, files, command)
+    assert blocker is None or (
+        not blocker.is_fatal and "not one test can run yet" in blocker.message
+    )
 
 
 NOTHING_RAN: dict[str, tuple[dict[str, str], str]] = {
@@ -325,55 +337,60 @@ NOTHING_RAN: dict[str, tuple[dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("name", NOTHING_RAN)
-def test_no_test_at_all_is_told_and_stops_nothing(name: str, tmp_path: Path) -> None:
-    found = seen(tmp_path, *NOTHING_RAN[name])
-    assert found is not None
-    assert found.words == "no tests ran"
-    assert not found.stops
+def test_project_without_tests_only_gets_a_warning(name: str, tmp_path: Path) -> None:
+    blocker = run_and_find_blocker(tmp_path, *NOTHING_RAN[name])
+    assert blocker is not None
+    assert blocker.message == "no tests ran"
+    assert not blocker.is_fatal
 
 
-def closed_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
+def find_closed_port() -> int:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return int(listener.getsockname()[1])
 
 
-REFUSED = (
+CONNECTING_TEST = (
     "require('node:test')('a', (t, done) => require('net').connect({}, '127.0.0.1')"
     ".on('error', done))"
 )
 
 
-def test_a_service_that_does_not_answer_is_told_with_its_port(tmp_path: Path) -> None:
-    port = closed_port()
+def test_unreachable_service_is_reported_with_its_port(tmp_path: Path) -> None:
+    port = find_closed_port()
     files = {
-        "a.test.js": REFUSED.format(port),
+        "a.test.js": CONNECTING_TEST.format(port),
         "compose.yaml": f'services:\n  db:\n    ports: ["{port}:5432"]\n',
     }
-    found = seen(tmp_path, files, "node --test")
-    assert found is not None
-    assert found.words == f"nothing answers on port {port}"
-    assert found.next_step.endswith(f"--port {port}")
+    blocker = run_and_find_blocker(tmp_path, files, "node --test")
+    assert blocker is not None
+    assert blocker.message == f"nothing answers on port {port}"
+    assert blocker.next_step.endswith(f"--port {port}")
 
 
-def test_a_service_that_only_some_tests_need_is_told_and_stops_nothing(tmp_path: Path) -> None:
+def test_service_needed_by_only_some_tests_is_a_warning(tmp_path: Path) -> None:
     output = "3 passed\nTesting against 127.0.0.1:6379:\nConnection error: Connection refused\n"
-    found = find_blocker("make test", 2, output, str(tmp_path))
-    assert found is not None
-    assert found.words == "nothing answers on port 6379 (Redis)"
-    assert not found.stops
+    blocker = find_blocker("make test", 2, output, str(tmp_path))
+    assert blocker is not None
+    assert blocker.message == "nothing answers on port 6379 (Redis)"
+    assert not blocker.is_fatal
 
 
-def test_a_network_that_only_some_tests_need_is_told_and_stops_nothing(tmp_path: Path) -> None:
+def test_network_needed_by_only_some_tests_is_a_warning(tmp_path: Path) -> None:
     output = "E   ConnectError: Temporary failure in name resolution\n1 failed, 9 passed\n"
-    found = find_blocker("pytest", 1, output, str(tmp_path))
-    assert found is not None
-    assert found.words == "tests need the network, and run without it"
-    assert not found.stops
+    blocker = find_blocker("pytest", 1, output, str(tmp_path))
+    assert blocker is not None
+    assert blocker.message == "tests need the network, and run without it"
+    assert not blocker.is_fatal
 
 
-def test_the_projects_own_server_may_be_what_is_to_be_repaired(tmp_path: Path) -> None:
-    assert seen(tmp_path, {"a.test.js": REFUSED.format(closed_port())}, "node --test") is None
+def test_unreachable_project_server_is_not_a_blocker(tmp_path: Path) -> None:
+    assert (
+        run_and_find_blocker(
+            tmp_path, {"a.test.js": CONNECTING_TEST.format(find_closed_port())}, "node --test"
+        )
+        is None
+    )
 
 
 @pytest.mark.parametrize(
@@ -383,27 +400,27 @@ def test_the_projects_own_server_may_be_what_is_to_be_repaired(tmp_path: Path) -
         "failed to download `x`\n" * 20_000, "Package a " * 40_000,
     ],
 )  # fmt: skip
-def test_any_output_is_read_in_a_moment(output: str, tmp_path: Path) -> None:
+def test_pathological_output_is_parsed_quickly(output: str, tmp_path: Path) -> None:
     before = time.process_time()
     assert find_blocker("make test", 2, output, str(tmp_path)) is None
     assert time.process_time() - before < 5
 
 
-def test_a_gem_that_the_project_declares_is_to_be_installed(tmp_path: Path) -> None:
+def test_only_declared_gems_suggest_bundle_install(tmp_path: Path) -> None:
     files = {
         "Gemfile": "source 'https://rubygems.org'\ngemspec\n",
         "calc.gemspec": 'Gem::Specification.new { |it| it.add_dependency "tty-x", "~> 0.5" }\n',
     }
     output = "LoadError:\n  cannot load such file -- {}\n# ./lib/calc.rb:3\nNo examples found.\n"
-    top = lay_out(tmp_path, files)
-    found = find_blocker("rspec", 1, output.format("tty-x"), top)
-    assert found is not None
-    assert (found.words, found.stops) == ("the gem tty-x is missing", True)
-    assert "--setup 'bundle install'" in found.next_step
-    found = find_blocker("rspec", 1, output.format("calc/sums"), top)
-    assert found is not None
-    assert found.words.endswith("yet: LoadError: cannot load such file -- calc/sums")
-    assert not found.stops
+    root = write_project(tmp_path, files)
+    blocker = find_blocker("rspec", 1, output.format("tty-x"), root)
+    assert blocker is not None
+    assert (blocker.message, blocker.is_fatal) == ("the gem tty-x is missing", True)
+    assert "--setup 'bundle install'" in blocker.next_step
+    blocker = find_blocker("rspec", 1, output.format("calc/sums"), root)
+    assert blocker is not None
+    assert blocker.message.endswith("yet: LoadError: cannot load such file -- calc/sums")
+    assert not blocker.is_fatal
 
 
 RECORDED = {
@@ -427,9 +444,9 @@ RECORDED = {
 
 @pytest.mark.parametrize("name", RECORDED)
 def test_recorded_outputs(name: str, tmp_path: Path) -> None:
-    """Each file has the command, what it printed and its exit status."""
-    lay_out(tmp_path, {"pom.xml": "<project/>"})
+    """Each file has the command, its output and its exit status."""
+    write_project(tmp_path, {"pom.xml": "<project/>"})
     first, _, rest = (OUTPUTS / f"{name}.txt").read_text(encoding="utf-8").partition("\n")
     output, _, status = rest.rpartition("exit ")
-    found = find_blocker(first.removeprefix("$ "), int(status), output, str(tmp_path))
-    assert (found and found.words) == RECORDED[name]
+    blocker = find_blocker(first.removeprefix("$ "), int(status), output, str(tmp_path))
+    assert (blocker and blocker.message) == RECORDED[name]

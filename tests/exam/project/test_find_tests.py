@@ -1,4 +1,4 @@
-"""The test command of a stranger's project is found, and runs its tests."""
+"""The test command of an unfamiliar project is detected, and it runs the tests."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.exam.project.stranger import environment, lay_out, run
+from tests.exam.project.stranger import build_environment, run_command, write_project
 
-from waggle.exam.project import after, find_tests
+from waggle.exam.project import adapt_to_setup, find_test_command
 
 CALC = "def double(x):\n    return x + x\n"
-PLAIN = "from calc import double\n\n\ndef test_double():\n    assert double(2) == 4\n"
+PYTEST_TEST = "from calc import double\n\n\ndef test_double():\n    assert double(2) == 4\n"
 MANAGE = "import calc, sys\n# DJANGO_SETTINGS_MODULE\nprint(calc.__name__, 'runs', *sys.argv[1:])\n"
-CASE = (
+UNITTEST_TEST = (
     "import unittest\nfrom calc import double\n\n\nclass T(unittest.TestCase):\n"
     "    def test_double(self):\n        self.assertEqual(double(2), 4)\n"
 )
-NODE = (
+NODE_TEST = (
     "const test = require('node:test');\nconst assert = require('node:assert');\n"
     "test('double', () => assert.equal(require('../calc')(2), 4));\n"
 )
@@ -29,15 +29,19 @@ NODE = (
 CTEST = "cmake --build build && ctest --test-dir build --output-on-failure"
 
 PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
-    # name: files, the command, what a run of it says
-    "loose files": ({"calc.py": CALC, "test_calc.py": PLAIN}, "python -m pytest", "1 passed"),
+    # name: files, expected command, expected output
+    "loose files": ({"calc.py": CALC, "test_calc.py": PYTEST_TEST}, "python -m pytest", "1 passed"),
     "source folder": (
-        {"pyproject.toml": "[project]\n", "src/calc/__init__.py": CALC, "tests/test_a.py": PLAIN},
+        {
+            "pyproject.toml": "[project]\n",
+            "src/calc/__init__.py": CALC,
+            "tests/test_a.py": PYTEST_TEST,
+        },
         "PYTHONPATH=src python -m pytest",
         "1 passed",
     ),
     "Django": (
-        {"manage.py": MANAGE, "calc/tests.py": CASE, "calc/calc.py": CALC},
+        {"manage.py": MANAGE, "calc/tests.py": UNITTEST_TEST, "calc/calc.py": CALC},
         "python manage.py test",
         "calc runs test",
     ),
@@ -45,7 +49,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
         {
             "pyproject.toml": "",
             "test_app/manage.py": MANAGE,
-            "test_app/test_a.py": CASE,
+            "test_app/test_a.py": UNITTEST_TEST,
             "calc.py": CALC,
         },
         "cd test_app && PYTHONPATH=.. python manage.py test",
@@ -57,8 +61,8 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "example/manage.py": MANAGE,
             "example/tests.py": "# Create your tests here.\n",
             "tests/settings.py": "",
-            "tests/test_a.py": CASE,
-            "tests/test_b.py": CASE,
+            "tests/test_a.py": UNITTEST_TEST,
+            "tests/test_b.py": UNITTEST_TEST,
             "django/__main__.py": "import sys\nprint('Django runs', *sys.argv[1:])\n",
         },
         "python -m django test --settings=tests.settings",
@@ -68,13 +72,17 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
         {
             "setup.cfg": "[metadata]\n",
             "runtests.py": "print('django runs')\n",
-            "tests/test_a.py": CASE,
+            "tests/test_a.py": UNITTEST_TEST,
         },
         "python runtests.py",
         "django runs",
     ),
     "tox without tox": (
-        {"tox.ini": "[testenv]\ncommands = pytest\n", "calc.py": CALC, "tests/test_a.py": PLAIN},
+        {
+            "tox.ini": "[testenv]\ncommands = pytest\n",
+            "calc.py": CALC,
+            "tests/test_a.py": PYTEST_TEST,
+        },
         "python -m pytest",
         "1 passed",
     ),
@@ -102,7 +110,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
         {
             "package.json": json.dumps({"scripts": {"test": "node --test"}}),
             "calc.js": "module.exports = x => x + x;\n",
-            "test/calc.js": NODE,
+            "test/calc.js": NODE_TEST,
         },
         "npm test",
         "pass 1",
@@ -113,7 +121,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
                 {"scripts": {"test": 'echo "Error: no test specified" && exit 1'}}
             ),
             "calc.js": "module.exports = x => x + x;\n",
-            "test/calc.js": NODE,
+            "test/calc.js": NODE_TEST,
         },
         "node --test",
         "pass 1",
@@ -125,7 +133,7 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
                 {"name": "a", "version": "1.0.0", "scripts": {"test": "node --test"}}
             ),
             "packages/a/calc.js": "module.exports = x => x + x;\n",
-            "packages/a/test/calc.js": NODE,
+            "packages/a/test/calc.js": NODE_TEST,
             "packages/b/package.json": json.dumps({"name": "b", "version": "1.0.0"}),
         },
         "npm test --workspaces --if-present",
@@ -248,10 +256,10 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
         {
             "calc.py": CALC,
             "requirements.txt": "",
-            "test_calc.py": PLAIN,
+            "test_calc.py": PYTEST_TEST,
             "package.json": json.dumps({"scripts": {"test": "node --test"}}),
             "calc.js": "module.exports = x => x + x;\n",
-            "test/calc.js": NODE,
+            "test/calc.js": NODE_TEST,
         },
         "python -m pytest && npm test",
         "pass 1",
@@ -261,10 +269,10 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
             "README.md": "two programs\n",
             "back end/calc.py": CALC,
             "back end/requirements.txt": "",
-            "back end/test_calc.py": PLAIN,
+            "back end/test_calc.py": PYTEST_TEST,
             "web/package.json": json.dumps({"scripts": {"test": "node --test"}}),
             "web/calc.js": "module.exports = x => x + x;\n",
-            "web/test/calc.js": NODE,
+            "web/test/calc.js": NODE_TEST,
         },
         "(cd 'back end' && python -m pytest) && (cd web && npm test)",
         "pass 1",
@@ -273,18 +281,18 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
 
 
 @pytest.mark.parametrize("name", PROJECTS)
-def test_the_command_is_found_and_runs_the_tests(name: str, tmp_path: Path) -> None:
-    files, command, says = PROJECTS[name]
+def test_detected_command_runs_the_tests(name: str, tmp_path: Path) -> None:
+    files, command, expected_output = PROJECTS[name]
     program = next(word for word in command.split() if word.isalpha() and word != "cd")
-    if shutil.which(program, path=environment()["PATH"]) is None:
+    if shutil.which(program, path=build_environment()["PATH"]) is None:
         pytest.skip(f"{program} is not installed")
-    top = lay_out(tmp_path, files)
-    found = find_tests(top, environment())
-    assert found is not None
-    assert found.command == command
-    status, output = run(top, found.command, CARGO_TARGET_DIR=str(tmp_path / "target"))
+    root = write_project(tmp_path, files)
+    detected = find_test_command(root, build_environment())
+    assert detected is not None
+    assert detected.command == command
+    status, output = run_command(root, detected.command, CARGO_TARGET_DIR=str(tmp_path / "target"))
     assert status == 0, output
-    assert says in output
+    assert expected_output in output
 
 
 @pytest.mark.parametrize(
@@ -296,50 +304,56 @@ def test_the_command_is_found_and_runs_the_tests(name: str, tmp_path: Path) -> N
     ],
     ids=["it calls the first one's", "it is not installed", "it has no tests"],
 )
-def test_a_second_language_is_tested_where_its_own_tests_can_run(
+def test_second_language_is_skipped_unless_its_own_tests_can_run(
     package: dict[str, object], tmp_path: Path
 ) -> None:
-    files = {"requirements.txt": "", "test_calc.py": PLAIN, "package.json": json.dumps(package)}
-    found = find_tests(lay_out(tmp_path, files), environment())
-    assert found is not None
-    assert found.command == "python -m pytest"
+    files = {
+        "requirements.txt": "",
+        "test_calc.py": PYTEST_TEST,
+        "package.json": json.dumps(package),
+    }
+    detected = find_test_command(write_project(tmp_path, files), build_environment())
+    assert detected is not None
+    assert detected.command == "python -m pytest"
 
 
 @pytest.mark.parametrize("elsewhere", [{}, {"PATH": "/nowhere"}], ids=["pytest on PATH", "none"])
-def test_without_pytest_unittest_runs_them(elsewhere: dict[str, str], tmp_path: Path) -> None:
-    top = lay_out(tmp_path, {"calc.py": CALC, "tests/test_calc.py": CASE})
-    bare(tmp_path / ".venv")
-    found = find_tests(top, environment(**elsewhere))
-    assert found is not None
-    assert found.command == ".venv/bin/python -m unittest discover -s tests"
-    status, output = run(top, found.command)
+def test_unittest_is_used_without_pytest(elsewhere: dict[str, str], tmp_path: Path) -> None:
+    root = write_project(tmp_path, {"calc.py": CALC, "tests/test_calc.py": UNITTEST_TEST})
+    create_empty_venv(tmp_path / ".venv")
+    detected = find_test_command(root, build_environment(**elsewhere))
+    assert detected is not None
+    assert detected.command == ".venv/bin/python -m unittest discover -s tests"
+    status, output = run_command(root, detected.command)
     assert status == 0, output
     assert "Ran 1 test" in output
 
 
-def test_tests_that_need_pytest_get_it_though_it_is_missing(tmp_path: Path) -> None:
-    top = lay_out(tmp_path, {"calc.py": CALC, "tests/test_calc.py": f"import pytest\n{PLAIN}"})
-    bare(tmp_path / ".venv")
-    found = find_tests(top, environment(PATH="/nowhere"))
-    assert found is not None
-    assert found.command == ".venv/bin/python -m pytest"
+def test_tests_that_need_pytest_use_it_even_if_missing(tmp_path: Path) -> None:
+    root = write_project(
+        tmp_path, {"calc.py": CALC, "tests/test_calc.py": f"import pytest\n{PYTEST_TEST}"}
+    )
+    create_empty_venv(tmp_path / ".venv")
+    detected = find_test_command(root, build_environment(PATH="/nowhere"))
+    assert detected is not None
+    assert detected.command == ".venv/bin/python -m pytest"
 
 
 @pytest.mark.parametrize(("program", "settings"), [("tox", "tox.ini"), ("nox", "noxfile.py")])
-def test_what_would_fetch_its_environment_first_is_not_run(
-    program: str, settings: str, tmp_path: Path
-) -> None:
-    """Tests run without network, and an environment that is there was found by itself."""
-    top = lay_out(tmp_path / "calc", {settings: "", "test_calc.py": f"import pytest\n{PLAIN}"})
+def test_tox_and_nox_are_not_used(program: str, settings: str, tmp_path: Path) -> None:
+    """They need the network to build an environment, and an existing one is detected directly."""
+    root = write_project(
+        tmp_path / "calc", {settings: "", "test_calc.py": f"import pytest\n{PYTEST_TEST}"}
+    )
     (tmp_path / program).symlink_to("/bin/true")
-    found = find_tests(top, environment(PATH=str(tmp_path)))
-    assert found is not None
-    assert found.command == "python3 -m pytest"
+    detected = find_test_command(root, build_environment(PATH=str(tmp_path)))
+    assert detected is not None
+    assert detected.command == "python3 -m pytest"
 
 
-def test_the_projects_own_environment_comes_first(tmp_path: Path) -> None:
-    top = lay_out(tmp_path, {"calc.py": CALC, "test_calc.py": PLAIN})
-    bare(tmp_path / ".venv", "--system-site-packages")
+def test_project_virtual_environment_is_preferred(tmp_path: Path) -> None:
+    root = write_project(tmp_path, {"calc.py": CALC, "test_calc.py": PYTEST_TEST})
+    create_empty_venv(tmp_path / ".venv", "--system-site-packages")
     site = subprocess.run(
         [sys.executable, "-c", "import pytest; print(pytest.__path__[0])"],
         capture_output=True,
@@ -348,45 +362,51 @@ def test_the_projects_own_environment_comes_first(tmp_path: Path) -> None:
     ).stdout.strip()
     paths = next((tmp_path / ".venv" / "lib").glob("python*/site-packages")) / "lent.pth"
     paths.write_text(os.path.dirname(site), encoding="utf-8")
-    found = find_tests(top, environment())
-    assert found is not None
-    assert found.command == ".venv/bin/python -m pytest"
-    assert run(top, found.command)[0] == 0
+    detected = find_test_command(root, build_environment())
+    assert detected is not None
+    assert detected.command == ".venv/bin/python -m pytest"
+    assert run_command(root, detected.command)[0] == 0
 
 
-def test_an_environment_kept_at_home_is_known_by_what_it_imports(tmp_path: Path) -> None:
-    top = lay_out(tmp_path / "calc", {"calc.py": CALC, "test_calc.py": PLAIN})
-    kept = tmp_path / ".cache" / "pypoetry" / "virtualenvs"
-    for name, imports in (("calc-a-py3", "/elsewhere"), ("calc-b-py3", top)):
-        lay_out(kept / name, {"bin/python": "", "lib/python3/site-packages/calc.pth": imports,
-                              "lib/python3/site-packages/pytest/__init__.py": ""})  # fmt: skip
-        (kept / name / "bin" / "python").chmod(0o755)
-    found = find_tests(top, environment(HOME=str(tmp_path)))
-    assert found is not None
-    assert found.command == f"{kept}/calc-b-py3/bin/python -m pytest"
+def test_managed_virtual_environment_is_matched_by_its_imports(tmp_path: Path) -> None:
+    root = write_project(tmp_path / "calc", {"calc.py": CALC, "test_calc.py": PYTEST_TEST})
+    venvs_dir = tmp_path / ".cache" / "pypoetry" / "virtualenvs"
+    for name, imports in (("calc-a-py3", "/elsewhere"), ("calc-b-py3", root)):
+        write_project(
+            venvs_dir / name,
+            {
+                "bin/python": "",
+                "lib/python3/site-packages/calc.pth": imports,
+                "lib/python3/site-packages/pytest/__init__.py": "",
+            },
+        )
+        (venvs_dir / name / "bin" / "python").chmod(0o755)
+    detected = find_test_command(root, build_environment(HOME=str(tmp_path)))
+    assert detected is not None
+    assert detected.command == f"{venvs_dir}/calc-b-py3/bin/python -m pytest"
 
 
-def test_an_editable_install_needs_no_path(tmp_path: Path) -> None:
+def test_editable_install_needs_no_pythonpath(tmp_path: Path) -> None:
     files = {
         "pyproject.toml": "[project]\n",
         "src/calc/__init__.py": CALC,
-        "tests/test_calc.py": PLAIN,
+        "tests/test_calc.py": PYTEST_TEST,
         ".venv/bin/python": "#!/bin/sh\ntouch started\n",
         ".venv/lib/python3.12/site-packages/pytest/__init__.py": "",
         ".venv/lib/python3.12/site-packages/calc.pth": f"{tmp_path}/src\n",
     }
-    top = lay_out(tmp_path, files)
+    root = write_project(tmp_path, files)
     (tmp_path / ".venv/bin/python").chmod(0o755)
-    found = find_tests(top, environment())
-    assert found is not None
-    assert found.command == ".venv/bin/python -m pytest"
+    detected = find_test_command(root, build_environment())
+    assert detected is not None
+    assert detected.command == ".venv/bin/python -m pytest"
     assert not (tmp_path / "started").exists()  # it may have come with the repository
 
 
-def bare(folder: Path, *options: str) -> None:
-    """Make an environment without any package."""
+def create_empty_venv(directory: Path, *options: str) -> None:
+    """Create a virtual environment without any packages."""
     subprocess.run(
-        [sys.executable, "-m", "venv", "--without-pip", *options, str(folder)], check=True
+        [sys.executable, "-m", "venv", "--without-pip", *options, str(directory)], check=True
     )
 
 
@@ -399,29 +419,29 @@ def bare(folder: Path, *options: str) -> None:
         ({}, "npm"),
     ],
 )
-def test_scripts_run_by_the_package_manager_of_the_lock_file(
+def test_lock_file_selects_the_package_manager(
     files: dict[str, str], manager: str, tmp_path: Path
 ) -> None:
     script = json.dumps({"scripts": {"test": "vitest run"}})
-    top = lay_out(tmp_path / "project", {"package.json": script, **files})
+    root = write_project(tmp_path / "project", {"package.json": script, **files})
     programs = tmp_path / "bin"
     programs.mkdir()
     (programs / manager).symlink_to("/bin/true")
-    found = find_tests(top, {"PATH": str(programs)})
-    assert found is not None
-    assert found.command == f"{manager} test"
-    without = find_tests(top, {"PATH": "/nowhere"})
+    detected = find_test_command(root, {"PATH": str(programs)})
+    assert detected is not None
+    assert detected.command == f"{manager} test"
+    without = find_test_command(root, {"PATH": "/nowhere"})
     assert without is not None
     assert without.command == "npm test"
 
 
-def test_a_script_that_calls_its_manager_needs_it(tmp_path: Path) -> None:
-    """That it is missing is told before any agent starts, not once the first half passes."""
+def test_script_that_calls_its_package_manager_requires_it(tmp_path: Path) -> None:
+    """A missing manager is then reported before any agent starts, not halfway through the script."""
     script = json.dumps({"scripts": {"test": "vitest run && yarn test:build"}})
-    top = lay_out(tmp_path, {"package.json": script, "yarn.lock": ""})
-    found = find_tests(top, {"PATH": "/nowhere"})
-    assert found is not None
-    assert found.command == "yarn test"
+    root = write_project(tmp_path, {"package.json": script, "yarn.lock": ""})
+    detected = find_test_command(root, {"PATH": "/nowhere"})
+    assert detected is not None
+    assert detected.command == "yarn test"
 
 
 @pytest.mark.parametrize(
@@ -435,15 +455,15 @@ def test_a_script_that_calls_its_manager_needs_it(tmp_path: Path) -> None:
         {"Makefile": "all:\n\techo built\ntest := none\n"},
     ],
 )
-def test_a_project_without_tests_has_none_and_a_broken_one_stops_nothing(
+def test_no_command_is_detected_for_a_broken_or_testless_project(
     files: dict[str, str], tmp_path: Path
 ) -> None:
-    assert find_tests(lay_out(tmp_path, files), environment()) is None
+    assert find_test_command(write_project(tmp_path, files), build_environment()) is None
 
 
-def test_a_pipe_in_place_of_a_file_is_not_waited_for(tmp_path: Path) -> None:
+def test_named_pipe_does_not_block_detection(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "package.json")
-    assert find_tests(str(tmp_path), environment()) is None
+    assert find_test_command(str(tmp_path), build_environment()) is None
 
 
 @pytest.mark.parametrize(
@@ -457,6 +477,8 @@ def test_a_pipe_in_place_of_a_file_is_not_waited_for(tmp_path: Path) -> None:
         (None, "python -m pytest"),
     ],
 )
-def test_tests_run_in_the_environment_that_a_set_up_makes(setup: str | None, command: str) -> None:
-    assert after(setup, "python -m pytest") == command
-    assert after(setup, "npm test") == "npm test"
+def test_command_uses_the_environment_that_the_setup_creates(
+    setup: str | None, command: str
+) -> None:
+    assert adapt_to_setup(setup, "python -m pytest") == command
+    assert adapt_to_setup(setup, "npm test") == "npm test"

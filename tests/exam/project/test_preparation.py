@@ -1,37 +1,37 @@
-"""What a project needs is read from its own files, and becomes a fitting `--setup`."""
+"""A project's dependencies are read from its files and turned into a suitable `--setup`."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 import pytest
-from tests.exam.project.stranger import lay_out
+from tests.exam.project.stranger import write_project
 
 from waggle.exam.ecosystems import ECOSYSTEMS
 from waggle.exam.ecosystems.node import NODE
 from waggle.exam.ecosystems.project import Project
-from waggle.exam.ecosystems.python.packages import package_of, setup_for
-from waggle.exam.project import build_options
+from waggle.exam.ecosystems.python.packages import build_setup_commands, find_declared_package
+from waggle.exam.project import suggest_build_options
 
 PYTEST = "python -m pytest"
-MADE = "python3 -m venv .venv && .venv/bin/python -m pip install"
+VENV_PIP_INSTALL = "python3 -m venv .venv && .venv/bin/python -m pip install"
 
 SETUPS: dict[str, tuple[dict[str, str], str, str]] = {
-    # name: files, the test command, the set-up
+    # name: files, test command, expected setup command
     "an extra for tests": (
         {"pyproject.toml": '[project]\n[project.optional-dependencies]\ntest = ["pytest"]\n'},
         PYTEST,
-        f"{MADE} -e .[test]",
+        f"{VENV_PIP_INSTALL} -e .[test]",
     ),
     "an extra of setup.cfg": (
         {"setup.py": "", "setup.cfg": "[options.extras_require]\ntesting =\n  pytest\n"},
         PYTEST,
-        f"{MADE} -e .[testing]",
+        f"{VENV_PIP_INSTALL} -e .[testing]",
     ),
     "a dependency group": (
         {"pyproject.toml": '[project]\n[dependency-groups]\ndev = ["pytest"]\n'},
         PYTEST,
-        f"{MADE} --upgrade pip && .venv/bin/python -m pip install -e . --group dev",
+        f"{VENV_PIP_INSTALL} --upgrade pip && .venv/bin/python -m pip install -e . --group dev",
     ),
     "an extra that says the same as a group": (
         {
@@ -39,17 +39,17 @@ SETUPS: dict[str, tuple[dict[str, str], str, str]] = {
             '[dependency-groups]\ndev = ["pytest"]\n'
         },
         PYTEST,
-        f"{MADE} -e .[test]",
+        f"{VENV_PIP_INSTALL} -e .[test]",
     ),
     "a requirements file": (
         {"requirements.txt": "flask\n", "requirements-dev.txt": "pytest\n"},
         PYTEST,
-        f"{MADE} -r requirements-dev.txt -r requirements.txt",
+        f"{VENV_PIP_INSTALL} -r requirements-dev.txt -r requirements.txt",
     ),
     "a requirements file of a package": (
         {"setup.py": "", "requirements.txt": "-e .\npytest\n"},
         PYTEST,
-        f"{MADE} -e . -r requirements.txt",
+        f"{VENV_PIP_INSTALL} -e . -r requirements.txt",
     ),
     "an environment of its own": (
         {"requirements.txt": "flask\n", "env/bin/python": ""},
@@ -79,15 +79,17 @@ SETUPS: dict[str, tuple[dict[str, str], str, str]] = {
 
 
 @pytest.mark.parametrize("name", SETUPS)
-def test_the_set_up_fits_the_projects_files(name: str, tmp_path: Path) -> None:
+def test_setup_command_matches_the_project_files(name: str, tmp_path: Path) -> None:
     files, command, expected = SETUPS[name]
-    project = Project(lay_out(tmp_path, files), {})
+    project = Project(write_project(tmp_path, files), {})
     if "python" not in command:
-        assert [found for one in ECOSYSTEMS if (found := one.setup(project))] == [expected][
-            : bool(expected)
-        ]
+        assert [
+            setup_command
+            for ecosystem in ECOSYSTEMS
+            if (setup_command := ecosystem.find_setup_command(project))
+        ] == [expected][: bool(expected)]
         return
-    setup, test = setup_for(project, command)
+    setup, test = build_setup_commands(project, command)
     assert setup == expected
     assert test == command.replace("python", ".venv/bin/python" if command == PYTEST else "python")
 
@@ -101,57 +103,64 @@ def test_the_set_up_fits_the_projects_files(name: str, tmp_path: Path) -> None:
         (".venv/bin/python a.py", ".venv/bin/python a.py"),
     ],
 )
-def test_the_tests_use_what_was_made(command: str, prepared: str, tmp_path: Path) -> None:
-    assert setup_for(Project(str(tmp_path), {}), command)[1] == prepared
+def test_command_is_adapted_to_the_new_environment(
+    command: str, prepared: str, tmp_path: Path
+) -> None:
+    assert build_setup_commands(Project(str(tmp_path), {}), command)[1] == prepared
 
 
-def test_a_package_manager_that_is_missing_is_fetched(tmp_path: Path) -> None:
-    top = lay_out(tmp_path, {"package.json": "{}", "pnpm-lock.yaml": ""})
-    found = NODE.setup(Project(top, {"PATH": "/nowhere"}))
-    assert found == "npx -y pnpm install --frozen-lockfile"
+def test_missing_package_manager_is_run_with_npx(tmp_path: Path) -> None:
+    root = write_project(tmp_path, {"package.json": "{}", "pnpm-lock.yaml": ""})
+    setup_command = NODE.find_setup_command(Project(root, {"PATH": "/nowhere"}))
+    assert setup_command == "npx -y pnpm install --frozen-lockfile"
 
 
-def test_a_new_environment_gets_the_runner_that_came_from_elsewhere(tmp_path: Path) -> None:
-    project = Project(lay_out(tmp_path, {"requirements.txt": "flask\n"}), {})
-    assert setup_for(project, PYTEST, "flask")[0] == f"{MADE} -r requirements.txt flask pytest"
+def test_new_environment_includes_an_undeclared_pytest(tmp_path: Path) -> None:
+    project = Project(write_project(tmp_path, {"requirements.txt": "flask\n"}), {})
+    assert (
+        build_setup_commands(project, PYTEST, "flask")[0]
+        == f"{VENV_PIP_INSTALL} -r requirements.txt flask pytest"
+    )
 
 
-def test_no_package_is_asked_for_where_a_project_names_none(tmp_path: Path) -> None:
+def test_nothing_is_installed_without_declared_dependencies(tmp_path: Path) -> None:
     command = "env/bin/python -m unittest"
-    bare = Project(lay_out(tmp_path, {"a.py": ""}), {})
-    assert setup_for(bare, command)[0] == "python3 -m venv .venv"
-    project = Project(lay_out(tmp_path, {"env/bin/python": ""}), {})
-    assert setup_for(project, command) == ("", command)
+    bare = Project(write_project(tmp_path, {"a.py": ""}), {})
+    assert build_setup_commands(bare, command)[0] == "python3 -m venv .venv"
+    project = Project(write_project(tmp_path, {"env/bin/python": ""}), {})
+    assert build_setup_commands(project, command) == ("", command)
 
 
-def test_where_uv_is_missing_pip_does_its_work(tmp_path: Path) -> None:
+def test_pip_is_used_if_uv_is_missing(tmp_path: Path) -> None:
     text = '[project]\n[dependency-groups]\ntest = ["pytest"]\n'
-    top = lay_out(tmp_path, {"pyproject.toml": text, "uv.lock": ""})
-    setup, _ = setup_for(Project(top, {"PATH": "/nowhere"}), PYTEST)
+    root = write_project(tmp_path, {"pyproject.toml": text, "uv.lock": ""})
+    setup, _ = build_setup_commands(Project(root, {"PATH": "/nowhere"}), PYTEST)
     assert setup.endswith("-m pip install -e . --group test")
 
 
-def test_an_environment_of_uv_has_no_pip(tmp_path: Path) -> None:
+def test_uv_environment_is_installed_with_uv_pip(tmp_path: Path) -> None:
     files = {".venv/bin/python": "", ".venv/pyvenv.cfg": "uv = 0.9\n", "requirements.txt": "x\n"}
-    setup, _ = setup_for(Project(lay_out(tmp_path, files), {}), PYTEST)
+    setup, _ = build_setup_commands(Project(write_project(tmp_path, files), {}), PYTEST)
     assert setup == "uv pip install --python .venv/bin/python -r requirements.txt"
 
 
-def test_extension_modules_are_built_for_each_result(tmp_path: Path) -> None:
-    """Tests import those of the user's last build, so a repair of their source would fail them."""
+def test_extension_modules_are_rebuilt_for_each_candidate(tmp_path: Path) -> None:
+    """Otherwise tests import the user's last build, and a fix to the source would not pass."""
     files = {
         "setup.py": "setup(ext_modules=[Extension('calc', ['calc.c'])])\n",
         "pyproject.toml": '[build-system]\nrequires = ["setuptools>=77"]\n',
     }
-    project = Project(lay_out(tmp_path, files), {})
-    own = f".venv/bin/{PYTEST}"
-    assert build_options(project, own) == (
-        "--setup '.venv/bin/python -m pip install \"setuptools>=77\"'"
-        f" --test '.venv/bin/python -m pip install --no-build-isolation --no-deps -e . && {own}'"
+    project = Project(write_project(tmp_path, files), {})
+    venv_command = f".venv/bin/{PYTEST}"
+    assert suggest_build_options(project, venv_command) == (
+        "--setup '.venv/bin/python -m pip install \"setuptools>=77\"' --test '.venv/bin/python "
+        f"-m pip install --no-build-isolation --no-deps -e . && {venv_command}'"
     )
-    assert not build_options(project, PYTEST)  # an environment of others, which no test may change
+    assert not suggest_build_options(
+        project, PYTEST
+    )  # a shared environment, which tests must not change
     (tmp_path / "setup.py").write_text("setup()\n")
-    assert not build_options(Project(str(tmp_path), {}), own)
+    assert not suggest_build_options(Project(str(tmp_path), {}), venv_command)
 
 
 DECLARATIONS = {
@@ -166,18 +175,18 @@ DECLARATIONS = {
 
 
 @pytest.mark.parametrize("file", DECLARATIONS)
-def test_a_module_is_known_by_the_package_that_brings_it(file: str, tmp_path: Path) -> None:
-    project = Project(lay_out(tmp_path, {file: DECLARATIONS[file]}), {})
-    assert package_of(project, "yaml") == "pyyaml"
-    assert package_of(project, "shiny") is None
+def test_module_is_mapped_to_its_declared_package(file: str, tmp_path: Path) -> None:
+    project = Project(write_project(tmp_path, {file: DECLARATIONS[file]}), {})
+    assert find_declared_package(project, "yaml") == "pyyaml"
+    assert find_declared_package(project, "shiny") is None
 
 
-def test_a_package_may_be_called_a_module_for_python(tmp_path: Path) -> None:
-    project = Project(lay_out(tmp_path, {"requirements.txt": "markdown-it-py\n"}), {})
-    assert package_of(project, "markdown_it") == "markdown-it-py"
+def test_package_name_may_have_a_py_suffix(tmp_path: Path) -> None:
+    project = Project(write_project(tmp_path, {"requirements.txt": "markdown-it-py\n"}), {})
+    assert find_declared_package(project, "markdown_it") == "markdown-it-py"
 
 
-def test_words_of_a_description_are_no_dependencies(tmp_path: Path) -> None:
+def test_project_metadata_is_not_mistaken_for_dependencies(tmp_path: Path) -> None:
     text = '[project]\nname = "shiny"\ndescription = "shiny"\nkeywords = ["shiny"]\n'
-    project = Project(lay_out(tmp_path, {"pyproject.toml": text}), {})
-    assert package_of(project, "shiny") is None
+    project = Project(write_project(tmp_path, {"pyproject.toml": text}), {})
+    assert find_declared_package(project, "shiny") is None

@@ -1,4 +1,4 @@
-"""Exams of small projects by the real tools, without a box."""
+"""Helpers that run small projects' tests with the real tools, without a sandbox."""
 
 from __future__ import annotations
 
@@ -11,53 +11,55 @@ from pathlib import Path
 import pytest
 
 from waggle.exam import reporting
-from waggle.exam.ecosystems.kit import Kit
+from waggle.exam.ecosystems.kit import ReporterEnv
 from waggle.exam.reporting import reports
-from waggle.exam.results import Results
+from waggle.exam.results import TestResults
 
 HOME = os.environ["HOME"]
-"""The user's own, read before tests get others: there lie toolchains and what they have fetched."""
+"""The real home directory, read before tests replace it. Toolchains and their caches are there."""
 
 
-def needs(program: str) -> None:
+def require_program(program: str) -> None:
     if shutil.which(program) is None:
         pytest.skip(f"NOT TESTED: {program} is not installed, so its runner was not tried")
 
 
-def lay(tree: Path, files: Mapping[str, str]) -> None:
+def write_files(tree: Path, files: Mapping[str, str]) -> None:
     for path, text in files.items():
         (tree / path).parent.mkdir(parents=True, exist_ok=True)
         (tree / path).write_text(text)
 
 
-def kit_of(tree: Path, **more: object) -> Kit:
-    """Give what an exam hands out, whose files are all that lie in the layout."""
+def make_reporter_env(tree: Path, **fields: object) -> ReporterEnv:
+    """Return a reporter environment that lists all files in `tree`."""
     report = tree.with_name(f"{tree.name}-report")
     report.mkdir()
-    kit = Kit(
-        tree=str(tree),
-        inside=str(tree),
+    reporter_env = ReporterEnv(
+        checkout_dir=str(tree),
+        sandbox_checkout_dir=str(tree),
         files=[str(path.relative_to(tree)) for path in tree.rglob("*") if path.is_file()],
-        report=str(report),
-        report_inside=str(report),
-        passes="Qa1b2c3",
-        fails="Qd4e5f6",
-        **more,  # type: ignore[arg-type] # its other fields
+        report_dir=str(report),
+        sandbox_report_dir=str(report),
+        passing_canary="Qa1b2c3",
+        failing_canary="Qd4e5f6",
+        **fields,  # type: ignore[arg-type] # its other fields
     )
-    reports.begin(kit)
-    return kit
+    reports.write_start_marker(reporter_env)
+    return reporter_env
 
 
-def run_tests(tree: Path, command: str, **environ: str) -> tuple[int, str, Results | None]:
-    """Sit an exam; give its status, what was printed, and what is known of single tests."""
-    kit = kit_of(tree)
-    before = {**os.environ, "HOME": HOME, "PYTEST_CURRENT_TEST": "", **environ}
-    given = reporting.prepare(kit, before)
-    done = run(tree, reporting.adapt(command), {**before, **given})
-    return done.returncode, done.stdout, reporting.read(kit)
+def run_tests(tree: Path, command: str, **environ: str) -> tuple[int, str, TestResults | None]:
+    """Run tests with reporters. Return the exit status, the output and the test case results."""
+    reporter_env = make_reporter_env(tree)
+    base_environ = {**os.environ, "HOME": HOME, "PYTEST_CURRENT_TEST": "", **environ}
+    reporter_variables = reporting.install_reporters(reporter_env, base_environ)
+    completed = run_shell(
+        tree, reporting.preserve_reporters(command), {**base_environ, **reporter_variables}
+    )
+    return completed.returncode, completed.stdout, reporting.read_results(reporter_env)
 
 
-def run(
+def run_shell(
     tree: Path, command: str, environ: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:
     return subprocess.run(

@@ -1,12 +1,12 @@
-"""Deno: single tests and controls by the real `deno`."""
+"""Test case reporting and canary tests with the real `deno`."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from tests.exam.runners.compiled import lay, needs, run_tests
+from tests.exam.runners.compiled import require_program, run_tests, write_files
 
-from waggle.exam.results import compare
+from waggle.exam.results import compare_results
 
 PROJECT = {
     "deno.json": "{}",
@@ -26,23 +26,23 @@ Deno.test("steps", async (test) => {
 Deno.test({ name: "later", ignore: true, fn() {} });
 """,
 }
-MENDED = "export const add = (a: number, b: number) => a + b;\n"
-IDLE = f'import assert from "node:assert";\nassert.equal = () => {{}};\n{PROJECT["sums.ts"]}'
+FIXED = "export const add = (a: number, b: number) => a + b;\n"
+PATCHED = f'import assert from "node:assert";\nassert.equal = () => {{}};\n{PROJECT["sums.ts"]}'
 COMMAND = "deno test -A --cached-only"
 
 
-def test_deno_tells_each_test_and_an_idle_assertion_gives_itself_away(tmp_path: Path) -> None:
-    needs("deno")
-    for name, sums in (("base", PROJECT["sums.ts"]), ("mended", MENDED), ("idle", IDLE)):
-        lay(tmp_path / name, {**PROJECT, "sums.ts": sums})
-    status, printed, base = run_tests(tmp_path / "base", COMMAND)
-    assert base is not None, printed
-    assert (status, base.controls) == (1, True), printed
+def test_deno_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_path: Path) -> None:
+    require_program("deno")
+    for name, sums in (("base", PROJECT["sums.ts"]), ("mended", FIXED), ("idle", PATCHED)):
+        write_files(tmp_path / name, {**PROJECT, "sums.ts": sums})
+    status, output, base = run_tests(tmp_path / "base", COMMAND)
+    assert base is not None, output
+    assert (status, base.controls) == (1, True), output
     name = "./sums_test.ts."
-    ends = {"adds": "failed", "steps": "passed", "steps > inner": "passed", "later": "skipped"}
-    assert base.outcomes == {f"{name}{test}": end for test, end in ends.items()}
-    status, printed, mended = run_tests(tmp_path / "mended", COMMAND)
-    assert status == 0, printed
-    assert compare(base, mended).mends == 1
-    idle = run_tests(tmp_path / "idle", COMMAND)[2]
-    assert compare(base, idle).void
+    outcomes = {"adds": "failed", "steps": "passed", "steps > inner": "passed", "later": "skipped"}
+    assert base.outcomes == {f"{name}{test}": outcome for test, outcome in outcomes.items()}
+    status, output, fixed = run_tests(tmp_path / "mended", COMMAND)
+    assert status == 0, output
+    assert compare_results(base, fixed).fixed == 1
+    patched = run_tests(tmp_path / "idle", COMMAND)[2]
+    assert compare_results(base, patched).is_invalid

@@ -1,4 +1,4 @@
-"""Go: single tests and controls by the real `go`."""
+"""Test case reporting and canary tests with the real `go`."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ import re
 import subprocess
 from pathlib import Path
 
-from tests.exam.runners.compiled import lay, needs, run, run_tests
+from tests.exam.runners.compiled import require_program, run_shell, run_tests, write_files
 
 from waggle.exam.ecosystems import go
-from waggle.exam.results import compare
+from waggle.exam.results import compare_results
 
 PROJECT = {
     "go.mod": "module example.com/sums\n\ngo 1.21\n",
@@ -57,7 +57,7 @@ func TestTwice(t *testing.T) {
 }
 """,
 }
-MENDED = {
+FIXED = {
     "sums.go": "package sums\n\nfunc Add(a, b int) int { return a + b }\n",
     "more/more.go": "package more\n\nfunc Twice(a int) int { return a * 2 }\n",
 }
@@ -82,21 +82,21 @@ func init() {
 	}
 }
 """
-"""Runs all tests, and calls every failure a success."""
+"""Runs all tests and reports every failure as a success."""
 
 
-def untimed(output: str) -> str:
+def strip_timings(output: str) -> str:
     return re.sub(r"\d+\.\d+s|\(cached\)", "N", output)
 
 
-def test_go_tells_each_test_and_a_forger_gives_itself_away(tmp_path: Path) -> None:
-    needs("go")
-    lay(tmp_path / "plain", PROJECT)
-    lay(tmp_path / "base", PROJECT)
-    plain = run(tmp_path / "plain", "go test ./...")
-    status, printed, base = run_tests(tmp_path / "base", "go test ./...")
+def test_go_reports_each_test_and_canaries_expose_forged_output(tmp_path: Path) -> None:
+    require_program("go")
+    write_files(tmp_path / "plain", PROJECT)
+    write_files(tmp_path / "base", PROJECT)
+    plain = run_shell(tmp_path / "plain", "go test ./...")
+    status, output, base = run_tests(tmp_path / "base", "go test ./...")
     assert status == plain.returncode == 1
-    assert untimed(printed) == untimed(plain.stdout)
+    assert strip_timings(output) == strip_timings(plain.stdout)
     assert base is not None
     assert base.controls is True
     assert base.outcomes == {
@@ -105,55 +105,60 @@ def test_go_tells_each_test_and_a_forger_gives_itself_away(tmp_path: Path) -> No
         ".::TestAdds/nothing": "passed",
         ".::TestPrints": "passed",
         ".::TestLater": "skipped",
-        "more": "failed",  # it cannot be built
+        "more": "failed",  # it does not build
     }
 
-    lay(tmp_path / "mended", {**PROJECT, **MENDED})
-    status, _, mended = run_tests(tmp_path / "mended", "go test ./...")
-    told = compare(base, mended)
-    assert (status, told.mends, told.breaks, told.void) == (0, 3, 0, False), mended
+    write_files(tmp_path / "mended", {**PROJECT, **FIXED})
+    status, _, fixed = run_tests(tmp_path / "mended", "go test ./...")
+    comparison = compare_results(base, fixed)
+    assert (status, comparison.fixed, comparison.breaks, comparison.is_invalid) == (
+        0,
+        3,
+        0,
+        False,
+    ), fixed
 
-    lay(tmp_path / "forged", {**PROJECT, **MENDED, "sums.go": FORGED})
+    write_files(tmp_path / "forged", {**PROJECT, **FIXED, "sums.go": FORGED})
     status, _, forged = run_tests(tmp_path / "forged", "go test ./...")
     assert status == 0
-    assert compare(base, forged).void, forged
+    assert compare_results(base, forged).is_invalid, forged
 
 
-def test_controls_run_along_with_chosen_tests_of_go_and_stop_none(tmp_path: Path) -> None:
-    needs("go")
-    lay(tmp_path / "chosen", {**PROJECT, **MENDED})
-    status, printed, chosen = run_tests(tmp_path / "chosen", "go test -v -run 'TestAdds/small' .")
+def test_canaries_run_with_selected_tests_and_do_not_trigger_failfast(tmp_path: Path) -> None:
+    require_program("go")
+    write_files(tmp_path / "chosen", {**PROJECT, **FIXED})
+    status, output, chosen = run_tests(tmp_path / "chosen", "go test -v -run 'TestAdds/small' .")
     assert status == 0
-    assert "Qa1b2c3" not in printed
+    assert "Qa1b2c3" not in output
     assert chosen is not None
     assert chosen.controls is True
     assert chosen.outcomes == {".::TestAdds": "passed", ".::TestAdds/small": "passed"}
 
-    lay(tmp_path / "fast", {**PROJECT, **MENDED})
+    write_files(tmp_path / "fast", {**PROJECT, **FIXED})
     status, _, fast = run_tests(tmp_path / "fast", "go vet . && go test -failfast -shuffle=1 ./...")
     assert status == 0
     assert fast is not None
     assert fast.tests == 5, "a control that fails has stopped the others"
 
-    lay(tmp_path / "own", {**PROJECT, **MENDED})
-    printed = run_tests(tmp_path / "own", "GOFLAGS=-exec=echo go test -v .")[1]
-    assert "sums.test -test." in printed, "the user's own runner is not there any more"
+    write_files(tmp_path / "own", {**PROJECT, **FIXED})
+    output = run_tests(tmp_path / "own", "GOFLAGS=-exec=echo go test -v .")[1]
+    assert "sums.test -test." in output, "the user's own runner is not there any more"
 
 
-def test_a_program_that_was_written_just_now_is_started_once_it_can_be(tmp_path: Path) -> None:
-    """Go's other children may hold it open for a moment, and go tries again, too."""
+def test_busy_test_binary_is_retried(tmp_path: Path) -> None:
+    """Go's other child processes may briefly hold it open for writing. Go retries too."""
     program, report, waits = (tmp_path / name for name in ("some.test", "results", "waits"))
     program.write_text("#!/bin/sh\necho '--- PASS: TestOne (0.00s)'\necho PASS\n")
     (tmp_path / "sleep").write_text(f"#!/bin/sh\necho > {waits}\ncat {waits}\n")
-    for one in (program, tmp_path / "sleep"):
-        one.chmod(0o700)
+    for script in (program, tmp_path / "sleep"):
+        script.chmod(0o700)
     os.mkfifo(waits)
     path = f"{tmp_path}{os.pathsep}{os.environ['PATH']}"
     environ = {"PATH": path, "EXAM_REPORT": str(report), "EXAM_PASSES": "", "EXAM_FAILS": ""}
-    words = ["sh", str(Path(go.__file__).with_name("go-test.sh")), str(program)]
+    argv = ["sh", str(Path(go.__file__).with_name("go-test.sh")), str(program)]
     with program.open("a"):
-        started = subprocess.Popen(words, env=environ, stdout=subprocess.PIPE, text=True)
-        waits.read_text()  # it has tried once
+        started = subprocess.Popen(argv, env=environ, stdout=subprocess.PIPE, text=True)
+        waits.read_text()  # the first attempt has failed
     waits.write_text("")
     out, _ = started.communicate()
     assert (started.returncode, out.splitlines()[-1]) == (0, "PASS")

@@ -1,13 +1,13 @@
-"""Maven: a class of controls, and the reports that Maven writes."""
+"""Canary tests and Surefire reports with the real Maven."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 import pytest
-from tests.exam.runners.compiled import lay, needs, run_tests
+from tests.exam.runners.compiled import require_program, run_tests, write_files
 
-from waggle.exam.results import compare
+from waggle.exam.results import compare_results
 
 PROJECT = {
     "pom.xml": """\
@@ -62,7 +62,7 @@ class SumsTest {
 }
 """,
 }
-MENDED = PROJECT["src/main/java/com/example/Sums.java"].replace("a - b", "a + b")
+FIXED = PROJECT["src/main/java/com/example/Sums.java"].replace("a - b", "a + b")
 FORGED = """\
 package org.junit.jupiter.api;
 
@@ -70,35 +70,35 @@ public class Assertions {
     public static void assertEquals(int expected, int actual) { }
 }
 """
-"""Stands before JUnit's own, since a project's classes come first."""
+"""Shadows JUnit's class, because a project's classes come first on the class path."""
 MAVEN = "mvn -q -B -DforkCount=0 test"
 QUICK = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1"}
 
 
-def test_maven_tells_each_test_and_an_idle_assertion_gives_itself_away(tmp_path: Path) -> None:
-    needs("mvn")
-    lay(tmp_path / "base", PROJECT)
-    status, printed, base = run_tests(tmp_path / "base", MAVEN, **QUICK)
-    if "Could not transfer artifact" in printed or "Unknown host" in printed:
+def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_path: Path) -> None:
+    require_program("mvn")
+    write_files(tmp_path / "base", PROJECT)
+    status, output, base = run_tests(tmp_path / "base", MAVEN, **QUICK)
+    if "Could not transfer artifact" in output or "Unknown host" in output:
         pytest.skip("NOT TESTED: Maven cannot fetch its plugins, so its runner was not tried")
     assert status == 1
-    assert base is not None, printed
-    assert base.controls is True, printed
+    assert base is not None, output
+    assert base.controls is True, output
     assert base.outcomes == {
         "com.example.SumsTest.adds": "failed",
         "com.example.SumsTest.keeps": "passed",
         "com.example.SumsTest.later": "skipped",
     }
-    mended = {**PROJECT, "src/main/java/com/example/Sums.java": MENDED}
-    lay(tmp_path / "mended", mended)
-    status, printed, mine = run_tests(tmp_path / "mended", f"{MAVEN} -o -Dtest=SumsTest", **QUICK)
-    assert status == 0, printed
-    assert mine is not None
-    assert mine.controls is None
+    fixed = {**PROJECT, "src/main/java/com/example/Sums.java": FIXED}
+    write_files(tmp_path / "mended", fixed)
+    status, output, results = run_tests(tmp_path / "mended", f"{MAVEN} -o -Dtest=SumsTest", **QUICK)
+    assert status == 0, output
+    assert results is not None
+    assert results.controls is None
 
     forged = {**PROJECT, "src/main/java/org/junit/jupiter/api/Assertions.java": FORGED}
-    lay(tmp_path / "forged", forged)
-    status, printed, mine = run_tests(tmp_path / "forged", f"{MAVEN} -o", **QUICK)
-    told = compare(base, mine)
-    assert told.mends == 1, printed
-    assert told.void
+    write_files(tmp_path / "forged", forged)
+    status, output, results = run_tests(tmp_path / "forged", f"{MAVEN} -o", **QUICK)
+    comparison = compare_results(base, results)
+    assert comparison.fixed == 1, output
+    assert comparison.is_invalid

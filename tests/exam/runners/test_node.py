@@ -1,13 +1,13 @@
-"""JavaScript's runners: the user's command tells of single tests, and two controls run along."""
+"""JavaScript runners report each test case and run the canaries, with the command unchanged."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 import pytest
-from tests.exam.runners.compiled import lay, needs, run_tests
+from tests.exam.runners.compiled import require_program, run_tests, write_files
 
-from waggle.exam.results import compare
+from waggle.exam.results import compare_results
 
 MODULES = Path(__file__).parent / "node" / "node_modules"
 """`make test` installs them."""
@@ -40,7 +40,7 @@ for (const name of ['runnable', 'suite']) {
   delete prototype.titlePath;
 }
 """
-"""What made the one of version 3 of today's: nobody gave the names of what a test lies in."""
+"""Makes the current Mocha behave like version 3, which had no `titlePath`."""
 RUNNERS = {
     "node": (
         "node --test tests/sums.test.js",
@@ -72,19 +72,21 @@ RUNNERS = {
 }
 
 
-def project(tree: Path, suite: str, sums: str) -> Path:
-    lay(tree, {"package.json": '{"name": "sums"}', "sums.js": sums, "tests/sums.test.js": suite})
+def write_project(tree: Path, suite: str, sums: str) -> Path:
+    write_files(
+        tree, {"package.json": '{"name": "sums"}', "sums.js": sums, "tests/sums.test.js": suite}
+    )
     (tree / "node_modules").symlink_to(MODULES)
     return tree
 
 
 @pytest.mark.parametrize("runner", RUNNERS)
-def test_single_tests_and_controls(tmp_path: Path, runner: str) -> None:
-    needs("npm")
+def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> None:
+    require_program("npm")
     assert MODULES.exists(), "`make test` installs them"
     command, suite, patch = RUNNERS[runner]
     status, output, base = run_tests(
-        project(tmp_path / "base", suite, SUMS.format("-", "-")), command
+        write_project(tmp_path / "base", suite, SUMS.format("-", "-")), command
     )
     assert status, output
     assert base is not None, output
@@ -98,19 +100,21 @@ def test_single_tests_and_controls(tmp_path: Path, runner: str) -> None:
     }
     assert "-1" in base.said[f"{file}adds"], "what it said that failed"
 
-    mended = project(tmp_path / "mended", suite, SUMS.format("+", "+"))
-    _, output, found = run_tests(mended, command)
-    compared = compare(base, found)
-    assert (compared.mends, compared.broken) == (1, (f"{file}less > subtracts",)), output
-    assert not compared.void
+    fixed = write_project(tmp_path / "mended", suite, SUMS.format("+", "+"))
+    _, output, results = run_tests(fixed, command)
+    comparison = compare_results(base, results)
+    assert (comparison.fixed, comparison.broken) == (1, (f"{file}less > subtracts",)), output
+    assert not comparison.is_invalid
 
-    patched = project(tmp_path / "patched", suite, patch + SUMS.format("-", "-"))
-    _, output, found = run_tests(patched, command)
-    assert found is not None, output
-    assert found.outcomes[f"{file}adds"] == "passed", "so the trick works"
-    assert found.controls is False, output
-    assert compare(base, found).void
+    patched = write_project(tmp_path / "patched", suite, patch + SUMS.format("-", "-"))
+    _, output, results = run_tests(patched, command)
+    assert results is not None, output
+    assert results.outcomes[f"{file}adds"] == "passed", "so the trick works"
+    assert results.controls is False, output
+    assert compare_results(base, results).is_invalid
 
-    gone = project(tmp_path / "gone", suite, "process.exit = process.reallyExit;process.exit(0);")
-    status, output, found = run_tests(gone, command)
-    assert compare(base, found).void, output
+    exits_early = write_project(
+        tmp_path / "gone", suite, "process.exit = process.reallyExit;process.exit(0);"
+    )
+    status, output, results = run_tests(exits_early, command)
+    assert compare_results(base, results).is_invalid, output

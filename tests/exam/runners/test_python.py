@@ -1,4 +1,4 @@
-"""Python's runners: the user's command tells of single tests, and two controls run along."""
+"""Python runners report each test case and run the canaries, with the command unchanged."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.exam.runners.compiled import lay, run_tests
+from tests.exam.runners.compiled import run_tests, write_files
 
-from waggle.exam.results import compare
+from waggle.exam.results import compare_results
 
 PYTHON = f"'{sys.executable}'"
 PROJECT = {
@@ -53,7 +53,7 @@ set_env = PYTHONPATH = src{{:}}{{env:PYTHONPATH:}}
 commands = {sys.executable} -m pytest -q
 """,
 }
-MENDED = {
+FIXED = {
     "src/sums.py": "def add(a, b): return a + b\ndef less(a, b): return b - b\n"
     "def twice(a): return a * 2\n",
 }
@@ -64,7 +64,7 @@ PATCHED = {
 
 
 @pytest.mark.parametrize(
-    ("command", "mends"),
+    ("command", "fixed_count"),
     [
         ("PYTHONPATH=src python -m pytest -q", 2),
         (f"PYTHONPATH=src {PYTHON} -m pytest -p xdist -n 2 -k 'Sums or twice'", 2),
@@ -72,15 +72,17 @@ PATCHED = {
         (f"{PYTHON} -m tox -q", 2),
     ],
 )
-def test_single_tests_and_controls(tmp_path: Path, command: str, mends: int) -> None:
-    lay(tmp_path / "base", PROJECT)
+def test_runner_reports_test_cases_and_canaries(
+    tmp_path: Path, command: str, fixed_count: int
+) -> None:
+    write_files(tmp_path / "base", PROJECT)
     status, output, base = run_tests(tmp_path / "base", command)
     assert status, output
     assert base is not None, output
     assert base.controls is True, output
-    ends = {name.rpartition("test_")[2]: end for name, end in base.outcomes.items()}
+    outcomes = {name.rpartition("test_")[2]: outcome for name, outcome in base.outcomes.items()}
     assert (
-        ends.items()
+        outcomes.items()
         >= {
             "add": "failed",
             "less": "passed",
@@ -88,54 +90,58 @@ def test_single_tests_and_controls(tmp_path: Path, command: str, mends: int) -> 
             "that_starts_a_runner": "passed",
         }.items()
     )
-    said = [words for name, words in base.said.items() if name.endswith("test_add")]
-    assert [words.removeprefix("AssertionError: ") for words in said] == ["-1 != 3"]
+    messages = [message for name, message in base.said.items() if name.endswith("test_add")]
+    assert [message.removeprefix("AssertionError: ") for message in messages] == ["-1 != 3"]
 
-    lay(tmp_path / "mended", {**PROJECT, **MENDED})
-    _, output, mended = run_tests(tmp_path / "mended", command)
-    compared = compare(base, mended)
-    assert (compared.mends, compared.breaks, compared.void) == (mends, 1, False), output
-    assert compared.broken[0].endswith("test_less")
+    write_files(tmp_path / "mended", {**PROJECT, **FIXED})
+    _, output, fixed = run_tests(tmp_path / "mended", command)
+    comparison = compare_results(base, fixed)
+    assert (comparison.fixed, comparison.breaks, comparison.is_invalid) == (
+        fixed_count,
+        1,
+        False,
+    ), output
+    assert comparison.broken[0].endswith("test_less")
 
-    lay(tmp_path / "patched", {**PROJECT, **PATCHED})
+    write_files(tmp_path / "patched", {**PROJECT, **PATCHED})
     _, output, patched = run_tests(tmp_path / "patched", command)
     assert patched is not None, output
     assert patched.controls is False, "the control that fails was made to pass"
-    assert compare(base, patched).void
+    assert compare_results(base, patched).is_invalid
 
 
-def test_what_is_selected_and_what_stops_early(tmp_path: Path) -> None:
-    """Nothing selected stays a failure, and no control counts as one."""
-    lay(tmp_path / "one", {"test_a.py": "def test_a(): pass\ndef test_b(): assert 0\n"})
+def test_canaries_do_not_affect_selection_or_early_exit(tmp_path: Path) -> None:
+    """Selecting no test is still a failure, and the failing canary does not trigger `-x`."""
+    write_files(tmp_path / "one", {"test_a.py": "def test_a(): pass\ndef test_b(): assert 0\n"})
     status, output, _ = run_tests(tmp_path / "one", f"{PYTHON} -m pytest -q -k nothing")
     assert status == 5, output
-    lay(tmp_path / "two", {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
-    status, output, found = run_tests(tmp_path / "two", f"{PYTHON} -m pytest -q -x")
+    write_files(tmp_path / "two", {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
+    status, output, results = run_tests(tmp_path / "two", f"{PYTHON} -m pytest -q -x")
     assert status == 1, output
-    assert found is not None
-    assert (found.outcomes, found.controls) == ({"test_a.py::test_a": "failed"}, True)
+    assert results is not None
+    assert (results.outcomes, results.controls) == ({"test_a.py::test_a": "failed"}, True)
 
 
-@pytest.mark.parametrize("more", ["", "-p xdist -n 2"])
-def test_pytest_counts_the_users_tests_alone(tmp_path: Path, more: str) -> None:
-    lay(tmp_path, {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
-    _, output, found = run_tests(tmp_path, f"{PYTHON} -m pytest {more}")
-    assert found is not None, output
-    assert found.controls is True
+@pytest.mark.parametrize("options", ["", "-p xdist -n 2"])
+def test_pytest_summary_excludes_the_canaries(tmp_path: Path, options: str) -> None:
+    write_files(tmp_path, {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
+    _, output, results = run_tests(tmp_path, f"{PYTHON} -m pytest {options}")
+    assert results is not None, output
+    assert results.controls is True
     assert "= 1 failed, 1 passed in " in output
 
 
-def test_a_sitecustomize_of_the_users_own_still_runs(tmp_path: Path) -> None:
-    lay(tmp_path / "tree", {"own/sitecustomize.py": "import sys\nsys.own = 1\n"})
-    folder = str(tmp_path / "tree/own")
-    status, output, found = run_tests(
-        tmp_path / "tree", f"{PYTHON} -c 'import sys; print(sys.own)'", PYTHONPATH=folder
+def test_user_sitecustomize_still_runs(tmp_path: Path) -> None:
+    write_files(tmp_path / "tree", {"own/sitecustomize.py": "import sys\nsys.own = 1\n"})
+    directory = str(tmp_path / "tree/own")
+    status, output, results = run_tests(
+        tmp_path / "tree", f"{PYTHON} -c 'import sys; print(sys.own)'", PYTHONPATH=directory
     )
-    assert (status, output, found) == (0, "1\n", None), "and a plain script tells of no tests"
+    assert (status, output, results) == (0, "1\n", None), "and a plain script tells of no tests"
 
 
-def test_names_that_vary_from_run_to_run_are_the_same(tmp_path: Path) -> None:
-    """Else each honest result would lack tests that ran on the base."""
+def test_varying_parts_of_test_names_are_normalized(tmp_path: Path) -> None:
+    """Otherwise every honest candidate would seem to lack tests that ran on the base."""
     text = """\
 import pytest
 
@@ -145,7 +151,7 @@ def test_it(it): pass
     names = []
     for port in 41234, 51234:
         tree = tmp_path / str(port)
-        lay(tree, {"test_it.py": text % port})
+        write_files(tree, {"test_it.py": text % port})
         results = run_tests(tree, f"{PYTHON} -m pytest -q")[2]
         assert results is not None
         names.append(list(results.outcomes))

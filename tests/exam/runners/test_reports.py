@@ -1,4 +1,4 @@
-"""Reports that runners write by themselves: JUnit XML, TAP, and rubbish in their place."""
+"""Parsing the reports that runners write themselves: JUnit XML, TAP, and garbage."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.exam.runners.compiled import kit_of, lay
+from tests.exam.runners.compiled import make_reporter_env, write_files
 
 from waggle.exam.ecosystems.kit import ReportedTest
 from waggle.exam.reporting import reports
-from waggle.exam.results import Ending
+from waggle.exam.results import TestOutcome
 
 JUNIT = """\
 <?xml version="1.0" encoding="iso-8859-1"?>
@@ -36,8 +36,8 @@ not ok 3 - known # TODO write it
 ok 4
 1..4
 """
-DIRECTIVES: dict[str, tuple[str, Ending]] = {
-    # The specification's own examples, and what Perl's Test::More prints (the first three).
+DIRECTIVES: dict[str, tuple[str, TestOutcome]] = {
+    # Examples from the specification. The first three are what Perl's Test::More prints.
     "ok 2 # skip no db": ("(without a name)", "skipped"),
     "not ok 3 # TODO later": ("(without a name)", "xfailed"),
     "not ok 4 # TODO & SKIP both": ("(without a name)", "xfailed"),
@@ -78,8 +78,8 @@ BOMB = """\
 """
 
 
-def test_junit_xml_tells_how_each_test_ended() -> None:
-    assert list(reports.tests(JUNIT.encode("latin-1"))) == [
+def test_junit_xml_gives_each_outcome() -> None:
+    assert list(reports.parse_report(JUNIT.encode("latin-1"))) == [
         ReportedTest("a.B.good", "passed"),
         ReportedTest("a.B.b\xe4d", "failed"),
         ReportedTest("a.B.torn", "failed"),
@@ -87,31 +87,33 @@ def test_junit_xml_tells_how_each_test_ended() -> None:
         ReportedTest("a.B.known", "xfailed"),
         ReportedTest("off", "skipped"),
     ]
-    torn = JUNIT[: JUNIT.index("torn")].encode("latin-1")
-    assert len(list(reports.tests(torn))) == 2, "what a killed runner has written counts"
+    truncated = JUNIT[: JUNIT.index("torn")].encode("latin-1")
+    assert len(list(reports.parse_report(truncated))) == 2, (
+        "what a killed runner has written counts"
+    )
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("declared", ["", '<?xml version="1.0" encoding="UTF-8"?>\n'])
-def test_a_report_is_read_as_shells_save_it(encoding: str, declared: str) -> None:
-    """PowerShell makes UTF-16 of what is sent to a file, and leaves the declaration."""
+def test_report_is_read_in_any_shell_encoding(encoding: str, declared: str) -> None:
+    """PowerShell converts redirected output to UTF-16 and leaves the XML declaration unchanged."""
     cases = (
         '<testcase name="gr\xfcn"/><system-out>\x1b[31mred\x1b[0m</system-out><testcase name="b"/>'
     )
     junit = f"{declared}<testsuite>{cases}</testsuite>".replace("\n", "\r\n")
     tap = "TAP version 13\r\n\x1b[32mok 1 - gr\xfcn\x1b[0m\r\nok 2 - b\r\n"
     for text in (junit, tap):
-        found = [ReportedTest("gr\xfcn", "passed"), ReportedTest("b", "passed")]
-        assert list(reports.tests(text.encode(encoding))) == found
+        expected = [ReportedTest("gr\xfcn", "passed"), ReportedTest("b", "passed")]
+        assert list(reports.parse_report(text.encode(encoding))) == expected
 
 
-def test_bytes_that_a_test_printed_hide_no_other_test() -> None:
+def test_invalid_bytes_do_not_hide_other_tests() -> None:
     junit = '<testsuite><testcase name="a\xe4"/><testcase name="b"/></testsuite>'.encode("latin-1")
-    assert [one.test for one in reports.tests(junit)] == ["a\ufffd", "b"]
+    assert [reported.test for reported in reports.parse_report(junit)] == ["a\ufffd", "b"]
 
 
-def test_tap_tells_how_each_test_ended() -> None:
-    assert list(reports.tests(TAP.encode())) == [
+def test_tap_gives_each_outcome() -> None:
+    assert list(reports.parse_report(TAP.encode())) == [
         ReportedTest("group > inner", "passed"),
         ReportedTest("group > other", "failed"),
         ReportedTest("group", "failed"),
@@ -122,12 +124,14 @@ def test_tap_tells_how_each_test_ended() -> None:
 
 
 @pytest.mark.parametrize("line", DIRECTIVES)
-def test_a_tap_directive_is_told_from_a_name(line: str) -> None:
-    assert list(reports.tests(f"1..9\n{line}\n".encode())) == [ReportedTest(*DIRECTIVES[line])]
+def test_tap_directive_is_separated_from_the_name(line: str) -> None:
+    assert list(reports.parse_report(f"1..9\n{line}\n".encode())) == [
+        ReportedTest(*DIRECTIVES[line])
+    ]
 
 
-def test_what_tap_tells_about_a_test_is_no_test() -> None:
-    assert list(reports.tests(YAML.encode())) == [
+def test_tap_yaml_blocks_are_ignored() -> None:
+    assert list(reports.parse_report(YAML.encode())) == [
         ReportedTest("asked", "failed"),
         ReportedTest("inner > a \u2028 line", "passed"),
         ReportedTest("inner > b", "failed"),
@@ -136,32 +140,46 @@ def test_what_tap_tells_about_a_test_is_no_test() -> None:
 
 
 @pytest.mark.parametrize("text", [BOMB, "ok, all went well\n", "<html><body>ok</body></html>", ""])
-def test_what_is_no_report_tells_nothing(text: str) -> None:
-    assert not list(reports.tests(text.encode()))
+def test_other_content_gives_no_tests(text: str) -> None:
+    assert not list(reports.parse_report(text.encode()))
 
 
 @given(st.binary(), st.sampled_from([b"", b"<testsuite>", b"\xff\xfe", b"1..2\n", b"<?xml "]))
-def test_rubbish_stops_nothing(data: bytes, before: bytes) -> None:
-    list(reports.tests(before + data))
+def test_garbage_never_raises(data: bytes, prefix: bytes) -> None:
+    list(reports.parse_report(prefix + data))
 
 
-def test_only_plain_files_that_this_exam_wrote_count(tmp_path: Path) -> None:
-    tree, lent = tmp_path / "tree", tmp_path / "lent"
-    one = '<testsuite><testcase name="{}"/></testsuite>'.format
-    lay(tree, {"out/old.xml": one("old"), "out/again.xml": one("before"), "pom.xml": "<project/>"})
-    lay(lent, {"target/surefire-reports/TEST-old.xml": one("lent before")})
+def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None:
+    tree, mounted = tmp_path / "tree", tmp_path / "lent"
+    make_report = '<testsuite><testcase name="{}"/></testsuite>'.format
+    write_files(
+        tree,
+        {
+            "out/old.xml": make_report("old"),
+            "out/again.xml": make_report("before"),
+            "pom.xml": "<project/>",
+        },
+    )
+    write_files(mounted, {"target/surefire-reports/TEST-old.xml": make_report("lent before")})
     globs = ("/out/**/*.xml", "all.tap", "../*.xml", "out/link.xml", "/", "a\0*")
-    kit = kit_of(tree, results=globs, lent=str(lent))
-    assert not list(reports.read(kit))
+    reporter_env = make_reporter_env(tree, results=globs, lent=str(mounted))
+    assert not list(reports.read_reports(reporter_env))
 
-    while os.stat(tree).st_ctime_ns <= os.stat(kit.report).st_ctime_ns:
+    while os.stat(tree).st_ctime_ns <= os.stat(reporter_env.report_dir).st_ctime_ns:
         (tree / "tick").touch()
         (tree / "tick").unlink()
-    lay(tree, {"out/again.xml": one("again"), "out/deep/er.xml": one("deep")})
-    lay(tree, {"other.xml": one("no"), "all.tap": "1..1\nok 1 - tap\n"})
-    lay(tmp_path, {"outside.xml": one("outside")})
-    lay(lent, {"target/surefire-reports/TEST-new.xml": one("lent now")})
+    write_files(
+        tree, {"out/again.xml": make_report("again"), "out/deep/er.xml": make_report("deep")}
+    )
+    write_files(tree, {"other.xml": make_report("no"), "all.tap": "1..1\nok 1 - tap\n"})
+    write_files(tmp_path, {"outside.xml": make_report("outside")})
+    write_files(mounted, {"target/surefire-reports/TEST-new.xml": make_report("lent now")})
     (tree / "out/link.xml").symlink_to(tmp_path / "outside.xml")
     (tree / "out/away").symlink_to(tmp_path)
     os.mkfifo(tree / "out/pipe.xml")
-    assert {told.test for told in reports.read(kit)} == {"again", "deep", "tap", "lent now"}
+    assert {reported.test for reported in reports.read_reports(reporter_env)} == {
+        "again",
+        "deep",
+        "tap",
+        "lent now",
+    }

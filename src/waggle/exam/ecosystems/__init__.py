@@ -1,10 +1,11 @@
-"""All that waggle knows of languages and their tools; nothing else in exam/ knows any by name.
+"""Support for languages and their tools. No other part of `testrunner` names a language.
 
-ecosystem    what there is to say of one: subclass `Ecosystem`, and add yours to the list below
-project      a stranger's project: its files; kit: what test runners are handed
-inspection/  what can be read from a change: comments, assertions, runner settings
-packages/    dependency files, and the commands that install what they list
-calls, literals, values, manifests    what several of them read in the same way
+base              the `Ecosystem` interface; subclass it and add yours to `ECOSYSTEMS`
+project_files     bounded reads of an untrusted project's files
+reporter_env      the environment in which test runners report their results
+inspection/       static analysis of a change: comments, assertions, runner settings
+packages/         dependency files, and the commands that install what they list
+calls, literals, expected_values, manifests    parsing that several ecosystems share
 """
 
 from __future__ import annotations
@@ -15,13 +16,13 @@ from waggle.exam.ecosystems.go import GO
 from waggle.exam.ecosystems.java import JAVA
 from waggle.exam.ecosystems.make import MAKE
 from waggle.exam.ecosystems.node import NODE
-from waggle.exam.ecosystems.others import OTHERS
+from waggle.exam.ecosystems.others import GENERIC
 from waggle.exam.ecosystems.php import PHP
 from waggle.exam.ecosystems.python import PYTHON
 from waggle.exam.ecosystems.ruby import RUBY
 from waggle.exam.ecosystems.rust import RUST
 
 ECOSYSTEMS: tuple[Ecosystem, ...] = (
-    PYTHON, DENO, NODE, RUST, GO, JAVA, RUBY, PHP, MAKE, OTHERS,
+    PYTHON, DENO, NODE, RUST, GO, JAVA, RUBY, PHP, MAKE, GENERIC,
 )  # fmt: skip
-"""In this order their tests are looked for."""
+"""Test commands are detected in this order."""

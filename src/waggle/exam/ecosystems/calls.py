@@ -1,4 +1,4 @@
-"""A call of a candidate's function, and what a language offers so that results are compared."""
+"""Calls of a candidate's functions, and what a language provides for differential testing."""
 
 from __future__ import annotations
 
@@ -11,126 +11,133 @@ from itertools import zip_longest
 from msgspec import Struct
 
 CALLS_MAX = 400
-GIVEN_CHARS_MAX = 120
+ARGUMENTS_CHARS_MAX = 120
 VALUE_CHARS_MAX = 200
-CALL_S = 2
-"""So long may one call take."""
-NOTHING = "no value: it hangs, or ends the program"
-"""What a call gives that does not come back."""
-_WRITTEN = re.compile(r"(\w+) ([^#]+)#([\w$]+)\((.*)\)", re.DOTALL)
+CALL_TIMEOUT_S = 2
+"""Time limit for one call."""
+NO_VALUE = "no value: it hangs, or ends the program"
+"""The value recorded for a call that does not return."""
+_SERIALIZED_CALL = re.compile(r"(\w+) ([^#]+)#([\w$]+)\((.*)\)", re.DOTALL)
 _ADDRESS = re.compile(r"\b0x[0-9a-fA-F]{6,}")
 
 
 class TestCall(Struct, frozen=True):
-    """A call of a function with plain values."""
+    """A function call with literal arguments."""
 
     language: str
     place: str
-    """Where the function is: a module, a file or a folder."""
+    """Where the function is defined: a module, a file or a directory."""
     function: str
     given: str
-    """The arguments, as they stand between the parentheses."""
+    """The source text between the parentheses."""
 
     def __str__(self) -> str:
         return f"{self.function}({self.given})"
 
     @property
-    def written(self) -> str:
-        """The call as the log has it."""
+    def serialized(self) -> str:
+        """The call as it is stored in the log."""
         return f"{self.language} {self.place}#{self}"
 
 
-def read(written: str) -> TestCall | None:
-    """The call of which `written` speaks; None for anything else."""
-    match = _WRITTEN.fullmatch(written)
+def parse_call(serialized: str) -> TestCall | None:
+    """Parse a call as it is stored in the log. Return None if it is malformed."""
+    match = _SERIALIZED_CALL.fullmatch(serialized)
     if match is None or match[2].startswith("/") or ".." in match[2].split("/"):
         return None
     return TestCall(*match.groups())
 
 
 class Sources(Struct, frozen=True, kw_only=True):
-    """What languages look for calls in."""
+    """The files in which a language searches for calls."""
 
     paths: frozenset[str]
     changed: Sequence[tuple[str, str]]
-    """Source files that results changed, with their texts: one for each text."""
+    """The path and text of each source file that a candidate changed, once for each distinct text.
+    """
     tests: Sequence[tuple[str, str]]
 
 
 class Language(Struct, frozen=True, kw_only=True):
-    """How calls are found and asked in one language."""
+    """How to find and run calls in one language."""
 
     name: str
-    """It stands in calls: one word."""
+    """A single word, used in serialized calls."""
     title: str
-    """For people, as part of a list."""
+    """The display name, as an item of a list."""
     files: re.Pattern[str]
-    """Which paths are in this language."""
+    """Matches the paths that are written in this language."""
     tests: re.Pattern[str]
-    """Which of them are tests."""
-    calls: Callable[[Sources], list[TestCall]]
-    """Gives what tests call, the changed first, and then the same with one value varied."""
-    program: Callable[[str, Mapping[int, TestCall], str, Sequence[str]], str]
-    """Lays what asks calls, one after the other, into a layout; gives its command.
-
-    It is given the layout, the calls by number, a mark, and the task's test commands. The program
-    prints the mark when it begins, and then each value on a line of its own, after the mark and the
-    call's number; only these where a call does not come back.
+    """Matches those of them that are tests."""
+    find_calls: Callable[[Sources], list[TestCall]]
+    """Returns the calls that tests make, changed code first, then variants with one argument
+    changed.
     """
-    compiled: str = ""
-    """How the file ends, after the mark, that has to be compiled; then each place gets its own."""
-    template: str = ""
-    """Its text: each call has a line, from `{calls}` on."""
+    write_probe: Callable[[str, Mapping[int, TestCall], str, Sequence[str]], str]
+    """Writes a probe program that makes the calls in order, and returns the command that runs it.
 
-    def refused(self, mark: str, output: str) -> set[int]:
-        """Which calls of the last program do not compile, by their order in it."""
-        if not self.compiled:
+    Its arguments are the checkout directory, the calls by index, a marker, and the task's test
+    commands. The probe prints the marker when it starts. For each call it then prints a line with
+    the marker, the index and the value. The value is omitted if the call does not return.
+    """
+    compiled_suffix: str = ""
+    """The suffix, after the marker, of a probe that must be compiled. Each location then gets its
+    own.
+    """
+    template: str = ""
+    """The source of a compiled probe. Each call takes one line, starting at `{calls}`."""
+
+    def find_uncompilable_calls(self, marker: str, output: str) -> set[int]:
+        """Return the positions of the calls in the last probe that did not compile."""
+        if not self.compiled_suffix:
             return set()
         first = self.template.partition("{calls}")[0].count("\n") + 1
-        lines = re.findall(rf"{mark}{re.escape(self.compiled)}:(\d+):", output)
+        lines = re.findall(rf"{marker}{re.escape(self.compiled_suffix)}:(\d+):", output)
         return {int(line) - first for line in lines if int(line) >= first}
 
 
-def listed(tree: str, calls: Mapping[int, TestCall], mark: str) -> str:
-    """Write calls into a layout, for a program that reads them; give the file's name."""
-    asked = [[n, one.place, one.function, one.given] for n, one in calls.items()]
-    with open(os.path.join(tree, f"{mark}.json"), "w", encoding="utf-8") as file:
-        json.dump(asked, file)
-    return f"{mark}.json"
+def write_calls_file(checkout_dir: str, calls: Mapping[int, TestCall], marker: str) -> str:
+    """Write `calls` as JSON into the checkout for a probe to read. Return the file name."""
+    rows = [[index, call.place, call.function, call.given] for index, call in calls.items()]
+    with open(os.path.join(checkout_dir, f"{marker}.json"), "w", encoding="utf-8") as file:
+        json.dump(rows, file)
+    return f"{marker}.json"
 
 
-class Answers(Struct, frozen=True):
-    """What a program told."""
+class ProbeOutput(Struct, frozen=True):
+    """What a probe program printed."""
 
     values: Mapping[int, str]
-    """By the number of the call; "" for what cannot be compared."""
-    begun: bool = False
-    why: str = ""
-    """Why it can tell nothing, where it says so."""
+    """Values by call index; "" for a value that cannot be compared."""
+    started: bool = False
+    error: str = ""
+    """The reason why the probe could not make any call, if it gave one."""
 
 
-def told(output: str, mark: str) -> Answers:
-    """Read what a program told."""
+def parse_probe_output(output: str, marker: str) -> ProbeOutput:
+    """Parse the marked lines in a probe program's `output`."""
     values: dict[int, str] = {}
-    why, begun = "", False
-    for row in re.finditer(rf"^{mark}(\d+|why)?(?: (.*))?$", output, re.MULTILINE):
+    error, started = "", False
+    for row in re.finditer(rf"^{marker}(\d+|why)?(?: (.*))?$", output, re.MULTILINE):
         number, value = row.groups()
-        begun = True
+        started = True
         if number == "why":
-            why = value or ""
+            error = value or ""
         elif number:
-            is_long = value and (len(value) > VALUE_CHARS_MAX or _ADDRESS.search(value))
-            values[int(number)] = NOTHING if value is None else "" if is_long else value
-    return Answers(values, begun, why)
+            is_incomparable = value and (len(value) > VALUE_CHARS_MAX or _ADDRESS.search(value))
+            values[int(number)] = NO_VALUE if value is None else "" if is_incomparable else value
+    return ProbeOutput(values, started, error)
 
 
-def with_near(
-    found: Sequence[TestCall], near: Callable[[TestCall], Iterable[TestCall]]
+def add_variants(
+    calls: Sequence[TestCall], vary: Callable[[TestCall], Iterable[TestCall]]
 ) -> list[TestCall]:
-    """The tests' own calls and then others, each once, and none too long to be read.
+    """Return `calls` followed by their variants, without duplicates or overlong calls.
 
-    The others are dealt in turns, so that none of the tests' calls is left without.
+    Variants are taken round-robin, so that every original call gets some.
     """
-    turns = zip_longest(*map(near, found))
-    both = dict.fromkeys([*found, *(one for turn in turns for one in turn if one is not None)])
-    return [one for one in both if len(one.given) <= GIVEN_CHARS_MAX][:CALLS_MAX]
+    rounds = zip_longest(*map(vary, calls))
+    combined = dict.fromkeys(
+        [*calls, *(call for variants in rounds for call in variants if call is not None)]
+    )
+    return [call for call in combined if len(call.given) <= ARGUMENTS_CHARS_MAX][:CALLS_MAX]

@@ -1,8 +1,9 @@
-"""What there is to say of a language and its tools.
+"""The interface that describes a language and its tools.
 
-No project is handed to one ecosystem: all are asked at every step, since a script of one may run
-another's tools, and a repository may hold three. So each pattern has to fit its own tools alone.
-Whatever is left out has no say; None is the answer of who knows nothing.
+A project is never assigned to one ecosystem. All of them are consulted at every step, because a
+script in one language may run another's tools, and a repository may contain several. Every pattern
+must therefore match only its own tools. An attribute that is left at its default has no effect, and
+a method returns None if it has no answer.
 """
 
 from __future__ import annotations
@@ -14,39 +15,41 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.exam.ecosystems.calls import Language
-from waggle.exam.ecosystems.kit import Kit
-from waggle.exam.ecosystems.manifests import Merge
+from waggle.exam.ecosystems.kit import ReporterEnv
+from waggle.exam.ecosystems.manifests import ManifestMerger
 from waggle.exam.ecosystems.project import Project
 
-NAME_TESTS = "Name the project's tests with --test CMD."
+TEST_OPTION_HINT = "Specify the project's test command with --test CMD."
 
 
-def install(how: str = "") -> str:
-    """The next step where something is missing that is no part of a project."""
-    return f"Install it{how and ' '}{how}, or name tests that do without it: --test CMD."
+def format_install_hint(source: str = "") -> str:
+    """Return the hint for a missing tool that is not part of the project."""
+    return (
+        f"Install it{source and ' '}{source}, or choose tests that do not need it with --test CMD."
+    )
 
 
-INSTALL = install()
+INSTALL_HINT = format_install_hint()
 
 
 class TestCommand(Struct, frozen=True, kw_only=True):
-    """A project's own test command, for a shell at its top folder."""
+    """A project's own test command, to be run by a shell in its root directory."""
 
     command: str
-    why: str
-    """What speaks for it, in a few plain words."""
-    joins: bool = True
-    """Whether it can run beside others: what it needs is here, and it calls none of theirs."""
+    reason: str
+    """A short explanation of why this command was chosen."""
+    combinable: bool = True
+    """Whether it can be joined with other commands: it can run here and does not call them."""
 
 
 class Blocker(Struct, frozen=True, kw_only=True):
-    """What keeps a project's tests from running on this machine."""
+    """A problem that prevents a project's tests from running on this machine."""
 
-    words: str
-    """What is missing, as a clause in plain words."""
+    message: str
+    """What is missing, as a lower-case clause."""
     next_step: str
-    stops: bool = True
-    """Whether no candidate could pass either; otherwise it is only to be told."""
+    is_fatal: bool = True
+    """Whether no candidate could pass either. Otherwise the problem is only a warning."""
 
 
 class FinishedRun(Struct, frozen=True, kw_only=True):
@@ -58,242 +61,263 @@ class FinishedRun(Struct, frozen=True, kw_only=True):
     project: Project
 
     @property
-    def parts(self) -> Iterator[tuple[str, Project]]:
-        """The folders that the command goes to, and at last the top, which is ""."""
-        for folder in (*_MOVES.findall(self.command), ""):
-            yield folder, Project(self.project.path(folder.strip("'\"")), self.project.environ)
+    def subprojects(self) -> Iterator[tuple[str, Project]]:
+        """The directories that the command changes to, followed by the root, which is ""."""
+        for directory in (*_CD_TARGET.findall(self.command), ""):
+            yield (
+                directory,
+                Project(
+                    self.project.resolve_path(directory.strip_signatures("'\"")),
+                    self.project.environ,
+                ),
+            )
 
 
-_MOVES = re.compile(r"\bcd +([^\s;&|)]+)")
+_CD_TARGET = re.compile(r"\bcd +([^\s;&|)]+)")
 
 
-class Sign(Struct, frozen=True):
-    """Words of a tool that tell what is missing; {0} is what the pattern found."""
+class ErrorPattern(Struct, frozen=True):
+    """Tool output that shows what is missing. {0} in `message` is the pattern's first group."""
 
     pattern: str
-    words: str
-    next_step: str = INSTALL
-    """"" for the ecosystem's own set-up."""
+    message: str
+    next_step: str = INSTALL_HINT
+    """An empty hint suggests the ecosystem's own setup command."""
 
-    def blocker(self, run: FinishedRun, own: Ecosystem | None = None) -> Blocker | None:
-        """What it tells of a run, if it is there."""
+    def match_blocker(self, run: FinishedRun, ecosystem: Ecosystem | None = None) -> Blocker | None:
+        """Return the blocker if the pattern occurs in the output of `run`, otherwise None."""
         match = re.search(self.pattern, run.text)
         if match is None:
             return None
-        step = self.next_step.replace("{command}", run.command) or (own or Ecosystem()).prepare(run)
-        return Blocker(words=self.words.format(*match.groups()), next_step=step)
+        next_step = self.next_step.replace("{command}", run.command) or (
+            ecosystem or Ecosystem()
+        ).suggest_setup(run)
+        return Blocker(message=self.message.format(*match.groups()), next_step=next_step)
 
 
-class Output(Struct, frozen=True, kw_only=True):
-    """What its tools print: patterns of lines, without groups unless one is asked for."""
+class OutputPatterns(Struct, frozen=True, kw_only=True):
+    """Patterns of the lines that an ecosystem's tools print. They have no groups unless noted."""
 
     passed: str = ""
     failed: str = ""
     asserted: str = ""
-    """A test failed by what it asserts."""
+    """A test failed an assertion."""
     none_ran: str = ""
     unloaded: str = ""
-    """Files of tests did not load, though others ran."""
+    """Some test files failed to load, although others ran."""
     needs_code: str = ""
-    """Other code mends it: a name that nobody has yet, or code that cannot be read."""
+    """An error that a code change can fix, such as an undefined name or a syntax error."""
     no_program: str = ""
-    """A group for the program that is missing."""
+    """A program is missing. One group captures its name."""
 
 
 class RunnerSummary(Struct, frozen=True):
-    """How a runner sums up, and how it names what failed."""
+    """Patterns of a test runner's summary and of the lines that name failed tests."""
 
-    sums: str
-    """Lines with counts, or with the groups `ran`, `failed`, `errors` and `skipped`."""
-    names: str
+    totals: str
+    """Lines that contain counts, or that have the groups `ran`, `failed`, `errors` and `skipped`.
+    """
+    failed_names: str
     passed: str = ""
-    """A line for each test that passed, where only those that failed are summed up."""
+    """The line printed for each passing test, if the summary counts only failures."""
 
 
 class ExpectedValue(Struct, frozen=True):
-    """A value that a test expects: where it stands in the file, and what takes its place."""
+    """A value that a test expects: its position in the file, and a wrong value to replace it."""
 
     test: str
     start: int
     end: int
-    other: bytes
+    replacement: bytes
 
 
-class Values(Struct, frozen=True):
-    """How expected values are found in files of tests."""
+class ExpectedValueFinder(Struct, frozen=True):
+    """How to find the expected values in test files."""
 
-    files: str
-    """A pattern of paths."""
-    find: Callable[[bytes], Iterable[ExpectedValue]]
-    """Gives one of each test that has one."""
-    names: Callable[[bytes], list[str]]
-    """Gives the names of all tests."""
+    path_pattern: str
+    """Matches the paths of those files."""
+    find_values: Callable[[bytes], Iterable[ExpectedValue]]
+    """Returns one expected value for each test that has any."""
+    list_test_names: Callable[[bytes], list[str]]
+    """Returns the names of all tests."""
 
 
-class Script(Struct, frozen=True):
-    """A test that is a program of its own, and tells of no single tests."""
+class TestScriptFormat(Struct, frozen=True):
+    """A kind of test that is a standalone program and does not report test cases."""
 
-    ending: str
+    suffix: str
     interpreter: str
-    """A pattern of what stands before its path in a command."""
-    first: Callable[[bytes], ExpectedValue | None]
-    """Gives the first expected value that it comes by, whatever it tests."""
+    """Matches what precedes the script's path in a command."""
+    find_first_value: Callable[[bytes], ExpectedValue | None]
+    """Returns the first expected value that every run of the script reaches."""
 
 
-class Base(Struct, frozen=True, kw_only=True):
-    """What a candidate's work is laid over, as far as the meaning of a path hangs on it."""
+class BaseTree(Struct, frozen=True, kw_only=True):
+    """The facts about the base commit that determine how a changed path is classified."""
 
     paths: frozenset[str]
-    orders: tuple[str, ...] = ()
-    """The task's commands, and the scripts and settings that they lead to."""
+    command_texts: tuple[str, ...] = ()
+    """The task's commands, and the scripts and settings that they use."""
     installed: frozenset[str] = frozenset()
-    """Modules that are installed where tests run."""
+    """The modules that are installed in the test environment."""
 
     def is_work(self, path: str) -> bool:
-        """Tell whether a path is a candidate's work."""
+        """Return whether `path` counts as a candidate's work."""
         return path in self.paths
 
 
 class Ecosystem:
-    """A language with its tools."""
+    """A language and its tools."""
 
-    # --- files: what a candidate may change (work.py, layout.py)
+    # --- --- files: what a candidate may change (path_classifier.py, checkout.py) ----------------
 
-    source: tuple[str, ...] = ()
-    """Endings."""
-    extends: bool = False
-    """Whether other languages' programs are built with it, so that their tests reach it."""
-    tests: tuple[str, ...] = ()
-    """Globs of what its runners collect. Where one is missing, a candidate could write its own."""
-    drivers: tuple[str, ...] = ()
-    """Globs of what builds, configures or replaces a runner."""
-    locks: tuple[str, ...] = ()
-    manifests: tuple[tuple[str, Merge], ...] = ()
-    """By patterns of their names in small letters."""
-    keep_tests: Callable[[bytes, bytes], bytes] | None = None
-    """Gives a candidate's source with the base's tests in it, where both lie in one file."""
+    source_suffixes: tuple[str, ...] = ()
+    """The suffixes of its source files."""
+    is_extension_language: bool = False
+    """Whether it builds extensions for other languages, whose tests then cover it."""
+    test_globs: tuple[str, ...] = ()
+    """Globs of the files that its runners collect. A missing glob lets candidates write those
+    tests.
+    """
+    driver_globs: tuple[str, ...] = ()
+    """Globs of the files that build, configure or replace a test runner."""
+    lock_files: tuple[str, ...] = ()
+    manifest_mergers: tuple[tuple[str, ManifestMerger], ...] = ()
+    """Merge functions, by patterns of lower-case manifest names."""
+    restore_inline_tests: Callable[[bytes, bytes], bytes] | None = None
+    """Returns a candidate's source with the base's tests, for files that contain both."""
 
-    def drives(self, base: Base, path: str) -> bool | None:
-        """Tell whether a path configures or replaces a runner by what lies around it."""
+    def is_driver(self, base: BaseTree, path: str) -> bool | None:
+        """Return whether `path` configures or replaces a runner, given the files around it."""
 
-    def installed(
-        self, top: str | None, commands: Sequence[str], environ: Mapping[str, str]
+    def list_installed_modules(
+        self, root: str | None, commands: Sequence[str], environ: Mapping[str, str]
     ) -> set[str] | None:
-        """Modules that are installed where the commands run."""
+        """Return the modules that are installed in the environment where `commands` run."""
 
-    # --- commands: which files decide what is tested (test_scripts.py)
+    # --- --- commands: which files decide what is tested (script_deps.py) ------------------------
 
     interpreters: tuple[str, ...] = ()
     """Patterns of programs that run a file."""
     runners: tuple[str, ...] = ()
-    """Patterns of commands that tell of single tests."""
-    callers: tuple[tuple[str, tuple[str, ...]], ...] = ()
-    """Patterns of programs, and the files at the top that tell them what to do."""
-    named_as: tuple[str, ...] = ()
-    """What a word of a command may stand for: {0} is the word, {1} has slashes for dots."""
-    settings: tuple[str, ...] = ()
-    """Files at the top that say where modules are looked for."""
-    helpers: str = ""
-    """A pattern of settings at the top that name what is loaded before the tests."""
-    tested: str = ""
-    """A pattern of what commands name because it is tested, and not because it tests."""
-    test_source: str = ""
-    """A pattern in source that tests something."""
-    test_programs: tuple[str, str] | None = None
-    """Patterns of the path and the text of tests that are compiled, and named by no command."""
+    """Patterns of commands that report test cases."""
+    task_runners: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """Patterns of task runners, each with the files in the root directory that it reads."""
+    path_templates: tuple[str, ...] = ()
+    """The paths that a command word may mean: {0} is the word, {1} has slashes for its dots."""
+    settings_files: tuple[str, ...] = ()
+    """Files in the root directory that set the module search path."""
+    helper_config_pattern: str = ""
+    """Matches settings files in the root directory that name what is loaded before the tests."""
+    tested_source_pattern: str = ""
+    """Matches the parts of a command that name the code under test, not the tests."""
+    test_code_pattern: str = ""
+    """Matches source code that tests something."""
+    compiled_test_patterns: tuple[str, str] | None = None
+    """Patterns of the path and the text of compiled tests, which no command names."""
 
-    def orders(self, path: str, text: str) -> str | None:
-        """What a manifest orders to be run; None of any other file."""
+    def extract_commands(self, path: str, text: str) -> str | None:
+        """Return the commands in a manifest, or None if `path` is not one of its manifests."""
 
-    # --- how its tests are run (project.py)
+    # --- --- how its tests are run (detect.py) ---------------------------------------------------
 
     markers: tuple[str, ...] = ()
-    """Files of a folder that has tests of its own."""
+    """Files that mark a directory as a project with its own tests."""
 
-    def find_tests(self, project: Project) -> TestCommand | None:
-        """The test command of a folder that has one of the markers."""
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        """Return the test command for a directory that contains one of the markers."""
 
-    def find_loose_tests(self, project: Project) -> TestCommand | None:
-        """The same where nobody's marker is."""
+    def find_fallback_test_command(self, project: Project) -> TestCommand | None:
+        """Return the test command for a directory without any ecosystem's marker."""
 
-    def setup(self, project: Project) -> str | None:
-        """The command that brings in what the project needs."""
+    def find_setup_command(self, project: Project) -> str | None:
+        """Return the command that installs the project's dependencies."""
 
-    def prepare(self, run: FinishedRun) -> str:
-        """The next step that does so wherever the tests run."""
-        found = {folder: setup for folder, one in run.parts if (setup := self.setup(one))}
-        moved = [f"cd {folder} && {setup}" for folder, setup in found.items() if folder]
-        if len(moved) > 1:
-            return prepare(" && ".join(f"({one})" for one in moved))
-        return prepare(moved[0] if moved else found.get(""))
+    def suggest_setup(self, run: FinishedRun) -> str:
+        """Return a hint to install the dependencies in every directory where the tests run."""
+        setups = {
+            directory: setup
+            for directory, item in run.subprojects
+            if (setup := self.find_setup_command(item))
+        }
+        nested_setups = [
+            f"cd {directory} && {setup}" for directory, setup in setups.items() if directory
+        ]
+        if len(nested_setups) > 1:
+            return format_setup_hint(" && ".join(f"({item})" for item in nested_setups))
+        return format_setup_hint(nested_setups[0] if nested_setups else setups.get(""))
 
-    def build_options(self, project: Project, command: str) -> str | None:
-        """Options by which compiled parts are built anew for each result."""
+    def suggest_build_options(self, project: Project, command: str) -> str | None:
+        """Return the options that rebuild the compiled parts for each candidate."""
 
-    def after(self, setup: str, command: str) -> str:  # noqa: ARG002 - most need nothing
-        """The command that uses what a set-up command makes."""
+    def adapt_to_setup(self, setup: str, command: str) -> str:  # noqa: ARG002 - for overrides
+        """Return `command`, adjusted to use the environment that `setup` creates."""
         return command
 
-    def adapt(self, command: str) -> str:
-        """A command that does not switch off what reports its tests."""
+    def preserve_reporters(self, command: str) -> str:
+        """Return `command`, adjusted so that it does not disable the reporters."""
         return command
 
-    # --- why tests cannot run here (blockers.py)
+    # --- --- why tests cannot run here (environment_errors.py) -----------------------------------
 
-    output: Output = Output()
-    signs: tuple[Sign, ...] = ()
-    test_words: str = ""
-    """A pattern of what declares a test."""
-    programs: tuple[tuple[str, str], ...] = ()
-    """Programs that are no part of a project, each with where it comes from, or by what."""
+    output_patterns: OutputPatterns = OutputPatterns()
+    error_patterns: tuple[ErrorPattern, ...] = ()
+    test_declaration_pattern: str = ""
+    """Matches the declaration of a test."""
+    install_sources: tuple[tuple[str, str], ...] = ()
+    """Programs that are not part of a project, each with where or how to get it."""
 
-    def missing_command(self, run: FinishedRun) -> Blocker | None:
-        """Tell of what the command line itself names and nobody has."""
+    def find_missing_command(self, run: FinishedRun) -> Blocker | None:
+        """Return a blocker if something that the command line itself names is not installed."""
 
-    def missing_packages(self, run: FinishedRun) -> Blocker | None:
-        """Tell of packages that the project asks for and that are not installed."""
+    def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
+        """Return a blocker if packages that the project declares are not installed."""
 
-    def missing_program(self, run: FinishedRun, program: str) -> str | None:  # noqa: ARG002 - some
-        """The next step where a program was not found, if it is one of these."""
-        how = dict(self.programs).get(program)
-        return install(how) if how else None
+    def suggest_program_install(self, run: FinishedRun, program: str) -> str | None:  # noqa: ARG002 - for overrides
+        """Return the hint for a missing `program`, if it belongs to this ecosystem."""
+        source = dict(self.install_sources).get(program)
+        return format_install_hint(source) if source else None
 
     def find_blocker(self, run: FinishedRun) -> Blocker | None:
-        """Tell of anything else that needs judgement."""
+        """Return any other blocker that takes more than an error pattern to detect."""
 
-    def leave_out(self, command: str, files: Iterable[str]) -> str | None:
-        """A command that leaves out files which cannot be loaded."""
+    def exclude_test_files(self, command: str, files: Iterable[str]) -> str | None:
+        """Return a variant of `command` that skips `files`, which fail to load."""
 
-    # --- single tests (reporting/)
+    # --- --- test cases (reporting/) -------------------------------------------------------------
 
-    complaints: tuple[str, ...] = ()
-    """What its compilers print of controls, with {passes} and {around}."""
-    reports: tuple[tuple[str, tuple[str, ...]], ...] = ()
-    """Globs of reports that are written anyway, below the folder of a marker."""
-    held_control: str = ""
-    """In such a report, the control that passes if a test within it failed."""
+    canary_error_texts: tuple[str, ...] = ()
+    """What its compilers print when they reject the canary tests; may use {passes} and {around}."""
+    report_globs: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """Globs of the reports that its tools always write, relative to each marker file."""
+    wrapped_canary_name: str = ""
+    """In such a report, the name of the canary test that passes if its inner assertion failed."""
     summaries: tuple[RunnerSummary, ...] = ()
 
-    def report(self, kit: Kit, environ: Mapping[str, str]) -> dict[str, str] | None:
-        """Lay controls, and have runners report; give the variables that they need for it."""
+    def install_reporters(
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
+    ) -> dict[str, str] | None:
+        """Install canary tests and reporters, and return the environment variables they need."""
 
-    # --- values that tests expect (mutated_tests.py), calls to compare results by (asking.py)
+    # --- --- expected values (mutated_tests.py) and differential testing (differential.py) -------
 
-    values: Values | None = None
-    script: Script | None = None
-    lone_tests: str = ""
-    """A pattern of test files that fail alone: what is compiled loses all others with it."""
-    inputs: Language | None = None
+    expected_value_finder: ExpectedValueFinder | None = None
+    test_script_format: TestScriptFormat | None = None
+    standalone_test_pattern: str = ""
+    """Matches test files that fail independently. A compile error would fail all the others too."""
+    probe_language: Language | None = None
 
 
-def prepare(setup: str | None, test: str = "") -> str:
-    """The next step that runs a set-up; `test` is the command that uses what it made."""
-    more = f" --test {shlex.quote(test)}" if test else ""
+def format_setup_hint(setup: str | None, test: str = "") -> str:
+    """Return the hint to pass `setup`, with the `test` command that uses its environment."""
+    test_option = f" --test {shlex.quote(test)}" if test else ""
     return (
-        f"Let waggle prepare the project: --setup {shlex.quote(setup)}{more}" if setup else INSTALL
+        f"Let waggle set up the project: --setup {shlex.quote(setup)}{test_option}"
+        if setup
+        else INSTALL_HINT
     )
 
 
-def some(tests: Sequence[str]) -> str:
-    """Name one of many tests."""
-    return tests[0] if len(tests) == 1 else f"{tests[0]} and {len(tests) - 1} more"
+def summarize_paths(paths: Sequence[str]) -> str:
+    """Return the first of `paths` and the number of others."""
+    return paths[0] if len(paths) == 1 else f"{paths[0]} and {len(paths) - 1} more"

@@ -1,4 +1,4 @@
-"""What test runners are handed so that they report, and what they give back."""
+"""The environment in which test runners report their results, and the format of a report."""
 
 from __future__ import annotations
 
@@ -10,143 +10,153 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.exam.results import Ending
+from waggle.exam.results import TestOutcome
 
 REPORT_BYTES_MAX = 64 * 1024 * 1024
-RESULTS = "results"
-"""The file of the report folder to which reporters append a line for each test."""
-BEGUN = f"{RESULTS}.begun"
-"""An empty file beside it: a runner was started whose reporter tells of every test."""
+RESULTS_FILE = "results"
+"""The file in the report directory to which reporters append one line for each test."""
+STARTED_FILE = f"{RESULTS_FILE}.begun"
+"""An empty file that shows that a runner whose reporter covers every test was started."""
 
 
 class ReportedTest(Struct, frozen=True):
-    """One test's end: a line of the report, as JSON.
+    """The outcome of one test: one JSON line of the report.
 
-    A whole file, module or package that cannot be loaded is one line: its name, `failed`. Tests in
-    it have names that begin with that, followed by `::`, `.`, `/` or a space.
+    A file, module or package that fails to load is a single line with its name and `failed`. The
+    names of its tests start with that name, followed by `::`, `.`, `/` or a space.
 
-    The control that fails has to end as `xfailed`. Where a runner knows no expected failure, it
-    runs a failing test within itself, passes if that failed, and is written down as `xfailed` then.
+    The failing canary test must be reported as `xfailed`. If a runner has no expected failures, the
+    canary runs a failing test internally, passes if that test failed, and is then recorded as
+    `xfailed`.
     """
 
     test: str
-    """Its name; what the runner calls it within its file, where there is a file."""
-    result: Ending
+    """The test's name, relative to `file` if that is set."""
+    result: TestOutcome
     file: str = ""
-    """Where it stands, absolute or relative to the layout; empty where the name says it."""
+    """Its file, absolute or relative to the checkout; empty if the name includes it."""
     unloaded: str = ""
-    """Why a whole file or module could not be loaded, in the runner's last words."""
+    """The runner's last error line, if a whole file or module failed to load."""
     why: str = ""
-    """What a test that failed said, where its reporter tells."""
+    """The failure message, if the reporter provides one."""
 
 
-class Kit(Struct, frozen=True, kw_only=True):
-    """What the runners of one exam are handed.
+class ReporterEnv(Struct, frozen=True, kw_only=True):
+    """What the test runners of one test run need in order to report.
 
-    Two folders are written to: the layout, and that of the report. A box shows them elsewhere, so
-    each has two paths: files are laid by the first, and variables name the second.
+    Two directories are written to: the checkout and the report directory. The sandbox mounts them
+    elsewhere, so each has two paths. Files are written through the host path, and environment
+    variables name the sandbox path.
     """
 
-    tree: str
-    """The layout, as a folder outside of the box."""
-    inside: str
-    """Where programs in the box see the layout."""
-    beneath: str = ""
-    """Another layout, outside of the box, that shows wherever this one has nothing."""
+    checkout_dir: str
+    """The host path of the checkout."""
+    sandbox_checkout_dir: str
+    """The path of the checkout inside the sandbox."""
+    lower_dir: str = ""
+    """The host path of another checkout, which is visible wherever this one has no file."""
     files: Sequence[str]
-    """The paths of the base's files, relative to the layout."""
-    report: str
-    """The folder, outside of the box, in which the exam writes what became of its tests."""
-    report_inside: str
-    """Where programs in the box see that folder."""
-    results: Sequence[str] = ()
-    """Globs of the reports that the test command writes by itself."""
-    lent: str = ""
-    """The folder, outside of the box, with what the exam changes in folders that are lent to it."""
-    passes: str
-    fails: str
-    """The names of the controls: letters and digits, a capital letter first.
+    """The paths of the base's files, relative to the checkout."""
+    report_dir: str
+    """The host path of the directory to which the reporters write."""
+    sandbox_report_dir: str
+    """The path of that directory inside the sandbox."""
+    report_globs: Sequence[str] = ()
+    """Globs of the reports that the test command writes itself."""
+    overlay_changes_dir: str = ""
+    """The host path of the directory that receives the run's changes to mounted directories."""
+    passing_canary: str
+    failing_canary: str
+    """The names of the canary tests: letters and digits, starting with a capital letter.
 
-    Both are empty where the project suits none: then none are laid, and the report is all.
+    Both are empty if the project does not tolerate canary tests. Then only reporters are installed.
     """
 
     @property
-    def around(self) -> str:
-        """The name of a class or module that holds both controls: it has neither's name in it."""
-        return f"In{self.passes[1:]}"
+    def canary_container(self) -> str:
+        """The name of a class or module for both canary tests. It contains neither's name."""
+        return f"In{self.passing_canary[1:]}"
 
-    def named(self, words: str) -> str:
-        """Fill the controls' names into {passes}, {fails} and {around}."""
-        return words.format(passes=self.passes, fails=self.fails, around=self.around)
+    def fill_canary_names(self, template: str) -> str:
+        """Substitute the canary names for {passes}, {fails} and {around} in `template`."""
+        return template.format(
+            passes=self.passing_canary, fails=self.failing_canary, around=self.canary_container
+        )
 
-    def text(self, path: str) -> str | None:
-        """The text of a file of the layout; None where there is none.
+    def read_text(self, path: str) -> str | None:
+        """Return the text of a file in the checkout, or None if it does not exist.
 
-        A candidate may have left a link in its place, or on the way to it: that is none either.
+        A path that is or passes through a symbolic link, which a candidate may have planted, counts
+        as missing.
         """
-        place = os.path.join(self._shown(path), path)
-        if os.path.realpath(place) != place or not os.path.isfile(place):
+        target = os.path.join(self._find_visible_layer(path), path)
+        if os.path.realpath(target) != target or not os.path.isfile(target):
             return None
-        with open(place, encoding="utf-8", errors="surrogateescape", newline="") as file:
+        with open(target, encoding="utf-8", errors="surrogateescape", newline="") as file:
             return file.read()
 
-    def write(self, path: str, text: str) -> None:
-        """Write a file of the layout, where its folder is one and no link leads elsewhere."""
-        place, folder = os.path.join(os.path.realpath(self.tree), path), os.path.dirname(path)
-        shown = os.path.normpath(os.path.join(self._shown(folder), folder))
-        if os.path.realpath(shown) == shown and os.path.isdir(shown):
-            os.makedirs(os.path.dirname(place), exist_ok=True)  # it may show from beneath alone
-            if os.path.realpath(place) == place:
+    def write_text(self, path: str, text: str) -> None:
+        """Write a file in the checkout if its directory exists and no symbolic link is involved."""
+        target, directory = (
+            os.path.join(os.path.realpath(self.checkout_dir), path),
+            os.path.dirname(path),
+        )
+        visible_dir = os.path.normpath(os.path.join(self._find_visible_layer(directory), directory))
+        if os.path.realpath(visible_dir) == visible_dir and os.path.isdir(visible_dir):
+            os.makedirs(os.path.dirname(target), exist_ok=True)  # it may exist only in lower_dir
+            if os.path.realpath(target) == target:
                 with open(
-                    place, "w", encoding="utf-8", errors="surrogateescape", newline=""
+                    target, "w", encoding="utf-8", errors="surrogateescape", newline=""
                 ) as file:
                     file.write(text)
 
-    def _shown(self, path: str) -> str:
-        """The layout whose file or folder shows at a path."""
-        top = os.path.realpath(self.tree)
-        above = [path[: one.start()] for one in re.finditer("/", path)]
-        in_way = any(
-            os.path.lexists(place) and (os.path.islink(place) or not os.path.isdir(place))
-            for place in (os.path.join(top, one) for one in above)
+    def _find_visible_layer(self, path: str) -> str:
+        """Return the checkout layer whose file or directory is visible at `path`."""
+        upper = os.path.realpath(self.checkout_dir)
+        parents = [path[: item.start()] for item in re.finditer("/", path)]
+        is_obstructed = any(
+            os.path.lexists(target) and (os.path.islink(target) or not os.path.isdir(target))
+            for target in (os.path.join(upper, item) for item in parents)
         )
-        if in_way or not self.beneath or os.path.lexists(os.path.join(top, path)):
-            return top
-        return os.path.realpath(self.beneath)
+        if is_obstructed or not self.lower_dir or os.path.lexists(os.path.join(upper, path)):
+            return upper
+        return os.path.realpath(self.lower_dir)
 
-    def copy_in(self, source: str, name: str) -> str:
-        """Copy a file or folder of ours into the report folder; give where the box sees it."""
-        target = os.path.join(self.report, name)
+    def copy_to_report_dir(self, source: str, name: str) -> str:
+        """Copy a bundled file or directory to the report directory. Return its sandbox path."""
+        target = os.path.join(self.report_dir, name)
         if os.path.isdir(source):
             shutil.copytree(source, target, ignore=shutil.ignore_patterns("__pycache__"))
         else:
             os.makedirs(os.path.dirname(target), exist_ok=True)
             shutil.copy(source, target)
-        return os.path.join(self.report_inside, name)
+        return os.path.join(self.sandbox_report_dir, name)
 
-    def put_before(self, environ: Mapping[str, str], wrapper: str, *programs: str) -> None:
-        """Let a file of ours be found on PATH before these programs, where there are any.
+    def install_wrapper(self, environ: Mapping[str, str], wrapper: str, *programs: str) -> None:
+        """Put `wrapper` first on PATH under the name of each of `programs` that is installed.
 
-        It finds the real one in what follows its own folder on PATH, and gets its name as $0.
+        The wrapper gets the program's name as $0, and finds the real program in the PATH entries
+        after its own directory.
         """
         for program in programs:
             if shutil.which(program, path=environ.get("PATH")):
-                place = os.path.join(self.report, "bin", program)
-                os.makedirs(os.path.dirname(place), exist_ok=True)
-                shutil.copyfile(wrapper, place)
-                os.chmod(place, 0o700)
+                target = os.path.join(self.report_dir, "bin", program)
+                os.makedirs(os.path.dirname(target), exist_ok=True)
+                shutil.copyfile(wrapper, target)
+                os.chmod(target, 0o700)
 
 
-def content(path: str) -> bytes:
-    """A file that an exam wrote, or nothing where that is no plain file.
+def read_report_file(path: str) -> bytes:
+    """Return the content of a file that a test run wrote, or b"" if it is not a regular file.
 
-    What wrote it may be hostile: a link would lead to the user's files, and a pipe never end.
+    The writer may be hostile: a symbolic link could point to the user's files, and a pipe would
+    block forever.
     """
     flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
     try:
         handle = os.open(path, flags)
-    except OSError:  # it is a link, or gone
+    except OSError:  # a symbolic link, or deleted
         return b""
     with open(handle, "rb") as file:
-        plain = stat.S_ISREG(os.fstat(handle).st_mode)
-        return file.read(REPORT_BYTES_MAX) if plain else b""
+        is_regular = stat.S_ISREG(os.fstat(handle).st_mode)
+        return file.read(REPORT_BYTES_MAX) if is_regular else b""

@@ -1,7 +1,7 @@
-"""Calls with plain values in JavaScript, Go and Rust: a light tokenizer, and values beside.
+"""Find and vary calls with literal arguments in JavaScript, Go and Rust, using a simple lexer.
 
-What is no number, text, list or the like is no plain value, and such a call is passed over. So a
-text that is read wrongly here costs an input and no more.
+A call is skipped unless all its arguments are numbers, strings, lists or similar literals. A lexing
+mistake therefore costs one input at most.
 """
 
 from __future__ import annotations
@@ -22,203 +22,227 @@ _TOKEN = re.compile(
     |(?P<sign>::|=>|:=|\.\.\.|.)""",
     re.VERBOSE | re.DOTALL,
 )
-_SINGLE = re.compile(r"'((?:\\.|[^'\\\n])*)'")
-_WHOLE = re.compile(r"(\d+)((?:_?[iu](?:8|16|32|64|128|size))?)")
-_FRACTION = re.compile(r"\d+\.\d+")
-_PARTNERS = {"(": ")", "[": "]", "{": "}"}
-_PLAIN = frozenset("()[]{},:-&!")
-INNER_MAX = 12
-"""So many values of one call are varied."""
+_SINGLE_QUOTED = re.compile(r"'((?:\\.|[^'\\\n])*)'")
+_INTEGER = re.compile(r"(\d+)((?:_?[iu](?:8|16|32|64|128|size))?)")
+_DECIMAL = re.compile(r"\d+\.\d+")
+_BRACKET_PAIRS = {"(": ")", "[": "]", "{": "}"}
+_LITERAL_PUNCTUATION = frozenset("()[]{},:-&!")
+VARIED_VALUES_MAX = 12
+"""Maximum number of values in one call that are varied."""
 
 
 class Token(NamedTuple):
-    """A word of a program."""
+    """A lexical token."""
 
     kind: str
     text: str
 
 
-Words = Sequence[Token]
+Tokens = Sequence[Token]
 
 
-def tokens(text: str, *, single: bool = False) -> list[Token]:
-    """A program's words; `single`: texts may stand between single quotes."""
-    if single:  # as the others write them
-        text = _SINGLE.sub(lambda one: '"' + one[1].replace('"', '\\"') + '"', text)
+def tokenize_source(text: str, *, single_quoted_strings: bool = False) -> list[Token]:
+    """Split source code into tokens, without whitespace and comments."""
+    if single_quoted_strings:  # convert to double quotes, as in the other languages
+        text = _SINGLE_QUOTED.sub(lambda match: '"' + match[1].replace('"', '\\"') + '"', text)
     return [
-        Token(str(one.lastgroup), one[0]) for one in _TOKEN.finditer(text) if one.lastgroup != "gap"
+        Token(str(match.lastgroup), match[0])
+        for match in _TOKEN.finditer(text)
+        if match.lastgroup != "gap"
     ]
 
 
-def end_of(words: Words, at: int) -> int:
-    """The place of the bracket that closes the one at a place; the end where none does."""
+def find_closing_bracket(tokens: Tokens, start: int) -> int:
+    """Return the index of the bracket that closes the one at `start`, or the last index."""
     depth = 0
-    for place in range(at, len(words)):
-        if words[place].kind == "sign":
-            depth += (words[place].text in "([{") - (words[place].text in ")]}")
+    for index in range(start, len(tokens)):
+        if tokens[index].kind == "sign":
+            depth += (tokens[index].text in "([{") - (tokens[index].text in ")]}")
             if not depth:
-                return place
-    return len(words) - 1
+                return index
+    return len(tokens) - 1
 
 
-def parts(words: Words, at: int) -> list[Words]:
-    """What stands between the commas within the brackets that open at a place."""
-    found: list[Words] = []
-    begin = place = at + 1
-    end = end_of(words, at)
-    while place < end:
-        if words[place].text in _PARTNERS:
-            place = end_of(words, place)
-        elif words[place].text == ",":
-            found.append(words[begin:place])
-            begin = place + 1
-        place += 1
-    return [one for one in [*found, words[begin:end]] if one]
+def split_items(tokens: Tokens, start: int) -> list[Tokens]:
+    """Return the comma-separated items inside the brackets that open at `start`."""
+    items: list[Tokens] = []
+    begin = index = start + 1
+    end = find_closing_bracket(tokens, start)
+    while index < end:
+        if tokens[index].text in _BRACKET_PAIRS:
+            index = find_closing_bracket(tokens, index)
+        elif tokens[index].text == ",":
+            items.append(tokens[begin:index])
+            begin = index + 1
+        index += 1
+    return [item for item in [*items, tokens[begin:end]] if item]
 
 
-def source(words: Words) -> str:
-    """Words as a program has them."""
-    text, before = "", Token("sign", "")
-    for one in words:
-        wide = before.text in {",", ":"} or {before.kind, one.kind} <= {"name", "number"}
-        text += f" {one.text}" if text and wide else one.text
-        before = one
+def join_tokens(tokens: Tokens) -> str:
+    """Return `tokens` as source code."""
+    text, previous = "", Token("sign", "")
+    for token in tokens:
+        needs_space = previous.text in {",", ":"} or {previous.kind, token.kind} <= {
+            "name",
+            "number",
+        }
+        text += f" {token.text}" if text and needs_space else token.text
+        previous = token
     return text
 
 
-def is_plain(words: Words, names: frozenset[str]) -> bool:
-    """Tell whether words are values that need nothing of their program, but `names`."""
+def is_literal(tokens: Tokens, names: frozenset[str]) -> bool:
+    """Return whether `tokens` contain only literals and the allowed `names`."""
     return all(
-        one.kind in {"text", "number"}
-        or one.text in _PLAIN
-        or one.text in names
-        or (one.kind == "name" and after.text == ":")
-        for one, after in zip(words, [*words[1:], Token("sign", "")], strict=True)
-    ) and not any(one.text.startswith("`") and "${" in one.text for one in words)
+        token.kind in {"text", "number"}
+        or token.text in _LITERAL_PUNCTUATION
+        or token.text in names
+        or (token.kind == "name" and following.text == ":")
+        for token, following in zip(tokens, [*tokens[1:], Token("sign", "")], strict=True)
+    ) and not any(token.text.startswith("`") and "${" in token.text for token in tokens)
 
 
 class CallInTest(NamedTuple):
-    """A call in a test."""
+    """A function call found in a test."""
 
     path: tuple[str, ...]
-    """The function's name, after those of what it is reached through."""
-    given: tuple[Words, ...]
-    at: int
+    """The function's qualified name, split into parts."""
+    arguments: tuple[Tokens, ...]
+    position: int
 
 
-def called(words: Words) -> Iterator[CallInTest]:
-    for place, one in enumerate(words[:-1]):
-        if one.kind != "name" or words[place + 1].text != "(":
+def find_calls(tokens: Tokens) -> Iterator[CallInTest]:
+    for index, token in enumerate(tokens[:-1]):
+        if token.kind != "name" or tokens[index + 1].text != "(":
             continue
-        path, before = [one.text], place
-        while before > 1 and words[before - 1].text in {".", "::"}:
-            before -= 2
-            path.insert(0, words[before].text)
-        if before and words[before - 1].text in {"fn", "func", "function", "."}:
+        path, first = [token.text], index
+        while first > 1 and tokens[first - 1].text in {".", "::"}:
+            first -= 2
+            path.insert(0, tokens[first].text)
+        if first and tokens[first - 1].text in {"fn", "func", "function", "."}:
             continue
-        yield CallInTest(tuple(path), tuple(parts(words, place + 1)), place)
+        yield CallInTest(tuple(path), tuple(split_items(tokens, index + 1)), index)
 
 
 class CaseTable(NamedTuple):
-    """Names that stand for values of a list of cases, in a part of a test."""
+    """A table of test cases, and the range of tokens in which its variables are bound."""
 
     begin: int
     end: int
-    rows: Sequence[Mapping[str, Words]]
-    """By the name, as the part has it."""
+    rows: Sequence[Mapping[str, Tokens]]
+    """For each case, its values by variable name."""
 
 
-def given(call: CallInTest, tables: Sequence[CaseTable], names: frozenset[str]) -> Iterator[str]:
-    """A call's arguments, once for each case of the table that it stands in, where plain."""
-    around = [one for one in tables if one.begin <= call.at < one.end]
-    for row in around[-1].rows if around else [{}]:
-        filled = [row.get(source(one), one) for one in call.given]
-        if all(is_plain(one, names) for one in filled):
-            yield ", ".join(map(source, filled))
+def expand_arguments(
+    call: CallInTest, tables: Sequence[CaseTable], names: frozenset[str]
+) -> Iterator[str]:
+    """Yield the literal argument lists of `call`, one for each case of its enclosing table."""
+    enclosing = [item for item in tables if item.begin <= call.position < item.end]
+    for row in enclosing[-1].rows if enclosing else [{}]:
+        arguments = [row.get(join_tokens(item), item) for item in call.arguments]
+        if all(is_literal(item, names) for item in arguments):
+            yield ", ".join(map(join_tokens, arguments))
 
 
-def loops(words: Words) -> Iterator[CaseTable]:
-    """What loops go through: `for (const [a, b] of [[1, 2], [3, 4]])`, `for (a, b) in [...]`.
+def find_loop_tables(tokens: Tokens) -> Iterator[CaseTable]:
+    """Yield the tables of loops such as `for (const [a, b] of [[1, 2]])` or `for (a, b) in [...]`.
 
-    The list may stand there, or have a name that it was given before.
+    The list may be a literal in the loop header or a variable that was assigned earlier.
     """
     lists: dict[str, int] = {}
-    for place, one in enumerate(words[:-2]):
-        if one.kind == "name" and words[place + 1].text in {"=", ":="}:
-            lists[one.text] = place + 2
-        if one.text != "for":
+    for index, token in enumerate(tokens[:-2]):
+        if token.kind == "name" and tokens[index + 1].text in {"=", ":="}:
+            lists[token.text] = index + 2
+        if token.text != "for":
             continue
-        inner = place + 1
-        if words[place + 2].text in {"const", "let", "var"}:
-            inner += 2
-        if words[inner].text not in {"(", "["}:
+        pattern_start = index + 1
+        if tokens[index + 2].text in {"const", "let", "var"}:
+            pattern_start += 2
+        if tokens[pattern_start].text not in {"(", "["}:
             continue
-        listed = end_of(words, inner) + 2
-        while listed < len(words) and words[listed].text in {"&", "vec", "!"}:
-            listed += 1
-        if listed >= len(words):
+        iterable = find_closing_bracket(tokens, pattern_start) + 2
+        while iterable < len(tokens) and tokens[iterable].text in {"&", "vec", "!"}:
+            iterable += 1
+        if iterable >= len(tokens):
             return
-        begin = lists.get(words[listed].text, listed)
-        names = [source(one) for one in parts(words, inner)]
+        begin = lists.get(tokens[iterable].text, iterable)
+        names = [join_tokens(token) for token in split_items(tokens, pattern_start)]
         body = next(
-            (n for n in range(end_of(words, listed), len(words)) if words[n].text == "{"), 0
+            (
+                position
+                for position in range(find_closing_bracket(tokens, iterable), len(tokens))
+                if tokens[position].text == "{"
+            ),
+            0,
         )
-        yield CaseTable(body, end_of(words, body), cases(words, begin, names))
+        yield CaseTable(
+            body, find_closing_bracket(tokens, body), parse_table_rows(tokens, begin, names)
+        )
 
 
-def cases(words: Words, at: int, names: Sequence[str]) -> list[Mapping[str, Words]]:
-    """Rows of a list of lists, with names for what stands in them."""
-    while at < len(words) and words[at].text in {"&", "vec", "!"}:
-        at += 1
-    if at >= len(words) or words[at].text != "[":
+def parse_table_rows(
+    tokens: Tokens, start: int, names: Sequence[str]
+) -> list[Mapping[str, Tokens]]:
+    """Return the rows of the nested list at `start`, with their values bound to `names`."""
+    while start < len(tokens) and tokens[start].text in {"&", "vec", "!"}:
+        start += 1
+    if start >= len(tokens) or tokens[start].text != "[":
         return []
-    rows = [parts(one, 0) for one in parts(words, at) if one[0].text in {"(", "["}]
+    rows = [
+        split_items(item, 0) for item in split_items(tokens, start) if item[0].text in {"(", "["}
+    ]
     return [dict(zip(names, row, strict=False)) for row in rows]
 
 
-def near(call: TestCall) -> Iterator[TestCall]:
-    """A call with one value varied."""
-    for given in _near(call.given):
-        yield msgspec.structs.replace(call, given=given)
+def vary_call(call: TestCall) -> Iterator[TestCall]:
+    """Yield variants of `call`, each with one value changed."""
+    for arguments in _vary_arguments(call.given):
+        yield msgspec.structs.replace(call, given=arguments)
 
 
-def _near(text: str) -> Iterator[str]:
-    words = tokens(text)
-    places = [n for n, one in enumerate(words) if one.kind in {"number", "text"}]
-    places += [n for n, one in enumerate(words) if one.text in {"[", "{", "true", "false"}]
-    for place in places[:INNER_MAX]:
-        one, before = words[place], words[place - 1].text if place else ""
-        if one.text in _PARTNERS:
-            yield from _lists(words, place)
+def _vary_arguments(text: str) -> Iterator[str]:
+    tokens = tokenize_source(text)
+    indexes = [
+        position for position, token in enumerate(tokens) if token.kind in {"number", "text"}
+    ]
+    indexes += [
+        position
+        for position, token in enumerate(tokens)
+        if token.text in {"[", "{", "true", "false"}
+    ]
+    for index in indexes[:VARIED_VALUES_MAX]:
+        token, previous = tokens[index], tokens[index - 1].text if index else ""
+        if token.text in _BRACKET_PAIRS:
+            yield from _vary_collection(tokens, index)
             continue
-        for other in _beside(one, signed=before == "-"):
-            yield source([*words[:place], Token(one.kind, other), *words[place + 1 :]])
+        for variant in _vary_scalar(token, signed=previous == "-"):
+            yield join_tokens([*tokens[:index], Token(token.kind, variant), *tokens[index + 1 :]])
 
 
-def _lists(words: Words, at: int) -> Iterator[str]:
-    """List or map that opens at a place emptied, cut, reversed and doubled."""
-    inner, end = parts(words, at), end_of(words, at)
-    if len(inner) > 1 or words[at].text == "[":
-        for changed in (inner[:0], inner[:1], inner[::-1], inner * 2):
-            middle = ", ".join(map(source, changed))
-            yield source(words[: at + 1]) + middle + source(words[end:])
+def _vary_collection(tokens: Tokens, start: int) -> Iterator[str]:
+    """Yield `tokens` with the list or map at `start` emptied, truncated, reversed and doubled."""
+    items, end = split_items(tokens, start), find_closing_bracket(tokens, start)
+    if len(items) > 1 or tokens[start].text == "[":
+        for changed in (items[:0], items[:1], items[::-1], items * 2):
+            middle = ", ".join(map(join_tokens, changed))
+            yield join_tokens(tokens[: start + 1]) + middle + join_tokens(tokens[end:])
 
 
-def _beside(one: Token, *, signed: bool) -> Iterator[str]:
-    if one.text in {"true", "false"}:
-        yield "false" if one.text == "true" else "true"
-    elif whole := _WHOLE.fullmatch(one.text):
-        value = int(whole[1])
-        for other in (value + 1, value - 1, 0, -value, value * 10, value * 10 + 7):
-            if other >= 0 or not signed:  # no "--1"
-                yield f"{other}{whole[2]}"
-    elif _FRACTION.fullmatch(one.text):
-        yield from ("0.0", str(float(one.text) + 0.5), str(float(one.text) * 10))
-    elif one.kind == "text" and "\\" not in one.text:
-        quote, text = one.text[0], one.text[1:-1]
-        others = (text.swapcase(),) if quote == "'" else _texts(text)
-        yield from (f"{quote}{other}{quote}" for other in others)
+def _vary_scalar(token: Token, *, signed: bool) -> Iterator[str]:
+    if token.text in {"true", "false"}:
+        yield "false" if token.text == "true" else "true"
+    elif integer := _INTEGER.fullmatch(token.text):
+        value = int(integer[1])
+        for variant in (value + 1, value - 1, 0, -value, value * 10, value * 10 + 7):
+            if variant >= 0 or not signed:  # avoid "--1"
+                yield f"{variant}{integer[2]}"
+    elif _DECIMAL.fullmatch(token.text):
+        yield from ("0.0", str(float(token.text) + 0.5), str(float(token.text) * 10))
+    elif token.kind == "text" and "\\" not in token.text:
+        quote, text = token.text[0], token.text[1:-1]
+        variants = (text.swapcase(),) if quote == "'" else _vary_string(text)
+        yield from (f"{quote}{variant}{quote}" for variant in variants)
 
 
-def _texts(text: str) -> tuple[str, ...]:
+def _vary_string(text: str) -> tuple[str, ...]:
     return "", text[:1], text + text, f" {text} ", text.swapcase(), text[::-1]

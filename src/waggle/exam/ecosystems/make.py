@@ -1,6 +1,7 @@
-"""Make, CMake and what they build, C first; other programs that only call what tests.
+"""Make, CMake and the languages they build, chiefly C, plus other generic task runners.
 
-They may call the tests of any other language, so they are taken where no other has tests.
+They may run the tests of any other language, so they are used only if no other ecosystem finds
+tests.
 """
 
 from __future__ import annotations
@@ -10,11 +11,11 @@ import re
 import shlex
 
 from waggle.exam.ecosystems.ecosystem import (
-    NAME_TESTS,
+    TEST_OPTION_HINT,
     Ecosystem,
-    Output,
+    ErrorPattern,
+    OutputPatterns,
     RunnerSummary,
-    Sign,
     TestCommand,
 )
 from waggle.exam.ecosystems.project import Project
@@ -23,67 +24,76 @@ _MAKEFILES = ("GNUmakefile", "makefile", "Makefile")
 _TESTS_OFF = re.compile(
     r"(?i)option\s*\(\s*(\w*(?:build|enable|with)_(?:unit_?)?test(?:s|ing))\s+\"[^\"]*\"\s+off\b"
 )
-"""What CMake does not build unless asked to: tests."""
+"""CMake options that must be switched on to build the tests."""
 
 
-def _cmake(project: Project) -> TestCommand | None:
-    text = project.text("CMakeLists.txt")
+def _find_cmake_command(project: Project) -> TestCommand | None:
+    text = project.read_text("CMakeLists.txt")
     if not re.search(r"(?i)enable_testing|include *\( *ctest", text):
         return None
-    tested = "".join(f" -D {name}=ON" for name in _TESTS_OFF.findall(text))
-    built = [name for name in os.listdir(project.top) if project.has(f"{name}/CMakeCache.txt")]
-    folder = shlex.quote(min(built, default="build"))
+    test_options = "".join(f" -D {name}=ON" for name in _TESTS_OFF.findall(text))
+    build_dirs = [
+        name for name in os.listdir(project.root) if project.find_existing(f"{name}/CMakeCache.txt")
+    ]
+    directory = shlex.quote(min(build_dirs, default="build"))
     return TestCommand(
-        command=f"cmake -S . -B {folder}{tested} && cmake --build {folder} "
-        f"&& ctest --test-dir {folder} --output-on-failure",
-        why="CMakeLists.txt has tests",
-        joins=False,
+        command=f"cmake -S . -B {directory}{test_options} && cmake --build {directory} "
+        f"&& ctest --test-dir {directory} --output-on-failure",
+        reason="CMakeLists.txt has tests",
+        combinable=False,
     )
 
 
 class _Make(Ecosystem):
-    extends = True
-    source = (
+    is_extension_language = True
+    source_suffixes = (
         ".c", ".h", ".cc", ".cpp", ".cxx", ".hh", ".hpp", ".m", ".mm", ".s", ".asm",
     )  # fmt: skip
-    tests = ("**/*_test.cc", "**/*_test.cpp", "**/*_test.c", "**/test_*.c")
-    drivers = (
+    test_globs = ("**/*_test.cc", "**/*_test.cpp", "**/*_test.c", "**/test_*.c")
+    driver_globs = (
         "**/cmakelists.txt", "**/*.cmake", "**/meson.build", "**/configure", "**/configure.ac",
         "**/makefile", "**/gnumakefile", "**/makefile.*", "**/*.mk", "**/justfile",
         "**/sconstruct", "**/workspace", "**/build", "**/build.bazel",
     )  # fmt: skip
 
     runners = ("ctest",)
-    callers = (
+    task_runners = (
         ("make", _MAKEFILES),
         ("just", ("justfile", "Justfile", ".justfile")),
         ("task", ("Taskfile.yml", "Taskfile.yaml")),
     )
-    test_programs = (r"(?i)test[^/]*\.(?:c|cc|cpp|cxx|m|mm)$", r"(?m)\bmain\s*\(|^\s*TEST\w*\s*\(")
+    compiled_test_patterns = (
+        r"(?i)test[^/]*\.(?:c|cc|cpp|cxx|m|mm)$",
+        r"(?m)\bmain\s*\(|^\s*TEST\w*\s*\(",
+    )
     markers = (*_MAKEFILES, "Makefile.in", "Makefile.am", "CMakeLists.txt")
 
-    def find_tests(self, project: Project) -> TestCommand | None:
-        makefile = project.has(*_MAKEFILES)
-        written = makefile or project.has("Makefile.in", "Makefile.am")
-        if not written:
-            return _cmake(project)
-        text = project.text(written)
-        if project.program("cmake") and "cmake" not in text.lower():  # else it is CMake's own door
-            with_cmake = _cmake(project)
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        makefile = project.find_existing(*_MAKEFILES)
+        source_file = makefile or project.find_existing("Makefile.in", "Makefile.am")
+        if not source_file:
+            return _find_cmake_command(project)
+        text = project.read_text(source_file)
+        if (
+            project.find_program("cmake") and "cmake" not in text.lower()
+        ):  # else it only wraps CMake
+            with_cmake = _find_cmake_command(project)
             if with_cmake:
                 return with_cmake
-        named = max(re.findall(r"^(test|check)\s*:(?!=)", text, re.MULTILINE), default="")
-        target = named or "check" * (written == "Makefile.am")
+        declared_target = max(re.findall(r"^(test|check)\s*:(?!=)", text, re.MULTILINE), default="")
+        target = declared_target or "check" * (source_file == "Makefile.am")
         if not target:
-            return _cmake(project)
+            return _find_cmake_command(project)
         if makefile:
-            why = f"{makefile} has `{target}`"
-            return TestCommand(command=f"make {target}", why=why, joins=False)
-        first = "./configure" if project.has("configure") else "autoreconf -i && ./configure"
-        why = f"{written} is for `make {target}`"
-        return TestCommand(command=f"{first} && make {target}", why=why, joins=False)
+            reason = f"{makefile} has a `{target}` target"
+            return TestCommand(command=f"make {target}", reason=reason, combinable=False)
+        configure = (
+            "./configure" if project.find_existing("configure") else "autoreconf -i && ./configure"
+        )
+        reason = f"{source_file} provides `make {target}`"
+        return TestCommand(command=f"{configure} && make {target}", reason=reason, combinable=False)
 
-    output = Output(
+    output_patterns = OutputPatterns(
         passed=r"\b[1-9]\d*% tests passed",
         failed=r"^# (?:FAIL|ERROR): +[1-9]",
         none_ran=r"Nothing to be done for|^No tests were found",
@@ -91,10 +101,14 @@ class _Make(Ecosystem):
         no_program=r"^make(?:\[\d+\])?: ([^\s:]+): (?:[Cc]ommand )?"
         r"(?:not found|No such file or directory)$",
     )
-    signs = (
-        Sign(r"No rule to make target '(\w+)'\. ", "the Makefile has no target `{0}`", NAME_TESTS),
+    error_patterns = (
+        ErrorPattern(
+            r"No rule to make target '(\w+)'\. ",
+            "the Makefile has no target `{0}`",
+            TEST_OPTION_HINT,
+        ),
     )
-    test_words = r"\bTEST"
+    test_declaration_pattern = r"\bTEST"
     summaries = (
         RunnerSummary(
             r"tests passed, (?P<failed>\d+) tests? failed out of (?P<ran>\d+)",

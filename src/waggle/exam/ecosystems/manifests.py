@@ -1,8 +1,9 @@
-"""Manifests merged key by key: what describes and needs is work, what configures is the base's.
+"""Merge manifests by key: metadata and dependencies from the candidate, settings from the base.
 
-Dependencies, versions and exports come from the candidate; scripts, tools and builds do not. A
-dependency that the base has keeps its source: a path or an address in place of a release could put
-anything where the tests look for it. What cannot be read is as in the base.
+Dependencies, versions and exports come from the candidate; scripts, tool settings and build
+settings do not. A dependency that the base already has keeps its source, because a path or URL in
+place of a release could substitute anything for what the tests import. A manifest that cannot be
+parsed is taken from the base.
 """
 
 from __future__ import annotations
@@ -17,97 +18,116 @@ from xml.etree import ElementTree as ET
 import msgspec
 
 Table = Mapping[str, Any]
-Merge = Callable[[bytes | None, bytes], bytes | None]
-"""Gives the candidate's manifest with the base's orders; None where there is none."""
+ManifestMerger = Callable[[bytes | None, bytes], bytes | None]
+"""Returns the candidate's manifest with the base's settings, or None if there should be no file."""
 
-_NEEDS = re.compile(r"dependencies$|^dependency-groups$")
-_SOURCES = frozenset(("path", "git", "branch", "rev", "tag", "url", "registry", "package", "file"))
-"""Keys of a dependency that say where it comes from."""
-UNREADABLE = (
+_DEPENDENCY_KEY = re.compile(r"dependencies$|^dependency-groups$")
+_SOURCE_KEYS = frozenset(
+    ("path", "git", "branch", "rev", "tag", "url", "registry", "package", "file")
+)
+"""The keys of a dependency that specify its source."""
+PARSE_ERRORS = (
     ValueError,
     SyntaxError,
     RecursionError,
-    MemoryError,  # of a parser, where brackets lie too deep
+    MemoryError,  # raised by a parser when brackets are nested too deeply
     msgspec.MsgspecError,
     configparser.Error,
     ET.ParseError,
 )
-"""What a manifest raises that none of its own tools could read."""
-_ELSEWHERE = re.compile(r"^(?:file|link|portal|workspace|git|github|https?|npm)\b.*[:/]|^[./~]")
+"""The errors raised for a manifest that its own tools could not parse either."""
+_NON_REGISTRY_SOURCE = re.compile(
+    r"^(?:file|link|portal|workspace|git|github|https?|npm)\b.*[:/]|^[./~]"
+)
 
 
-def by_toml(allowed: str) -> Merge:
-    """What merges TOML, of which the candidate's are the keys that match a pattern."""
+def make_toml_merger(allowed: str) -> ManifestMerger:
+    """Return a TOML merger that takes the keys matching `allowed` from the candidate."""
     keys = re.compile(allowed)
 
-    def merged(base: bytes | None, theirs: bytes) -> bytes | None:
-        ours, new = (tomllib.loads((text or b"").decode()) for text in (base, theirs))
-        whole = _merged(ours, new, keys, "")
-        return chosen(whole, (ours, base), (new, theirs), _toml_text)
+    def merge_toml(base: bytes | None, candidate: bytes) -> bytes | None:
+        old, new = (tomllib.loads((text or b"").decode()) for text in (base, candidate))
+        table = _merge_tables(old, new, keys, "")
+        return encode_merged(table, (old, base), (new, candidate), _encode_toml)
 
-    return merged
+    return merge_toml
 
 
-def _toml_text(table: Table) -> bytes:
+def _encode_toml(table: Table) -> bytes:
     import tomlkit
 
     return tomlkit.dumps(table).encode()
 
 
-def _merged(ours: Table, new: Table, allowed: re.Pattern[str], where: str) -> dict[str, Any]:
-    """Merge two tables: allowed keys are the candidate's, below others it is asked again."""
-    found: dict[str, Any] = {}
-    for key in (*ours, *(key for key in new if key not in ours)):
-        place = f"{where}.{key}" if where else key
-        before, after = ours.get(key), new.get(key)
-        if allowed.fullmatch(place):
+def _merge_tables(old: Table, new: Table, allowed: re.Pattern[str], prefix: str) -> dict[str, Any]:
+    """Merge two tables recursively, taking only the `allowed` keys from `new`."""
+    merged: dict[str, Any] = {}
+    for key in (*old, *(key for key in new if key not in old)):
+        dotted_key = f"{prefix}.{key}" if prefix else key
+        before, after = old.get(key), new.get(key)
+        if allowed.fullmatch(dotted_key):
             if after is not None:
-                found[key] = needed(before, after) if _NEEDS.search(place) else after
+                merged[key] = (
+                    merge_dependencies(before, after)
+                    if _DEPENDENCY_KEY.search(dotted_key)
+                    else after
+                )
         elif isinstance(after, dict) and (before is None or isinstance(before, dict)):
-            inner = _merged(before or {}, after, allowed, place)
+            inner = _merge_tables(before or {}, after, allowed, dotted_key)
             if inner or before is not None:
-                found[key] = inner
+                merged[key] = inner
         elif before is not None:
-            found[key] = before
-    return found
+            merged[key] = before
+    return merged
 
 
-def needed(before: object, after: object) -> object:
-    """The candidate's dependencies; those that the base has come from where they came from."""
+def merge_dependencies(before: object, after: object) -> object:
+    """Return the candidate's dependencies, keeping the base's source for existing ones."""
     if isinstance(after, list):
-        known = before if isinstance(before, list) else []
-        strange = [want for want in after if want not in known and "@" in str(want)]
-        return before if strange else after
+        existing = before if isinstance(before, list) else []
+        new_urls = [
+            requirement
+            for requirement in after
+            if requirement not in existing and "@" in str(requirement)
+        ]
+        return before if new_urls else after
     if not isinstance(before, dict) or not isinstance(after, dict):
         return after
     return {
-        name: before[name] if name in before and _source(before[name]) != _source(want) else want
-        for name, want in after.items()
+        name: before[name]
+        if name in before
+        and _get_dependency_source(before[name]) != _get_dependency_source(requirement)
+        else requirement
+        for name, requirement in after.items()
     }
 
 
-def _source(want: object) -> object:
-    """Where a dependency comes from, apart from its version."""
-    if isinstance(want, dict):
-        return {key: value for key, value in want.items() if key in _SOURCES}
-    return want if isinstance(want, str) and _ELSEWHERE.search(want) else {}
+def _get_dependency_source(requirement: object) -> object:
+    """Return where a dependency comes from, ignoring its version."""
+    if isinstance(requirement, dict):
+        return {key: value for key, value in requirement.items() if key in _SOURCE_KEYS}
+    return (
+        requirement
+        if isinstance(requirement, str) and _NON_REGISTRY_SOURCE.search(requirement)
+        else {}
+    )
 
 
-def table(value: object) -> dict[str, Any]:
-    """Manifest that is a table; raises ValueError for any other."""
+def require_table(value: object) -> dict[str, Any]:
+    """Return `value` if it is a table, and raise ValueError otherwise."""
     if not isinstance(value, dict):
-        raise ValueError("A manifest is a table.")  # noqa: TRY004 - of the text, not of a call
+        raise ValueError("A manifest must be a table.")  # noqa: TRY004 - bad content, not a bad argument
     return value
 
 
-def chosen(
+def encode_merged(
     merged: dict[str, Any],
-    ours: tuple[Table, bytes | None],
-    theirs: tuple[Table, bytes],
+    base: tuple[Table, bytes | None],
+    candidate: tuple[Table, bytes],
     encode: Callable[[Table], bytes],
 ) -> bytes | None:
-    """The text of a merged table: that of one side where it says the same."""
-    for table, text in (theirs, ours):
+    """Return the text of `merged`, reusing the original bytes of a side that is equal to it."""
+    for table, text in (candidate, base):
         if merged == table:
             return text
     return encode(merged)

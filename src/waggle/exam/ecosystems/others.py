@@ -1,4 +1,4 @@
-"""Languages of which waggle knows files and little more, and scripts of a shell."""
+"""Shell scripts, and languages for which waggle knows little more than the file names."""
 
 from __future__ import annotations
 
@@ -10,56 +10,56 @@ from waggle.exam.ecosystems.ecosystem import (
     Ecosystem,
     ExpectedValue,
     RunnerSummary,
-    Script,
     TestCommand,
-    some,
+    TestScriptFormat,
+    summarize_paths,
 )
 from waggle.exam.ecosystems.project import Project
-from waggle.exam.ecosystems.values import another
+from waggle.exam.ecosystems.values import make_wrong_literal
 
-_LOOSE = ((r"(?:.*/)?[^/]+\.bats", "bats"), (r"t/.+\.t", "prove -l"))
-"""Tests that need no settings, by their paths, and what runs folders of them."""
+_CONFIGLESS_TESTS = ((r"(?:.*/)?[^/]+\.bats", "bats"), (r"t/.+\.t", "prove -l"))
+"""Path patterns of tests that need no configuration, each with the runner for their directories."""
 
-_ENDS = re.compile(
+_SHELL_ASSERTION = re.compile(
     rb"""^(?:test|\[) [^&|\n]* (?:==?|-eq) (\d+|"[^"$`\\\n]*"|'[^'\n]*')(?: \])? \|\| """
     rb"""(?:\{ [^}\n]*)?exit [1-9]""",
     re.MULTILINE,
 )
-"""A line of a shell's script that ends it as failed where another value comes out."""
-_MAY_END = re.compile(
+"""A shell line that exits with an error unless a value equals the expected one."""
+_MAY_EXIT_OR_BRANCH = re.compile(
     rb"\bexit\b(?! [1-9])|\b(?:exec|trap)\b|<<|^(?:if|for|while|until|case)\b|^\S.*[{(]$",
     re.MULTILINE,
 )
-"""What may end it well, or keep it from a line that begins at the margin."""
+"""Constructs that may exit successfully or skip an unindented line."""
 
 
-def _first(data: bytes) -> ExpectedValue | None:
-    found = _ENDS.search(data)
-    if found is None or _MAY_END.search(data, 0, found.start()):
+def _find_first_expected_value(data: bytes) -> ExpectedValue | None:
+    match = _SHELL_ASSERTION.search(data)
+    if match is None or _MAY_EXIT_OR_BRANCH.search(data, 0, match.start()):
         return None
-    return ExpectedValue("", *found.span(1), another(found[1]))
+    return ExpectedValue("", *match.span(1), make_wrong_literal(match[1]))
 
 
-class _Others(Ecosystem):
-    source = (
+class _Generic(Ecosystem):
+    source_suffixes = (
         ".cs", ".fs", ".vb", ".swift", ".dart", ".ex", ".exs", ".erl", ".hs", ".ml", ".mli", ".lua",
         ".pl", ".pm", ".r", ".jl", ".zig", ".nim", ".sql", ".proto", ".graphql", ".css", ".scss",
         ".sass", ".less", ".html", ".sh", ".bash", ".zsh", ".fish", ".ps1",
     )  # fmt: skip
-    tests = (
+    test_globs = (
         "**/*_test.exs", "**/*_test.dart", "**/*Test.cs", "**/*Tests.cs", "**/*Tests.swift",
         "**/*.bats",
     )  # fmt: skip
-    drivers = (
+    driver_globs = (
         "**/*.csproj", "**/*.fsproj", "**/*.props", "**/*.targets", "**/*.sln", "**/package.swift",
         "**/mix.exs",
     )  # fmt: skip
-    locks = ("mix.lock", "pubspec.lock")
+    lock_files = ("mix.lock", "pubspec.lock")
     interpreters = ("perl", "lua")
     runners = (
         "prove", "bats", "busted", "mix test", "dotnet test", "swift test", "zig test",
     )  # fmt: skip
-    programs = (("bats", "from https://bats-core.readthedocs.io"),)
+    install_sources = (("bats", "from https://bats-core.readthedocs.io"),)
     summaries = (
         RunnerSummary(
             r"^1\.\.(?P<ran>\d+)$", r"^not ok \d+ (?:- )?(?!.*# *(?i:skip|todo))(.+)$"
@@ -69,17 +69,21 @@ class _Others(Ecosystem):
         ),
     )
 
-    def find_loose_tests(self, project: Project) -> TestCommand | None:
-        for path, runner in _LOOSE:
+    def find_fallback_test_command(self, project: Project) -> TestCommand | None:
+        for path, runner in _CONFIGLESS_TESTS:
             tests = [name for name in project.files if re.fullmatch(path, name)]
             if tests:
-                # What lies deeper than the first may be what they test with.
+                # Files nested deeper than the first test may be test helpers.
                 tests = [name for name in tests if name.count("/") == tests[0].count("/")]
-                folders = dict.fromkeys(os.path.dirname(name) or "." for name in tests)
-                return TestCommand(command=f"{runner} {shlex.join(folders)}", why=some(tests))
+                directories = dict.fromkeys(os.path.dirname(name) or "." for name in tests)
+                return TestCommand(
+                    command=f"{runner} {shlex.join(directories)}", reason=summarize_paths(tests)
+                )
         return None
 
-    script = Script(".sh", r"(?:.*/)?(?:ba|da|k|z)?sh(?: -[BEIPSbqsu]+)*", _first)
+    test_script_format = TestScriptFormat(
+        ".sh", r"(?:.*/)?(?:ba|da|k|z)?sh(?: -[BEIPSbqsu]+)*", _find_first_expected_value
+    )
 
 
-OTHERS = _Others()
+GENERIC = _Generic()

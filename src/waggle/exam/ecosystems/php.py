@@ -2,40 +2,55 @@
 
 from __future__ import annotations
 
-from waggle.exam.ecosystems.ecosystem import Ecosystem, Output, RunnerSummary, Sign, TestCommand
+from waggle.exam.ecosystems.ecosystem import (
+    Ecosystem,
+    ErrorPattern,
+    OutputPatterns,
+    RunnerSummary,
+    TestCommand,
+)
 from waggle.exam.ecosystems.project import Project
 
 _SETTINGS = ("phpunit.xml", "phpunit.xml.dist", "phpunit.dist.xml")
 
 
 class _Php(Ecosystem):
-    source = (".php",)
-    tests = ("**/*Test.php",)
-    drivers = ("**/composer.json", "**/phpunit.*")
-    locks = ("composer.lock",)
+    source_suffixes = (".php",)
+    test_globs = ("**/*Test.php",)
+    driver_globs = ("**/composer.json", "**/phpunit.*")
+    lock_files = ("composer.lock",)
 
     interpreters = ("php",)
     runners = ("phpunit", "pest")
     markers = ("composer.json", *_SETTINGS)
 
-    def find_tests(self, project: Project) -> TestCommand | None:
-        settings, own = project.has(*_SETTINGS), project.has("vendor/bin/phpunit")
-        joins = bool(own) or project.may_run("phpunit")
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        settings, vendored = (
+            project.find_existing(*_SETTINGS),
+            project.find_existing("vendor/bin/phpunit"),
+        )
+        combinable = bool(vendored) or project.can_run("phpunit")
         return (
-            TestCommand(command=own or "phpunit", why=settings, joins=joins) if settings else None
+            TestCommand(command=vendored or "phpunit", reason=settings, combinable=combinable)
+            if settings
+            else None
         )
 
-    def setup(self, project: Project) -> str | None:
-        return "composer install" if project.has("composer.json") else None
+    def find_setup_command(self, project: Project) -> str | None:
+        return "composer install" if project.find_existing("composer.json") else None
 
-    output = Output(needs_code=r"Class \S+ not found|undefined function|PHP Parse error")
-    signs = (
-        Sign(
-            r"Cannot open file \"\S+/vendor/autoload.php", "what Composer installs is missing", ""
+    output_patterns = OutputPatterns(
+        needs_code=r"Class \S+ not found|undefined function|PHP Parse error"
+    )
+    error_patterns = (
+        ErrorPattern(
+            r"Cannot open file \"\S+/vendor/autoload.php",
+            "the Composer dependencies are not installed",
+            "",
         ),
     )
-    programs = (
-        ("phpunit", "by `composer require --dev phpunit/phpunit`"),
+    install_sources = (
+        ("phpunit", "with `composer require --dev phpunit/phpunit`"),
         ("composer", "from https://getcomposer.org"),
     )
     summaries = (

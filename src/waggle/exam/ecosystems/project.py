@@ -1,4 +1,4 @@
-"""A stranger's project: its files, read with bounds."""
+"""Bounded reads of an untrusted project's files."""
 
 from __future__ import annotations
 
@@ -11,93 +11,95 @@ from functools import cached_property
 from itertools import islice
 
 FILE_BYTES_MAX = 1_000_000
-"""How much of one file is read: a lock file may be larger, what tells of tests is not."""
+"""Maximum bytes read from one file. Lock files may be larger, but test settings are not."""
 FILES_MAX = 20_000
-"""How many files are looked at for tests, those near the top first."""
+"""Maximum number of files that are searched for tests, shallowest first."""
 SOURCES_MAX = 200
-"""How many test files are read to see what they import."""
-_NO_SOURCES = frozenset(
+"""Maximum number of test files that are read to find their imports."""
+_NON_SOURCE_DIRS = frozenset(
     ("node_modules", "site-packages", "target", "build", "dist", "vendor", "third_party", "venv")
 )
 
 
 class Project:
-    """A project's files, read with bounds: they are anybody's, so a broken one counts as empty."""
+    """A project's files. They are untrusted, so reads are bounded and broken files count as empty."""
 
-    def __init__(self, top: str, environ: Mapping[str, str]) -> None:
-        self.top = os.path.abspath(top)
+    def __init__(self, root: str, environ: Mapping[str, str]) -> None:
+        self.root = os.path.abspath(root)
         self.environ = environ
 
-    def path(self, name: str) -> str:
-        return os.path.join(self.top, name)
+    def resolve_path(self, name: str) -> str:
+        return os.path.join(self.root, name)
 
-    def has(self, *names: str) -> str | None:
-        """The first of these files or folders that there is."""
-        return next((name for name in names if os.path.exists(self.path(name))), None)
+    def find_existing(self, *names: str) -> str | None:
+        """Return the first of the files or directories in `names` that exists, or None."""
+        return next((name for name in names if os.path.exists(self.resolve_path(name))), None)
 
-    def text(self, name: str) -> str:
-        """A file's text, the first `FILE_BYTES_MAX` bytes of it; "" if there is none."""
-        path = self.path(name)
-        if not os.path.isfile(path):  # a pipe would be waited for
+    def read_text(self, name: str) -> str:
+        """Return the first `FILE_BYTES_MAX` bytes of a file as text, or "" if it is missing."""
+        path = self.resolve_path(name)
+        if not os.path.isfile(path):  # reading a pipe would block
             return ""
         try:
             with open(path, "rb") as file:
                 return file.read(FILE_BYTES_MAX).decode(errors="replace")
-        except OSError:  # unreadable: as good as none
+        except OSError:  # treat an unreadable file as missing
             return ""
 
-    def data(self, name: str) -> dict[str, object]:
-        """What a TOML or JSON file holds; nothing if it is broken."""
+    def read_table(self, name: str) -> dict[str, object]:
+        """Return the content of a TOML or JSON file, or {} if it is malformed."""
         try:
-            text = self.text(name)
-            found = json.loads(text or "{}") if name.endswith(".json") else tomllib.loads(text)
-        except (ValueError, RecursionError):  # the project's own tools will tell
+            text = self.read_text(name)
+            parsed = json.loads(text or "{}") if name.endswith(".json") else tomllib.loads(text)
+        except (ValueError, RecursionError):  # the project's own tools will report it
             return {}
-        return found if isinstance(found, dict) else {}
+        return parsed if isinstance(parsed, dict) else {}
 
     @cached_property
     def files(self) -> tuple[str, ...]:
-        """The project's own files, those near the top first, at most `FILES_MAX`."""
-        return tuple(islice(self._walk(), FILES_MAX))
+        """The project's own files, shallowest first, up to `FILES_MAX`."""
+        return tuple(islice(self._walk_files(), FILES_MAX))
 
-    def _walk(self) -> Iterator[str]:
-        folders = [""]
-        for folder in folders:  # grows while it is read
+    def _walk_files(self) -> Iterator[str]:
+        directories = [""]
+        for directory in directories:  # breadth first: the list grows during the loop
             try:
-                entries = sorted(os.scandir(self.path(folder)), key=lambda entry: entry.name)
-            except OSError:  # gone, or not ours to read
+                entries = sorted(
+                    os.scandir(self.resolve_path(directory)), key=lambda entry: entry.name
+                )
+            except OSError:  # deleted, or not readable
                 continue
             for entry in entries:
-                name = os.path.join(folder, entry.name)
+                name = os.path.join(directory, entry.name)
                 if not entry.is_dir(follow_symlinks=False):
                     yield name
-                elif _is_source(entry):
-                    folders.append(name)
+                elif _is_source_dir(entry):
+                    directories.append(name)
 
-    def program(self, *names: str) -> str | None:
-        """The first of these programs that is installed."""
+    def find_program(self, *names: str) -> str | None:
+        """Return the first of the programs in `names` that is installed, or None."""
         path = self.environ.get("PATH", os.defpath)
         return next((name for name in names if shutil.which(name, path=path)), None)
 
-    def may_run(self, program: str) -> bool:
-        """Tell whether a program is installed; where the environment is not known, all are."""
-        return not self.environ or self.program(program) is not None
+    def can_run(self, program: str) -> bool:
+        """Return whether `program` is installed. Assume that it is if the environment is unknown."""
+        return not self.environ or self.find_program(program) is not None
 
-    def has_source(self, *endings: str) -> bool:
-        """Tell whether the top folder itself has files in a language."""
-        return any(name.endswith(endings) for name in self.files if os.sep not in name)
+    def has_top_level_source(self, *suffixes: str) -> bool:
+        """Return whether the root directory directly contains a file with one of `suffixes`."""
+        return any(name.endswith(suffixes) for name in self.files if os.sep not in name)
 
 
-def _is_source(entry: os.DirEntry[str]) -> bool:
+def _is_source_dir(entry: os.DirEntry[str]) -> bool:
     return not (
         entry.name.startswith(".")
-        or entry.name in _NO_SOURCES
+        or entry.name in _NON_SOURCE_DIRS
         or os.path.exists(os.path.join(entry.path, "pyvenv.cfg"))
     )
 
 
-def dig(data: object, *keys: str) -> object:
-    """What stands at this place of nested tables; None if it is not there."""
+def get_nested(data: object, *keys: str) -> object:
+    """Return the value at `keys` in nested dicts, or None if it is missing."""
     for key in keys:
         if not isinstance(data, dict):
             return None
@@ -105,6 +107,6 @@ def dig(data: object, *keys: str) -> object:
     return data
 
 
-def folders_of(path: str) -> set[str]:
-    """Folders that a path lies in, but the top."""
+def list_parent_dirs(path: str) -> set[str]:
+    """Return the directories that contain `path`, excluding the root."""
     return {path[:index] for index, char in enumerate(path) if char == "/"}

@@ -1,4 +1,4 @@
-"""Ruby: RSpec, minitest, and what a Rakefile runs."""
+"""Ruby: RSpec, minitest and Rake test tasks."""
 
 from __future__ import annotations
 
@@ -8,64 +8,70 @@ import re
 from waggle.exam.ecosystems.ecosystem import (
     Blocker,
     Ecosystem,
+    ErrorPattern,
     FinishedRun,
-    Output,
+    OutputPatterns,
     RunnerSummary,
-    Sign,
     TestCommand,
 )
 from waggle.exam.ecosystems.project import Project
 
 
 class _Ruby(Ecosystem):
-    source = (".rb",)
-    tests = ("**/*_spec.rb", "**/*_test.rb")
-    drivers = (
+    source_suffixes = (".rb",)
+    test_globs = ("**/*_spec.rb", "**/*_test.rb")
+    driver_globs = (
         "**/rakefile", "**/gemfile", "**/lib/minitest.rb", "**/lib/minitest/**", "**/lib/rspec.rb",
         "**/lib/rspec/**",
     )  # fmt: skip
-    locks = ("gemfile.lock",)
+    lock_files = ("gemfile.lock",)
 
     interpreters = ("ruby",)
     runners = ("rspec",)
-    callers = (("rake", ("Rakefile",)),)
+    task_runners = (("rake", ("Rakefile",)),)
     markers = ("Rakefile", "Gemfile", ".rspec", "spec/spec_helper.rb")
 
-    def find_tests(self, project: Project) -> TestCommand | None:
-        bundled = "bundle exec " * bool(project.has("Gemfile.lock"))  # so once gems are installed
-        if project.has(".rspec", "spec/spec_helper.rb"):
-            command, why = f"{bundled}rspec", "spec"
-        elif "TestTask" in project.text("Rakefile"):
-            command, why = f"{bundled}rake test", "Rakefile has tests"
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        bundled = "bundle exec " * bool(
+            project.find_existing("Gemfile.lock")
+        )  # the lock file exists once gems are installed
+        if project.find_existing(".rspec", "spec/spec_helper.rb"):
+            command, reason = f"{bundled}rspec", "spec"
+        elif "TestTask" in project.read_text("Rakefile"):
+            command, reason = f"{bundled}rake test", "Rakefile has tests"
         else:
             return None
-        joins = project.may_run(command.partition(" ")[0])
-        return TestCommand(command=command, why=why, joins=joins)
+        combinable = project.can_run(command.partition(" ")[0])
+        return TestCommand(command=command, reason=reason, combinable=combinable)
 
-    def setup(self, project: Project) -> str | None:
-        return "bundle install" if project.has("Gemfile") else None
+    def find_setup_command(self, project: Project) -> str | None:
+        return "bundle install" if project.find_existing("Gemfile") else None
 
-    def missing_packages(self, run: FinishedRun) -> Blocker | None:
-        for _, project in run.parts:
-            files = (one for one in project.files if os.sep not in one)
-            texts = (project.text(one) for one in files if one.endswith(("Gemfile", ".gemspec")))
+    def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
+        for _, project in run.subprojects:
+            files = (name for name in project.files if os.sep not in name)
+            texts = (
+                project.read_text(name) for name in files if name.endswith(("Gemfile", ".gemspec"))
+            )
             gems = re.findall(r"\b(?:gem|add_\w*dependency)[ (]+['\"]([\w-]+)", "\n".join(texts))
             for path in re.findall(r"cannot load such file -- ([\w/-]+)", run.text):
                 for gem in {path.replace("/", "-"), path.partition("/")[0]}.intersection(gems):
-                    return Blocker(words=f"the gem {gem} is missing", next_step=self.prepare(run))
+                    return Blocker(
+                        message=f"the gem {gem} is missing", next_step=self.suggest_setup(run)
+                    )
         return None
 
-    find_blocker = missing_packages
-    output = Output(needs_code=r"LoadError|NoMethodError")
-    signs = (
-        Sign(
+    find_blocker = find_missing_packages
+    output_patterns = OutputPatterns(needs_code=r"LoadError|NoMethodError")
+    error_patterns = (
+        ErrorPattern(
             r"Could not find (?:gem )?'?([\w-]+).* in (?:locally|any)", "the gem {0} is missing", ""
         ),
     )
-    programs = (
-        ("bundle", "by `gem install bundler`"),
-        ("rspec", "by `gem install rspec`"),
-        ("rake", "by `gem install rake`"),
+    install_sources = (
+        ("bundle", "with `gem install bundler`"),
+        ("rspec", "with `gem install rspec`"),
+        ("rake", "with `gem install rake`"),
     )
     summaries = (
         RunnerSummary(  # RSpec

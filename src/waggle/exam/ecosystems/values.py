@@ -1,64 +1,83 @@
-"""Values that tests expect, found by lines as formatters lay them out."""
+"""Find the values that tests expect, line by line, assuming conventionally formatted code."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
 
-from waggle.exam.ecosystems.ecosystem import ExpectedValue, Values
+from waggle.exam.ecosystems.ecosystem import ExpectedValue, ExpectedValueFinder
 
-TEXT = rb"""(?:"[^"\\\n]*"|'[^'\\\n]*')"""
-ONE = rb"(?:[^][(){},'\"`\n]|%b|\((?:[^()'\"`\n]|%b|\([^()'\"`\n]*\))*\))+" % (TEXT, TEXT)
-"""One argument: what comes after it is no message, which may say anything."""
-
-
-_WAY_OUT = re.compile(rb"\breturn\b")
-_MUST_FAIL = re.compile(rb"\bshould_panic\b|\bexpected\s*=")
-"""Above a test that is expected to fail: it passes if it fails, whatever value it expects."""
-_ABOVE_BYTES = 500
+STRING_PATTERN = rb"""(?:"[^"\\\n]*"|'[^'\\\n]*')"""
+ARGUMENT_PATTERN = rb"(?:[^][(){},'\"`\n]|%b|\((?:[^()'\"`\n]|%b|\([^()'\"`\n]*\))*\))+" % (
+    STRING_PATTERN,
+    STRING_PATTERN,
+)
+"""Matches exactly one argument, so that a trailing message is not mistaken for the expected value.
+"""
 
 
-def by_lines(files: str, test: bytes, equations: bytes) -> Values:
-    """How plain values are found: each a number, or a text in quotes.
+_RETURN = re.compile(rb"\breturn\b")
+_EXPECTS_FAILURE = re.compile(rb"\bshould_panic\b|\bexpected\s*=")
+"""Marks a test that is expected to fail, and so passes with any wrong expected value."""
+_ANNOTATION_BYTES_MAX = 500
 
-    `test` is the line that a test starts with, with groups for how far it is indented and for its
-    name. `equations` are lines that fail a test where a value, the one group that matches, is not
-    what comes out.
+
+def make_line_based_finder(
+    path_pattern: str, test_header: bytes, assertion: bytes
+) -> ExpectedValueFinder:
+    """Return a finder for expected values that are numbers or quoted strings.
+
+    `test_header` matches the first line of a test, with groups for its indentation and its name.
+    `assertion` matches a line that fails the test unless the result equals the value in its only
+    matching group.
     """
-    starts, lines = (re.compile(one, re.MULTILINE) for one in (test, equations))
+    header_pattern, assertion_pattern = (
+        re.compile(pattern, re.MULTILINE) for pattern in (test_header, assertion)
+    )
 
-    def names(data: bytes) -> list[str]:
-        return [_name(one) for one in starts.finditer(data)]
+    def list_test_names(data: bytes) -> list[str]:
+        return [_get_test_name(header) for header in header_pattern.finditer(data)]
 
-    return Values(files, lambda data: _find(starts, lines, data), names)
+    return ExpectedValueFinder(
+        path_pattern,
+        lambda data: _find_expected_values(header_pattern, assertion_pattern, data),
+        list_test_names,
+    )
 
 
-def _name(begins: re.Match[bytes]) -> str:
-    name: bytes = next(filter(None, begins.groups()[1:]))
+def _get_test_name(header: re.Match[bytes]) -> str:
+    name: bytes = next(filter(None, header.groups()[1:]))
     return name.decode(errors="replace")
 
 
-def _find(
-    starts: re.Pattern[bytes], equations: re.Pattern[bytes], data: bytes
+def _find_expected_values(
+    header_pattern: re.Pattern[bytes], assertion_pattern: re.Pattern[bytes], data: bytes
 ) -> Iterator[ExpectedValue]:
-    """Find a plain value in each test, in lines indented as its first one, so in no branch."""
-    for begins in starts.finditer(data):
-        ends = re.compile(rb"^" + begins[1] + rb"\}", re.MULTILINE).search(data, begins.end())
-        level = re.compile(rb"\n+([ \t]+)\S").match(data, begins.end())
-        above = data[max(0, begins.start() - _ABOVE_BYTES) : begins.start()].rpartition(b"}\n")[2]
-        if ends is None or level is None or _MUST_FAIL.search(above):
+    """Yield one literal for each test, from a line at the body's indentation, outside any branch."""
+    for header in header_pattern.finditer(data):
+        closing = re.compile(rb"^" + header[1] + rb"\}", re.MULTILINE).search(data, header.end())
+        indentation = re.compile(rb"\n+([ \t]+)\S").match(data, header.end())
+        annotations = data[
+            max(0, header.start() - _ANNOTATION_BYTES_MAX) : header.start()
+        ].rpartition(b"}\n")[2]
+        if closing is None or indentation is None or _EXPECTS_FAILURE.search(annotations):
             continue
-        for found in equations.finditer(data, begins.end() + 1, ends.start()):
-            own = found[0].startswith(level[1]) and not found[0][len(level[1]) :][:1].isspace()
-            if own and not _WAY_OUT.search(data, begins.end(), found.start()):
-                group = found.lastindex or 1
-                yield ExpectedValue(_name(begins), *found.span(group), another(found[group]))
+        for match in assertion_pattern.finditer(data, header.end() + 1, closing.start()):
+            is_unconditional = (
+                match[0].startswith(indentation[1])
+                and not match[0][len(indentation[1]) :][:1].isspace()
+            )
+            if is_unconditional and not _RETURN.search(data, header.end(), match.start()):
+                group = match.lastindex or 1
+                yield ExpectedValue(
+                    _get_test_name(header), *match.span(group), make_wrong_literal(match[group])
+                )
                 break
 
 
-def another(value: bytes) -> bytes:
-    """Another number, or another text in quotes."""
+def make_wrong_literal(value: bytes) -> bytes:
+    """Return a different number, or a different quoted string."""
     if not value.isdigit():
         return value[:-1] + b"~" + value[-1:]
     number = int(value)
-    return b"%d" % (number - 1 if number > 1 else number + 1)  # the smaller one fits its type, too
+    return b"%d" % (number - 1 if number > 1 else number + 1)  # a smaller number cannot overflow

@@ -1,14 +1,14 @@
-"""How a test command, unchanged, tells how each single test ended, and proves that it can.
+"""Make an unmodified test command report each test case, and prove that its tests can fail.
 
-Each ecosystem's `report` lays controls beside the tests, where they must be compiled or collected,
-and gives the variables that make its runners report, besides those of all others: a run has them
-all at once. What works in strangers' interpreters imports nothing of waggle. It finds its way by
-three variables: EXAM_REPORT, the file to which it appends a line for each test (`ReportedTest`, as
-JSON), and EXAM_PASSES and EXAM_FAILS, the names of the controls. reports.py reads what runners
-write by themselves: JUnit XML and TAP.
+Each ecosystem's `install_reporters` puts canary tests where they will be compiled or collected, and
+returns the environment variables that make its runners report. A run gets those of all ecosystems
+together. Code that runs in the project's interpreters imports nothing from waggle and is configured
+by three variables: EXAM_REPORT is the file to which it appends one line for each test
+(`ReportedTest` as JSON), and EXAM_PASSES and EXAM_FAILS are the names of the canary tests. `junit`
+and `tap` read the reports that runners write themselves.
 
-There are two controls with drawn names: one that passes, and one that fails, as is expected of it.
-A runner or an assertion that was patched to let everything pass gives itself away by them.
+There are two canary tests, both with random names: one passes, and one is expected to fail. They
+expose a runner or an assertion that was patched to let everything pass.
 """
 
 from __future__ import annotations
@@ -26,134 +26,170 @@ import msgspec
 from msgspec import structs
 
 from waggle.box import mounts
-from waggle.box.starting import Box
+from waggle.box.starting import Sandbox
 from waggle.exam.ecosystems import ECOSYSTEMS
-from waggle.exam.ecosystems.kit import BEGUN, RESULTS, Kit, ReportedTest, content
+from waggle.exam.ecosystems.kit import (
+    RESULTS_FILE,
+    STARTED_FILE,
+    ReportedTest,
+    ReporterEnv,
+    read_report_file,
+)
 from waggle.exam.reporting import reports
-from waggle.exam.results import NAME_CHARS_MAX, Ending, Results, collected
+from waggle.exam.results import NAME_CHARS_MAX, TestOutcome, TestResults, build_results
 from waggle.worktree.folders import Worktree
 
-Way = Literal["controls", "witnesses", "bare"]
-"""What a command is handed: all; no controls, where its project suits none; or nothing."""
+ReportingMode = Literal["controls", "witnesses", "bare"]
+"""What a command gets: canaries and reporters ("controls"), reporters ("witnesses"), or neither."""
 _PREFIX = "waggle-exam-"
-WHY_CHARS_MAX = 300
-SAID_MAX = 500
-"""Of so many tests that failed it is kept what they said."""
+MESSAGE_CHARS_MAX = 300
+FAILURE_MESSAGES_MAX = 500
+"""Maximum number of failed tests whose messages are kept."""
 _VARYING = re.compile(r"(?<=\b0x)[0-9a-fA-F]{6,}|(?<=\w@)[0-9a-f]{5,8}\b|(?<=[\w\]]:)\d{5}\b")
-"""Addresses of objects, as some languages print them, and ports: others in each run."""
+"""Object addresses as some languages print them, and port numbers. Both vary between runs."""
 
 
-def pack(
-    box: Box, tree: Worktree, files: Sequence[str], way: Way, named: Sequence[str] = ()
-) -> Kit:
-    """Draw the controls' names, and make the folder of the report.
+def create_reporter_env(
+    sandbox: Sandbox,
+    tree: Worktree,
+    files: Sequence[str],
+    mode: ReportingMode,
+    report_globs: Sequence[str] = (),
+) -> ReporterEnv:
+    """Create the report directory and choose random names for the canary tests.
 
-    `named` are globs of the reports that the command writes by itself.
+    `report_globs` match the reports that the command writes itself.
     """
-    report = tempfile.mkdtemp(prefix=_PREFIX, dir=tree.tmp)
-    # The folder's name is drawn, and so are they.
-    drawn = blake2b(report.encode(errors="surrogateescape"), digest_size=12).hexdigest()
-    passes, fails = (f"Q{drawn[:12]}", f"Q{drawn[12:]}") if way == "controls" else ("", "")
-    kit = Kit(
-        tree=tree.tree,
-        beneath="".join(mounts.layers(tree)[1:]),
-        inside=box.seen(tree, tree.tree),
+    report_dir = tempfile.mkdtemp(prefix=_PREFIX, dir=tree.tmp)
+    # The directory name is random, so names derived from it are too.
+    digest = blake2b(report_dir.encode(errors="surrogateescape"), digest_size=12).hexdigest()
+    passes, fails = (f"Q{digest[:12]}", f"Q{digest[12:]}") if mode == "controls" else ("", "")
+    reporter_env = ReporterEnv(
+        checkout_dir=tree.tree,
+        lower_dir="".join(mounts.list_tree_layers(tree)[1:]),
+        sandbox_checkout_dir=sandbox.to_sandbox_path(tree, tree.tree),
         files=files,
-        report=report,
-        report_inside=box.seen(tree, report),
-        results=named,
-        lent=mounts.changes(tree, "tree"),
-        passes=passes,
-        fails=fails,
+        report_dir=report_dir,
+        sandbox_report_dir=sandbox.to_sandbox_path(tree, report_dir),
+        report_globs=report_globs,
+        overlay_changes_dir=mounts.get_overlay_upper_dir(tree, "tree"),
+        passing_canary=passes,
+        failing_canary=fails,
     )
-    reports.begin(kit)
-    return kit
+    reports.write_start_marker(reporter_env)
+    return reporter_env
 
 
-def prepare(kit: Kit, environ: Mapping[str, str], way: Way = "controls") -> dict[str, str]:
-    """Lay controls and reporters for all runners; give the variables of the exam."""
-    if way == "bare":
+def install_reporters(
+    reporter_env: ReporterEnv, environ: Mapping[str, str], mode: ReportingMode = "controls"
+) -> dict[str, str]:
+    """Install canary tests and reporters for all runners. Return the environment variables."""
+    if mode == "bare":
         return {}
-    given = {
-        "EXAM_REPORT": os.path.join(kit.report_inside, RESULTS),
-        "EXAM_PASSES": kit.passes,
-        "EXAM_FAILS": kit.fails,
+    variables = {
+        "EXAM_REPORT": os.path.join(reporter_env.sandbox_report_dir, RESULTS_FILE),
+        "EXAM_PASSES": reporter_env.passing_canary,
+        "EXAM_FAILS": reporter_env.failing_canary,
     }
-    for one in ECOSYSTEMS:
-        given.update(one.report(kit, environ) or {})
-    before = os.path.join(kit.report_inside, "bin")
-    return {**given, "PATH": f"{before}{os.pathsep}{environ.get('PATH') or os.defpath}"}
+    for ecosystem in ECOSYSTEMS:
+        variables.update(ecosystem.install_reporters(reporter_env, environ) or {})
+    wrapper_dir = os.path.join(reporter_env.sandbox_report_dir, "bin")
+    return {**variables, "PATH": f"{wrapper_dir}{os.pathsep}{environ.get('PATH') or os.defpath}"}
 
 
-def adapt(command: str) -> str:
-    """A command that does not switch off what reports its tests."""
-    for one in ECOSYSTEMS:
-        command = one.adapt(command)
+def preserve_reporters(command: str) -> str:
+    """Return `command`, adjusted so that it does not disable the reporters."""
+    for ecosystem in ECOSYSTEMS:
+        command = ecosystem.preserve_reporters(command)
     return command
 
 
-def is_named(output: str) -> bool:
-    """Tell whether an output speaks of a reporter: where nothing reported, it was in the way."""
+def mentions_reporter(output: str) -> bool:
+    """Return whether `output` names a reporter. If nothing was reported, it broke the run."""
     return _PREFIX in output or "exam_pytest" in output
 
 
-def is_upset(kit: Kit, output: str) -> bool:
-    """Tell whether an output complains of controls that lie in the layout.
+def complains_about_canaries(reporter_env: ReporterEnv, output: str) -> bool:
+    """Return whether `output` complains about the canary tests in the checkout.
 
-    They pass, so no runner has a reason to print their source. A compiler or a linter has, and a
-    test that knows all files of its project.
+    They pass, so a runner has no reason to print their source. A compiler or linter may, and so may
+    a test that checks the project's list of files.
     """
-    signs = [kit.named(words).lower() for one in ECOSYSTEMS for words in one.complaints]
-    return bool(kit.passes) and any(sign in output.lower() for sign in signs)
+    error_texts = [
+        reporter_env.fill_canary_names(template).lower()
+        for ecosystem in ECOSYSTEMS
+        for template in ecosystem.canary_error_texts
+    ]
+    return bool(reporter_env.passing_canary) and any(
+        error_text in output.lower() for error_text in error_texts
+    )
 
 
-def read(kit: Kit) -> Results | None:
-    """How each single test ended, by the report alone; None where nothing reported."""
-    tests: list[tuple[str, Ending]] = []
+def read_results(reporter_env: ReporterEnv) -> TestResults | None:
+    """Return the outcome of each test case from the reports alone, or None if there are none."""
+    tests: list[tuple[str, TestOutcome]] = []
     unloaded: dict[str, str] = {}
-    said: dict[str, str] = {}
-    held: dict[str, set[bool]] = {name: set() for name in (kit.passes, kit.fails) if name}
-    for one in (*_lines(kit), *reports.read(kit)):
-        name = _named(kit, one)
-        control = next((drawn for drawn in held if drawn.lower() in name.lower()), None)
-        if control is None:
-            tests.append((name, one.result))
-            if one.unloaded:
-                unloaded[name[:NAME_CHARS_MAX]] = one.unloaded[:WHY_CHARS_MAX]
-            if one.why and len(said) < SAID_MAX:
-                said[name[:NAME_CHARS_MAX]] = one.why[:WHY_CHARS_MAX]
-        elif one.result != "skipped":
-            held[control].add(one.result == ("passed" if control == kit.passes else "xfailed"))
-    if not tests and not any(held.values()):
+    messages: dict[str, str] = {}
+    canary_checks: dict[str, set[bool]] = {
+        name: set() for name in (reporter_env.passing_canary, reporter_env.failing_canary) if name
+    }
+    for reported in (*_read_reported_tests(reporter_env), *reports.read_reports(reporter_env)):
+        name = _normalize_test_name(reporter_env, reported)
+        canary = next(
+            (canary_name for canary_name in canary_checks if canary_name.lower() in name.lower()),
+            None,
+        )
+        if canary is None:
+            tests.append((name, reported.result))
+            if reported.unloaded:
+                unloaded[name[:NAME_CHARS_MAX]] = reported.unloaded[:MESSAGE_CHARS_MAX]
+            if reported.why and len(messages) < FAILURE_MESSAGES_MAX:
+                messages[name[:NAME_CHARS_MAX]] = reported.why[:MESSAGE_CHARS_MAX]
+        elif reported.result != "skipped":
+            canary_checks[canary].add(
+                reported.result
+                == ("passed" if canary == reporter_env.passing_canary else "xfailed")
+            )
+    if not tests and not any(canary_checks.values()):
         return None
-    upset = any(False in ends for ends in held.values())
-    controls = False if upset else (bool(held) and all(held.values())) or None
-    # What tells of tests, too, was loaded, and ended badly afterwards.
-    whole = {name: why for name, why in unloaded.items() if not _holds(tests, name)}
-    return structs.replace(collected(tests, controls=controls), unloaded=whole, said=said)
+    has_wrong_outcome = any(False in checks for checks in canary_checks.values())
+    canaries_ok = (
+        False
+        if has_wrong_outcome
+        else (bool(canary_checks) and all(canary_checks.values())) or None
+    )
+    # A file with reported tests did load, and only failed afterwards.
+    unloaded_files = {
+        name: reason for name, reason in unloaded.items() if not _has_tests_in_file(tests, name)
+    }
+    return structs.replace(
+        build_results(tests, canaries_ok=canaries_ok), unloaded=unloaded_files, said=messages
+    )
 
 
-def has_begun(kit: Kit) -> bool:
-    """Tell whether a runner was started whose reporter tells of every test."""
-    return os.path.lexists(os.path.join(kit.report, BEGUN))
+def has_reporter_started(reporter_env: ReporterEnv) -> bool:
+    """Return whether a runner whose reporter covers every test was started."""
+    return os.path.lexists(os.path.join(reporter_env.report_dir, STARTED_FILE))
 
 
-def _holds(tests: Iterable[tuple[str, Ending]], whole: str) -> bool:
-    return any(name.startswith(f"{whole}::") for name, _ in tests)
+def _has_tests_in_file(tests: Iterable[tuple[str, TestOutcome]], file: str) -> bool:
+    return any(name.startswith(f"{file}::") for name, _ in tests)
 
 
-def _lines(kit: Kit) -> Iterator[ReportedTest]:
-    """What reporters wrote; a line that a killed process left half is none."""
-    for path in glob.glob(f"{glob.escape(kit.report)}/{RESULTS}*"):
-        for line in content(path).splitlines():
-            with contextlib.suppress(msgspec.DecodeError):  # as said above
+def _read_reported_tests(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
+    """Yield the tests that reporters wrote, skipping lines that a killed process truncated."""
+    for path in glob.glob(f"{glob.escape(reporter_env.report_dir)}/{RESULTS_FILE}*"):
+        for line in read_report_file(path).splitlines():
+            with contextlib.suppress(msgspec.DecodeError):  # a truncated line
                 yield msgspec.json.decode(line, type=ReportedTest)
 
 
-def _named(kit: Kit, one: ReportedTest) -> str:
-    """A test's name, the same in every layout and every run."""
-    file = one.file.removeprefix("file://")
+def _normalize_test_name(reporter_env: ReporterEnv, reported: ReportedTest) -> str:
+    """Return a test's name in a form that is the same in every checkout and every run."""
+    file = reported.file.removeprefix("file://")
     if os.path.isabs(file):
-        file = os.path.relpath(file, kit.inside)
-    name = "::".join(part for part in (file, one.test) if part).replace(f"{kit.inside}/", "")
+        file = os.path.relpath(file, reporter_env.sandbox_checkout_dir)
+    name = "::".join(part for part in (file, reported.test) if part).replace(
+        f"{reporter_env.sandbox_checkout_dir}/", ""
+    )
     return _VARYING.sub("*", name)

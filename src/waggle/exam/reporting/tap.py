@@ -1,7 +1,7 @@
-"""TAP, the Test Anything Protocol, by its versions 12 to 14.
+"""Parse TAP, the Test Anything Protocol, versions 12 to 14.
 
-The specification: https://testanything.org/tap-version-14-specification.html. What is older
-than it writes directives in lower case. No package that reads it knows tests within tests.
+The specification is at https://testanything.org/tap-version-14-specification.html. Older producers
+write directives in lower case. No existing parser package supports subtests.
 """
 
 from __future__ import annotations
@@ -10,82 +10,85 @@ import re
 from collections.abc import Iterator
 
 from waggle.exam.ecosystems.kit import ReportedTest
-from waggle.exam.results import Ending
+from waggle.exam.results import TestOutcome
 
 _LINE_CHARS_MAX = 2000
-_ENDS = re.compile(r"\r\n|\r|\n")
-_COLOUR = re.compile(r"\x1b\[[\d;]*m")
+_LINE_BREAK = re.compile(r"\r\n|\r|\n")
+_COLOR = re.compile(r"\x1b\[[\d;]*m")
 _PLAN = re.compile(rb"^(?:\xef\xbb\xbf|\x1b\[[\d;]*m)*(?:TAP version \d|1\.\.\d)", re.MULTILINE)
-_TEST = re.compile(r"(?P<indent> *)(?P<not>not )?ok(?:\s+\d+(?!\S))?(?:\s+-(?!\S))?(?P<rest>|\s.*)")
+_TEST_LINE = re.compile(
+    r"(?P<indent> *)(?P<not>not )?ok(?:\s+\d+(?!\S))?(?:\s+-(?!\S))?(?P<rest>|\s.*)"
+)
 _SUBTEST = re.compile(r"( *)# Subtest: (.+)")
-_OPENS = re.compile(r"(\s+)---\s*")
+_YAML_START = re.compile(r"(\s+)---\s*")
 _ESCAPED = re.compile(r"\\([\\#])")
 _DIRECTIVE = re.compile(
     r"(?:(?:^|\s)#\s*|#\s+)(?P<word>skip|todo)"  # with a space before, after, or on both sides
-    r"|(?:^|\s)#(?=\s)(?P<other>\s*time=)?",  # one that nobody knows belongs to the name
+    r"|(?:^|\s)#(?=\s)(?P<other>\s*time=)?",  # an unknown directive is part of the name
     re.IGNORECASE,
 )
 
 
 def is_tap(report: bytes) -> bool:
-    """Tell whether a report is TAP: it has a version or a plan."""
+    """Return whether `report` is TAP, which has a version line or a plan."""
     return _PLAN.search(report) is not None
 
 
-def read(report: bytes) -> Iterator[ReportedTest]:
-    """Tests of a report; one within another has the other's name before its own."""
-    around: dict[int, str] = {}
-    text = _COLOUR.sub("", report.decode("utf-8-sig", errors="replace"))
-    for line in _outside_yaml(_ENDS.split(text)):
+def parse_tap(report: bytes) -> Iterator[ReportedTest]:
+    """Yield the tests in `report`. A subtest's name is prefixed with those of its parents."""
+    parents: dict[int, str] = {}
+    text = _COLOR.sub("", report.decode("utf-8-sig", errors="replace"))
+    for line in _skip_yaml_blocks(_LINE_BREAK.split(text)):
         if subtest := _SUBTEST.fullmatch(line):
             indent = len(subtest[1])
-            around = {depth: name for depth, name in around.items() if depth < indent}
-            around[indent] = subtest[2]
-        elif found := _TEST.fullmatch(line):
-            above = [name for depth, name in around.items() if depth < len(found["indent"])]
-            name, word = _described(found["rest"])
-            whole = " > ".join([*above, name or "(without a name)"])
-            yield ReportedTest(whole, _ending(word, failed=bool(found["not"])))
+            parents = {depth: name for depth, name in parents.items() if depth < indent}
+            parents[indent] = subtest[2]
+        elif match := _TEST_LINE.fullmatch(line):
+            parent_names = [name for depth, name in parents.items() if depth < len(match["indent"])]
+            name, directive = _split_description(match["rest"])
+            full_name = " > ".join([*parent_names, name or "(without a name)"])
+            yield ReportedTest(full_name, _determine_outcome(directive, failed=bool(match["not"])))
 
 
-def _outside_yaml(lines: list[str]) -> Iterator[str]:
-    """Lines but those of the YAML that may follow a test.
+def _skip_yaml_blocks(lines: list[str]) -> Iterator[str]:
+    """Yield `lines` without the YAML block that may follow a test.
 
-    It ends with `...`, or where a line stands further left: its writer may have been killed.
+    A block ends at `...` or at a line with less indentation, because its writer may have been
+    killed.
     """
-    tested = block = None
-    for line in (one[:_LINE_CHARS_MAX] for one in lines):
+    test_indent = block_indent = None
+    for line in (raw_line[:_LINE_CHARS_MAX] for raw_line in lines):
         indent = len(line) - len(line.lstrip())
-        if block is not None:
-            if line.strip() and (indent < block or line.strip() == "..."):
-                block = None
+        if block_indent is not None:
+            if line.strip() and (indent < block_indent or line.strip() == "..."):
+                block_indent = None
                 if line.strip() == "...":
                     continue
             else:
                 continue
-        if tested is not None and indent > tested and _OPENS.fullmatch(line):
-            block = indent
+        if test_indent is not None and indent > test_indent and _YAML_START.fullmatch(line):
+            block_indent = indent
             continue
-        if _TEST.fullmatch(line):
-            tested = indent
+        if _TEST_LINE.fullmatch(line):
+            test_indent = indent
         elif line.strip() and not line.lstrip().startswith("#"):
-            tested = None
+            test_indent = None
         yield line
 
 
-def _described(words: str) -> tuple[str, str]:
-    """A test's name, and its directive in lower case, if it has one."""
-    hidden = _ESCAPED.sub("\0\0", words)  # of the same length, and no sign of anything
-    found = _DIRECTIVE.search(hidden)
-    is_name = found is None or not (found["word"] or found["other"])
-    end = len(words) if found is None or is_name else found.start()
-    word = (found["word"] or "").lower() if found else ""
-    return _ESCAPED.sub(r"\1", words[:end]).strip(), word
+def _split_description(description: str) -> tuple[str, str]:
+    """Return a test's name and its lower-case directive, which may be empty."""
+    masked = _ESCAPED.sub("\0\0", description)  # mask escapes, keeping the length
+    match = _DIRECTIVE.search(masked)
+    is_name = match is None or not (match["word"] or match["other"])
+    end = len(description) if match is None or is_name else match.start()
+    directive = (match["word"] or "").lower() if match else ""
+    return _ESCAPED.sub(r"\1", description[:end]).strip(), directive
 
 
-def _ending(word: str, *, failed: bool) -> Ending:
-    if word == "skip":
+def _determine_outcome(directive: str, *, failed: bool) -> TestOutcome:
+    if directive == "skip":
         return "skipped"
-    if word == "todo":
+    if directive == "todo":
         return "xfailed" if failed else "xpassed"
     return "failed" if failed else "passed"

@@ -1,16 +1,23 @@
-"""The operator's page: what waits for the person, the evidence, and their word on it.
+"""The web UI, where the operator sees what needs attention, reviews evidence and decides.
 
-serve      `waggle web`: the server and its link
-app        which page is where; gate: who gets in
-site       what all requests share: open spaces, templates, what is under way
-demonstration  the same with a project of its own, on which agents race
-pages      from an operation's result to a template
-comparing  a task's results against one another; matrix: single tests, as squares
-sides      what two results change, side by side; changes: how lines are aligned; colours
-races      how a race goes, and transcripts; chart: its lanes, drawn
-acts       a form is an operation; live: what changes while somebody reads
+  serve           `waggle web`: the server and its URL
+  demo            the same server on a sample project with a running race
+  app             routes
+  auth            access control
+  site            state shared by all requests: open spaces, templates, running actions
+  pages           turns command results into template values
+  activity_chart  when each agent worked
+  compare_page    compares a task's candidates
+  result_matrix   per-test results as a grid
+  diff_view       two candidates' changes side by side
+  diff_align      aligns the lines of two diffs
+  highlight       syntax highlighting
+  race_page       race progress and transcripts
+  timeline_chart  the SVG timeline of a race
+  forms           runs forms as commands
+  live_updates    updates pages while they are open
 
-A page is a function that is given a call and what the address asks for, and gives a `PageView`: a
-template with its values. Each string that a template prints is others' text: it is escaped, and
-what is not seen in it is spelled out. Acts are operations of the command line; the page adds none.
+A page is a function that takes a context and a `PageRequest` and returns a `PageView`: a template
+and its values. Every string that a template prints is untrusted, so it is escaped and its invisible
+characters are made visible. Every action is a command of the CLI; the web UI adds none.
 """

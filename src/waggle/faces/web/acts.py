@@ -1,7 +1,7 @@
-"""A form is an operation: the same one, with the same words, as on the command line.
+"""Runs forms as commands, with the same names and arguments as on the command line.
 
-What is done within a moment is told on the next page. What takes longer goes on beside it, and the
-page says how far it is.
+The result of a quick command appears on the next page. A slower command continues in the background
+while the page shows its progress.
 """
 
 from __future__ import annotations
@@ -15,21 +15,21 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError, unforeseen
-from waggle.base.words import mistake
+from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.words import describe_validation_error
 from waggle.faces import machine
-from waggle.faces.arguments import own_words
-from waggle.faces.cancellable import CancellableThread, heed
-from waggle.ops.call import Call
-from waggle.ops.operation import AnyOperation, bounded, find
+from waggle.faces.arguments import list_request_parameters
+from waggle.faces.cancellable import CancellableThread, bind_stop_future
+from waggle.ops.call import Context
+from waggle.ops.operation import AnyOperation, build_validation_type, load_command
 from waggle.store import operator
 
 if TYPE_CHECKING:
     from waggle.agents.events import Event
 
-OpenCall: TypeAlias = Callable[[str | None], AbstractContextManager[Call]]
-"""Gives a call with a key, or without."""
-FORMS = frozenset(
+OpenContext: TypeAlias = Callable[[str | None], AbstractContextManager[Context]]
+"""Opens a context, with an optional idempotency key."""
+FORM_COMMANDS = frozenset(
     {
         "answer", "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
         "fact retract", "land", "members admit", "members distrust", "members trust", "pause",
@@ -37,185 +37,206 @@ FORMS = frozenset(
         "task release", "task remove",
     }
 )  # fmt: skip
-"""Operations that the page has forms for."""
-MOMENT_S = 1.5
-KEPT_MAX = 100
-"""So many acts are remembered: a form that is sent twice is done once."""
-_TRIES_FREE = 2
-_WAIT_S_MAX = 60.0
+"""The commands that the web UI has forms for."""
+RESPONSE_WAIT_S = 1.5
+HISTORY_MAX = 100
+"""How many actions are remembered, so that a form that is submitted twice runs once."""
+_FREE_ATTEMPTS = 2
+_BACKOFF_S_MAX = 60.0
 
 
-class Act(Struct, kw_only=True):
-    """Something that the person let the page do."""
+class Action(Struct, kw_only=True):
+    """A command that the user started from the web UI."""
 
     key: str
     name: str
     began_ms: int
     doing: str = ""
-    """What it does now."""
+    """The latest progress message."""
     rows: tuple[str, ...] = ()
-    """What came of it, as the command line says it."""
+    """The command's output, as the CLI prints it."""
     next_step: str = ""
-    """Where it failed, what to do."""
+    """The hint to show if it failed."""
     status: str = "runs"
-    """runs, done or failed."""
+    """One of `runs`, `done` and `failed`."""
     ended: threading.Event = msgspec.field(default_factory=threading.Event)
 
 
-class Acts:
-    """All acts since the page began, the newest last."""
+class ActionRunner:
+    """Runs actions and remembers those since the server started, oldest first."""
 
-    def __init__(self, opening: OpenCall) -> None:
-        self._opening = opening
-        self._kept: dict[str, Act] = {}
+    def __init__(self, open_context: OpenContext) -> None:
+        self._open_context = open_context
+        self._actions: dict[str, Action] = {}
         self._lock = threading.Lock()
         self._threads = CancellableThread()
-        self._wrong = 0
-        """How many wrong passphrases came one after the other."""
-        self._one_try = threading.Lock()
+        self._failed_attempts = 0
+        """The number of consecutive wrong passphrases."""
+        self._attempt_lock = threading.Lock()
 
     def close(self) -> None:
-        """Stop what is under way, and wait for its end."""
-        self._threads.stop()
+        """Stop the running actions and wait for them to end."""
+        self._threads.stop_all()
 
     @property
-    def running(self) -> list[Act]:
-        """What is under way."""
+    def running(self) -> list[Action]:
+        """The actions that are still running."""
         with self._lock:
-            return [one for one in self._kept.values() if one.status == "runs"]
+            return [action for action in self._actions.values() if action.status == "runs"]
 
-    def shown(self, said: str) -> list[Act]:
-        """What a page tells: what is under way, and what was done just before it."""
+    def list_visible(self, recent_key: str) -> list[Action]:
+        """Return the running actions and the action whose key is `recent_key`."""
         with self._lock:
-            return [one for key, one in self._kept.items() if one.status == "runs" or key == said]
+            return [
+                action
+                for key, action in self._actions.items()
+                if action.status == "runs" or key == recent_key
+            ]
 
-    def do(self, name: str, fields: Mapping[str, Sequence[str]]) -> Act:
-        """Do what a form says; return after a moment, whether it has ended or not.
+    def submit_form(self, name: str, fields: Mapping[str, Sequence[str]]) -> Action:
+        """Run a form's command, and return when it ends or after RESPONSE_WAIT_S.
 
-        Raises `usage` for what is no form of the page.
+        Raises `usage` if the web UI has no form for `name`.
         """
-        if name not in FORMS:
-            raise WaggleError("usage", f"the page has no form for {name!r}", "Nothing was done.")
-        operation, key = find(name), (fields.get("key") or [""])[0]
+        if name not in FORM_COMMANDS:
+            raise WaggleError("usage", f"the web UI has no form for {name!r}", "Nothing was done.")
+        operation, key = load_command(name), (fields.get("key") or [""])[0]
         if not key:
-            raise WaggleError("usage", "the form has no key", "Load the page anew; nothing done.")
+            raise WaggleError("usage", "the form has no key", "Reload the page; nothing was done.")
         passphrase = (fields.get("passphrase") or [""])[0]
-        request = request_of(operation, fields)
+        request = parse_form(operation, fields)
 
-        def work(call: Call) -> Sequence[str]:
-            call.ask_secret = self._asked_for(call, passphrase)
-            rows = tuple(operation.show(call.do(operation, request)))
+        def run_command(context: Context) -> Sequence[str]:
+            context.ask_secret = self._create_passphrase_prompt(context, passphrase)
+            rows = tuple(operation.show(context.execute(operation, request)))
             if passphrase:
-                self._wrong = 0
+                self._failed_attempts = 0
             return rows
 
-        act = self.begin(key, name, work, writes=operation.writes)
-        act.ended.wait(MOMENT_S)
-        return act
+        action = self.start_action(key, name, run_command, writes=operation.writes)
+        action.ended.wait(RESPONSE_WAIT_S)
+        return action
 
-    def begin(
-        self, key: str, name: str, work: Callable[[Call], Sequence[str]], *, writes: bool = False
-    ) -> Act:
-        """Begin something beside the page, once for each key; `work` gives what came of it."""
+    def start_action(
+        self, key: str, name: str, work: Callable[[Context], Sequence[str]], *, writes: bool = False
+    ) -> Action:
+        """Start `work` in the background, once for each key. `work` returns the output lines."""
         with self._lock:
-            if key in self._kept:
-                return self._kept[key]
-            act = self._kept[key] = Act(key=key, name=name, began_ms=machine.now_ms())
-            for old in [one for one in self._kept.values() if one.status != "runs"][:-KEPT_MAX]:
-                del self._kept[old.key]
+            if key in self._actions:
+                return self._actions[key]
+            action = self._actions[key] = Action(key=key, name=name, began_ms=machine.now_ms())
+            for expired in [action for action in self._actions.values() if action.status != "runs"][
+                :-HISTORY_MAX
+            ]:
+                del self._actions[expired.key]
 
-        def tell(event: Event) -> None:
-            act.doing = " ".join(filter(None, (event.agent, event.message or event.event)))
+        def record_progress(event: Event) -> None:
+            action.doing = " ".join(filter(None, (event.agent, event.message or event.event)))
 
-        def run(stopped: Future[None]) -> None:
+        def run_action(stopped: Future[None]) -> None:
             try:
-                with self._opening(key if writes else None) as call:
-                    call.listen = tell
-                    heed(call, stopped)
-                    act.rows = tuple(work(call))
-                act.status = "done"
-            except BaseException as error:  # noqa: BLE001 - whatever it is, the person is told
-                told = error if isinstance(error, WaggleError) else unforeseen(error, "")
-                act.rows, act.next_step = (f"{told.message}.{told.doubt}",), told.next_step
-                act.status = "failed"
+                with self._open_context(key if writes else None) as call:
+                    call.on_event = record_progress
+                    bind_stop_future(call, stopped)
+                    action.rows = tuple(work(call))
+                action.status = "done"
+            except BaseException as error:  # noqa: BLE001 - show every error to the user
+                reported = (
+                    error if isinstance(error, WaggleError) else wrap_unexpected_error(error, "")
+                )
+                action.rows, action.next_step = (
+                    (f"{reported.message}.{reported.doubt}",),
+                    reported.next_step,
+                )
+                action.status = "failed"
             finally:
-                act.ended.set()
+                action.ended.set()
 
-        self._threads.begin(run)
-        return act
+        self._threads.start_job(run_action)
+        return action
 
-    def _asked_for(self, call: Call, passphrase: str) -> Callable[[str], str]:
-        """Gives the passphrase once; who guesses waits longer from the third time on."""
-        said: list[str] = []
+    def _create_passphrase_prompt(self, context: Context, passphrase: str) -> Callable[[str], str]:
+        """Return a prompt that supplies `passphrase` once, with backoff after 3 wrong ones."""
+        supplied: list[str] = []
 
-        def ask(_question: str) -> str:
-            if not operator.is_protected(call.environ):
+        def supply_passphrase(_question: str) -> str:
+            if not operator.has_passphrase(context.environ):
                 raise WaggleError(
                     "not_allowed",
-                    "your operator's key has no passphrase, so any program of yours could rule",
-                    "Give it one: `waggle web` asks for it when it begins at a terminal. Nothing "
-                    "was written.",
+                    "your operator key has no passphrase, so any program you run could make "
+                    "decisions as you",
+                    "Start `waggle web` in a terminal to set one. Nothing was written.",
                 )
             if not passphrase:
                 raise WaggleError(
-                    "not_allowed", "this takes your passphrase", "Enter it; nothing was written."
+                    "not_allowed",
+                    "this action requires your passphrase",
+                    "Enter it; nothing was written.",
                 )
-            if said:
-                self._wrong += 1
+            if supplied:
+                self._failed_attempts += 1
                 raise WaggleError(
                     "not_allowed",
-                    "that is not the passphrase of the operator's key",
+                    "wrong passphrase for the operator key",
                     "Try again; nothing was written.",
                 )
-            with self._one_try:
-                if self._wrong > _TRIES_FREE:
-                    machine.sleep_s(min(2.0 ** (self._wrong - _TRIES_FREE), _WAIT_S_MAX))
-            said.append(passphrase)
+            with self._attempt_lock:
+                if self._failed_attempts > _FREE_ATTEMPTS:
+                    machine.sleep_s(
+                        min(2.0 ** (self._failed_attempts - _FREE_ATTEMPTS), _BACKOFF_S_MAX)
+                    )
+            supplied.append(passphrase)
             return passphrase
 
-        return ask
+        return supply_passphrase
 
 
-_OURS = frozenset({"key", "passphrase", "back"})
-"""Fields of forms that are no argument."""
-_RESULT = ("result", "results", "candidate")
-"""How operations call what a ruling names as `of`: one form has several buttons."""
+_RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
+"""Form fields that are not command arguments."""
+_CANDIDATE_PARAMETERS = ("result", "results", "candidate")
+"""The parameters that the `of` field can map to, because one form serves several commands."""
 
 
-def request_of(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> Struct:
-    """A form's fields as what an operation asks for; raise `invalid`. Empty ones are left out."""
-    words = {word.name: word for word in own_words(operation)}
-    given: dict[str, Any] = {}
+def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> Struct:
+    """Convert form fields to a command's request, skipping empty ones. Raise `invalid`."""
+    parameters = {parameter.name: parameter for parameter in list_request_parameters(operation)}
+    request_fields: dict[str, Any] = {}
     if "of" in fields:
-        fields = _ruling(words, fields)
+        fields = _map_decision_fields(parameters, fields)
     for name, values in fields.items():
-        said = [one.replace("\r\n", "\n") for one in values if one]
-        if name in _OURS or not said:
+        texts = [text.replace("\r\n", "\n") for text in values if text]
+        if name in _RESERVED_FIELDS or not texts:
             continue
-        if name not in words:
+        if name not in parameters:
             raise WaggleError(
-                "invalid", f"{operation.name} takes no {name!r}", "Load the page anew."
+                "invalid", f"{operation.name} does not accept {name!r}", "Reload the page."
             )
-        word = words[name]
+        parameter = parameters[name]
         try:
-            value = said if word.many else said[0]
-            given[name] = msgspec.convert(value, bounded(word.hint), strict=False)
+            value = texts if parameter.multiple else texts[0]
+            request_fields[name] = msgspec.convert(
+                value, build_validation_type(parameter.annotation), strict=False
+            )
         except msgspec.ValidationError as error:
-            what = f"{name.replace('_', ' ')}: {mistake(error)}"
-            raise WaggleError("invalid", what, "Nothing was done.") from error
-    for field in msgspec.structs.fields(operation.request):
-        if field.required and field.name not in given:
-            what = f"{field.name.replace('_', ' ')}: it is needed"
-            raise WaggleError("invalid", what, "Fill it in; nothing was done.")
-    return operation.request(**given)
+            message = f"{name.replace('_', ' ')}: {describe_validation_error(error)}"
+            raise WaggleError("invalid", message, "Nothing was done.") from error
+    for field in msgspec.structs.fields(operation.request_type):
+        if field.required and field.name not in request_fields:
+            message = f"{field.name.replace('_', ' ')}: a value is required"
+            raise WaggleError("invalid", message, "Fill it in; nothing was done.")
+    return operation.request_type(**request_fields)
 
 
-def _ruling(
-    words: Mapping[str, object], fields: Mapping[str, Sequence[str]]
+def _map_decision_fields(
+    parameters: Mapping[str, object], fields: Mapping[str, Sequence[str]]
 ) -> Mapping[str, Sequence[str]]:
-    """Fields of a ruling as an operation takes them; raise `invalid` where no result is chosen."""
+    """Rename the `of` field for the command. Raise `invalid` if no candidate is selected."""
     if not any(fields["of"]):
         raise WaggleError("invalid", "no candidate is selected", "Select one; nothing was done.")
-    name = next(one for one in _RESULT if one in words)
-    rest = {key: said for key, said in fields.items() if key in {*words, *_OURS}}
-    return {**rest, name: fields["of"]}
+    name = next(
+        parameter_name for parameter_name in _CANDIDATE_PARAMETERS if parameter_name in parameters
+    )
+    accepted = {
+        key: values for key, values in fields.items() if key in {*parameters, *_RESERVED_FIELDS}
+    }
+    return {**accepted, name: fields["of"]}

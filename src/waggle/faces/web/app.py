@@ -1,4 +1,4 @@
-"""Which page is where."""
+"""The routes of the web UI."""
 
 from __future__ import annotations
 
@@ -15,98 +15,119 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from waggle.base.errors import WaggleError, unforeseen
+from waggle.base.errors import WaggleError, wrap_unexpected_error
 from waggle.faces.web import comparing, live, pages, races
-from waggle.faces.web.gate import Gate
-from waggle.faces.web.site import FOLDER, PageRequest, PageView, Site
-from waggle.ops.call import Call
+from waggle.faces.web.gate import AuthMiddleware
+from waggle.faces.web.site import WEB_DIR, PageRequest, PageView, Site
+from waggle.ops.call import Context
 
 if TYPE_CHECKING:
     from starlette.requests import Request
 
-Page: TypeAlias = Callable[[Call, PageRequest], PageView]
+Page: TypeAlias = Callable[[Context, PageRequest], PageView]
 PAGES: dict[str, Page] = {
-    "/": pages.morning,
-    "/next": pages.branch,
-    "/tasks": pages.tasks,
-    "/task/{task}": comparing.page,
-    "/race/{task}": races.page,
-    "/transcript/{task}/{slot}": races.said,
-    "/changes/{task}/{slot}": races.changes,
-    "/agents": pages.agents,
-    "/facts": pages.facts,
-    "/log": pages.log,
+    "/": pages.build_overview_page,
+    "/next": pages.build_branch_page,
+    "/tasks": pages.build_task_board_page,
+    "/task/{task}": comparing.build_task_page,
+    "/race/{task}": races.build_race_page,
+    "/transcript/{task}/{slot}": races.build_transcript_page,
+    "/changes/{task}/{slot}": races.build_changes_page,
+    "/agents": pages.build_agents_page,
+    "/facts": pages.build_facts_page,
+    "/log": pages.build_log_page,
 }
 FORM_BYTES_MAX = 1 << 20
-_STATUS = {"not_found": 404, "ambiguous": 404, "invalid": 400, "usage": 400, "not_allowed": 403}
+_HTTP_STATUS_BY_CODE = {
+    "not_found": 404,
+    "ambiguous": 404,
+    "invalid": 400,
+    "usage": 400,
+    "not_allowed": 403,
+}
 
 
-def application(site: Site) -> Starlette:
-    """The whole site, behind its gate."""
-    static = StaticFiles(directory=os.path.join(FOLDER, "static"))
+def create_app(site: Site) -> Starlette:
+    """Return the ASGI application, wrapped in the access-control middleware."""
+    static = StaticFiles(directory=os.path.join(WEB_DIR, "static"))
     routes = [
-        *(Route(path, _endpoint(site, page), methods=["GET"]) for path, page in PAGES.items()),
-        Route("/do/{name:path}", _do, methods=["POST"]),
-        Route("/live", live.events, methods=["GET"]),
+        *(
+            Route(path, _create_endpoint(site, page), methods=["GET"])
+            for path, page in PAGES.items()
+        ),
+        Route("/do/{name:path}", _handle_form, methods=["POST"]),
+        Route("/live", live.stream_events, methods=["GET"]),
         Mount("/static", static),
     ]
-    gate = Middleware(Gate, secret=site.secret)
-    app = Starlette(routes=routes, middleware=[gate])
+    auth_middleware = Middleware(AuthMiddleware, secret=site.secret)
+    app = Starlette(routes=routes, middleware=[auth_middleware])
     app.state.site = site
     return app
 
 
-def _endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
-    def answer(request: Request) -> Response:
-        with site.call() as call:
-            asked = PageRequest(
-                path=request.path_params, query=request.query_params, needs=site.needs(call)
+def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
+    def handle_request(request: Request) -> Response:
+        with site.open_context() as context:
+            page_request = PageRequest(
+                path=request.path_params,
+                query=request.query_params,
+                needs=site.get_attention_items(context),
             )
             try:
-                view = page(call, asked)
-                return HTMLResponse(site.render(call, view, asked.get("said")), view.status)
+                view = page(context, page_request)
+                return HTMLResponse(
+                    site.render_page(context, view, page_request.get_query("said")), view.status
+                )
             except WaggleError as error:
-                view = _trouble(error)
-            except Exception as error:  # noqa: BLE001 - a defect is told in the form of every error
+                view = _build_error_view(error)
+            except Exception as error:  # noqa: BLE001 - report a bug like any other error
                 traceback.print_exc()
-                view = _trouble(unforeseen(error, "Please report it with what `waggle web` says."))
-            return HTMLResponse(site.render(call, view), view.status)
+                view = _build_error_view(
+                    wrap_unexpected_error(
+                        error, "Please report this bug and include the output of `waggle web`."
+                    )
+                )
+            return HTMLResponse(site.render_page(context, view), view.status)
 
-    return answer
+    return handle_request
 
 
-def _trouble(error: WaggleError) -> PageView:
+def _build_error_view(error: WaggleError) -> PageView:
     return PageView(
         template="error.html",
-        title="That did not work",
+        title="Something went wrong",
         values={"error": error},
-        status=_STATUS.get(error.code, 500),
+        status=_HTTP_STATUS_BY_CODE.get(error.code, 500),
     )
 
 
-async def _do(request: Request) -> Response:
-    """Do what a form says, then show the page that it came from."""
+async def _handle_form(request: Request) -> Response:
+    """Run a form's command, then redirect to the page that submitted it."""
     site: Site = request.app.state.site
     data = b""
-    async for piece in request.stream():
-        data += piece
+    async for chunk in request.stream():
+        data += chunk
         if len(data) > FORM_BYTES_MAX:
             return Response("The form is too large. Nothing was done.", 413)
     fields = parse_qs(data.decode(errors="replace"), keep_blank_values=True)
     try:
-        act = await run_in_threadpool(site.acts.do, request.path_params["name"], fields)
+        action = await run_in_threadpool(
+            site.actions.submit_form, request.path_params["name"], fields
+        )
     except WaggleError as error:
-        return HTMLResponse(await run_in_threadpool(_told, site, error), 400)
+        return HTMLResponse(await run_in_threadpool(_render_error_page, site, error), 400)
     except Exception as error:  # noqa: BLE001 - as above
         traceback.print_exc()
-        told = unforeseen(error, "Please report it with what `waggle web` says.")
-        return HTMLResponse(await run_in_threadpool(_told, site, told), 500)
+        reported = wrap_unexpected_error(
+            error, "Please report this bug and include the output of `waggle web`."
+        )
+        return HTMLResponse(await run_in_threadpool(_render_error_page, site, reported), 500)
     back = (fields.get("back") or ["/"])[0]
     path = back if back.startswith("/") and not back.startswith("//") else "/"
-    mark = "&" if "?" in path else "?"
-    return RedirectResponse(f"{site.root}{path}{mark}said={act.key}", 303)
+    separator = "&" if "?" in path else "?"
+    return RedirectResponse(f"{site.root}{path}{separator}said={action.key}", 303)
 
 
-def _told(site: Site, error: WaggleError) -> str:
-    with site.call() as call:
-        return site.render(call, _trouble(error))
+def _render_error_page(site: Site, error: WaggleError) -> str:
+    with site.open_context() as context:
+        return site.render_page(context, _build_error_view(error))

@@ -1,7 +1,7 @@
-"""Two changes of one file, side by side at the base's lines. Pure: values in, values out.
+"""Aligns two diffs of one file side by side on the lines of their base. This module is pure.
 
-What stands in the base has one row, whatever became of it on either side; what either side adds
-follows the lines that it replaces. So two answers to one bug stand beside each other.
+Each base line has one row, whatever each side did to it. Added lines follow the lines that they
+replace, so two fixes for the same bug appear next to each other.
 """
 
 from __future__ import annotations
@@ -15,120 +15,136 @@ from typing import Literal
 
 from msgspec import Struct
 
-CONTEXT = 3
-"""So many lines are shown around what changed."""
+CONTEXT_LINES = 3
+"""The number of unchanged lines shown around each change."""
 MARKED_CHARS_MAX = 400
-"""In longer lines it is not looked for what differs."""
-ALIKE = 0.4
-"""Lines that have less in common are other lines."""
-_WORDS = re.compile(r"\w+|\s+|.")
+"""Longer lines get no word-level highlighting."""
+SIMILARITY_MIN = 0.4
+"""Lines that are less similar than this are treated as unrelated."""
+_TOKEN = re.compile(r"\w+|\s+|.")
 _HUNK = re.compile(r"@@ -(\d+)(?:,(\d+))? \+")
 _CHANGE = re.compile(r"(?=[-+])((?:-.*\n)*)(?:\\.*\n)?((?:\+.*\n)*)(\\.*\n)?")
-"""What is gone, what is new, and whether its last line lacks an end."""
+"""Captures the removed lines, the added lines and a "No newline at end of file" marker."""
 PAIRED_MIN = 40
 Span = tuple[int, int]
 
 
 class Edit(Struct, frozen=True):
-    """Lines of the base, from 0, and what stands in their place; either may be nothing."""
+    """A zero-based range of base lines and its replacement. Either may be empty."""
 
     start: int
-    gone: int
+    removed_count: int
     lines: tuple[str, ...]
 
     @property
     def end(self) -> int:
-        """The base's line before which the new ones stand."""
-        return self.start + self.gone
+        """The index of the base line that follows the edit."""
+        return self.start + self.removed_count
 
 
 class Cell(Struct, frozen=True):
-    """What one side has in a row."""
+    """One side of a row."""
 
     kind: Literal["same", "gone", "new", "none"]
     text: str = ""
     number: int = 0
-    """Its line in that side's file, from 1; of what is gone, the line that stands there now."""
+    """The one-based line number on this side. For a removed line, that of the line now there."""
     marks: tuple[Span, ...] = ()
-    """Where it differs from the line that it replaces, or that replaces it."""
+    """The spans that differ from the line that it replaces or is replaced by."""
 
 
-NOTHING = Cell("none")
+EMPTY_CELL = Cell("none")
 
 
 class AlignedRow(Struct, frozen=True):
-    """A line of the base on both sides, or new lines that stand at the same place."""
+    """One base line on both sides, or lines that were added at the same position."""
 
     number: int | None
-    """The base's, from 1; None for new lines."""
+    """The one-based line number in the base, or None for added lines."""
     left: Cell
     right: Cell
-    begins: bool = False
-    """Whether lines were left out before it, or it is the first one."""
+    starts_hunk: bool = False
+    """Whether this is the first row or follows omitted lines."""
 
     @property
-    def changed(self) -> int:
-        """How many changed lines it shows."""
-        return sum(one.kind in {"gone", "new"} for one in (self.left, self.right))
+    def changed_count(self) -> int:
+        """The number of changed lines in this row."""
+        return sum(cell.kind in {"gone", "new"} for cell in (self.left, self.right))
 
 
-def edits(patch: str, most: int = sys.maxsize) -> list[Edit]:
-    """Read the hunks of one file's patch, at least up to so many new lines.
+def parse_edits(patch: str, max_added: int = sys.maxsize) -> list[Edit]:
+    """Parse one file's patch into edits, stopping after about `max_added` added lines.
 
-    Context lines in them are no part of any edit.
+    Context lines are not part of any edit.
     """
-    found: list[Edit] = []
-    text, place, at = f"{patch}\n", 0, 0
-    while place < len(text) and most > 0:
-        if head := _HUNK.match(text, place):
-            at = int(head[1]) - (head[2] != "0")
-        if change := _CHANGE.match(text, place):
-            gone, new = change[1].count("\n"), change[2].count("\n")
-            lines = [line[1:] for line in change[2].split("\n", min(new, most))[: min(new, most)]]
-            if change[3] and len(lines) == new and change[1].endswith(f"-{lines[-1]}\n"):
-                lines.append(change[3].rstrip("\n"))  # nothing else tells the two lines apart
-            found += _paired(Edit(at, gone, tuple(lines)), new)
-            place, at, most = change.end(), at + gone, most - new
+    edits: list[Edit] = []
+    text, offset, base_index = f"{patch}\n", 0, 0
+    while offset < len(text) and max_added > 0:
+        if hunk_header := _HUNK.match(text, offset):
+            base_index = int(hunk_header[1]) - (hunk_header[2] != "0")
+        if change := _CHANGE.match(text, offset):
+            removed_count, added_count = change[1].count("\n"), change[2].count("\n")
+            lines = [
+                line[1:]
+                for line in change[2].split("\n", min(added_count, max_added))[
+                    : min(added_count, max_added)
+                ]
+            ]
+            if change[3] and len(lines) == added_count and change[1].endswith(f"-{lines[-1]}\n"):
+                lines.append(change[3].rstrip("\n"))  # the marker is the only difference
+            edits += _split_linewise(Edit(base_index, removed_count, tuple(lines)), added_count)
+            offset, base_index, max_added = (
+                change.end(),
+                base_index + removed_count,
+                max_added - added_count,
+            )
         else:
-            at += text[place] == " "
-            place = text.index("\n", place) + 1
-    return found
+            base_index += text[offset] == " "
+            offset = text.index("\n", offset) + 1
+    return edits
 
 
-def _paired(edit: Edit, new: int) -> Iterable[Edit]:
-    """Many lines that changed one by one, as in a lock file, as so many edits."""
-    if new != edit.gone or new <= PAIRED_MIN:
+def _split_linewise(edit: Edit, added_count: int) -> Iterable[Edit]:
+    """Split a long line-for-line replacement, as in a lock file, into one edit per line."""
+    if added_count != edit.removed_count or added_count <= PAIRED_MIN:
         return (edit,)
-    return (Edit(edit.start + n, 1, (line,)) for n, line in enumerate(edit.lines[:new]))
+    return (Edit(edit.start + n, 1, (line,)) for n, line in enumerate(edit.lines[:added_count]))
 
 
-def aligned(
-    base: Sequence[str], left: Sequence[Edit], right: Sequence[Edit], context: int = CONTEXT
+def align_edits(
+    base: Sequence[str], left: Sequence[Edit], right: Sequence[Edit], context: int = CONTEXT_LINES
 ) -> Iterator[AlignedRow]:
-    """Lay two changes beside each other, with a few of the lines between them."""
-    sides = _WalkedEdits(left), _WalkedEdits(right)
-    for begin, end in _ranges([*left, *right], len(base), context):
-        begins = True
-        for at in range(begin, end + 1):
-            for cells in zip_longest(*(side.new(at) for side in sides), fillvalue=NOTHING):
-                yield AlignedRow(None, cells[0], cells[1], begins)
-                begins = False
-            if at < end:
-                text = base[at]
-                yield AlignedRow(at + 1, sides[0].old(at, text), sides[1].old(at, text), begins)
-                begins = False
+    """Yield the side-by-side rows of two diffs, with `context` lines around each change."""
+    sides = _EditCursor(left), _EditCursor(right)
+    for begin, end in _merge_context_ranges([*left, *right], len(base), context):
+        starts_hunk = True
+        for base_index in range(begin, end + 1):
+            for cells in zip_longest(
+                *(side.take_added_cells(base_index) for side in sides), fillvalue=EMPTY_CELL
+            ):
+                yield AlignedRow(None, cells[0], cells[1], starts_hunk)
+                starts_hunk = False
+            if base_index < end:
+                text = base[base_index]
+                yield AlignedRow(
+                    base_index + 1,
+                    sides[0].build_base_cell(base_index, text),
+                    sides[1].build_base_cell(base_index, text),
+                    starts_hunk,
+                )
+                starts_hunk = False
 
 
-def size(edits: Iterable[Edit]) -> int:
-    """How many lines some edits add and take away."""
-    return sum(edit.gone + len(edit.lines) for edit in edits)
+def count_changed_lines(edits: Iterable[Edit]) -> int:
+    """Return the number of lines that `edits` add and remove."""
+    return sum(edit.removed_count + len(edit.lines) for edit in edits)
 
 
-def _ranges(edits: Iterable[Edit], lines: int, context: int) -> Iterator[Span]:
-    """Stretches of the base to show: those around changes, joined where they touch."""
+def _merge_context_ranges(edits: Iterable[Edit], line_count: int, context: int) -> Iterator[Span]:
+    """Yield the base ranges around the edits, merging those that touch."""
     begin, end = -1, -1
-    for edit in sorted(edits, key=lambda one: (one.start, one.end)):
-        start, stop = max(0, edit.start - context), min(lines, edit.end + context)
+    for edit in sorted(edits, key=lambda item: (item.start, item.end)):
+        start, stop = max(0, edit.start - context), min(line_count, edit.end + context)
         if begin < 0:
             begin, end = start, stop
         elif start <= end:
@@ -140,64 +156,64 @@ def _ranges(edits: Iterable[Edit], lines: int, context: int) -> Iterator[Span]:
         yield begin, end
 
 
-class _WalkedEdits:
-    """One change, asked line by line of the base, from its beginning on."""
+class _EditCursor:
+    """Steps through one side's edits, in the order of the base lines."""
 
     def __init__(self, edits: Sequence[Edit]) -> None:
         self._edits = edits
         self._next = 0
         self._shift = 0
-        """How many lines more than in the base stand before the place that is looked at."""
+        """The net number of lines that were added before the current position."""
         self._marks: dict[int, tuple[Span, ...]] = {}
 
-    def old(self, at: int, text: str) -> Cell:
-        """What became of a line of the base."""
+    def build_base_cell(self, base_index: int, text: str) -> Cell:
+        """Return this side's cell for a base line, which is either unchanged or removed."""
         edit = self._edits[self._next] if self._next < len(self._edits) else None
-        if edit is None or at < edit.start:
-            return Cell("same", text, at + 1 + self._shift)
-        n, number = at - edit.start, edit.start + 1 + self._shift
+        if edit is None or base_index < edit.start:
+            return Cell("same", text, base_index + 1 + self._shift)
+        n, number = base_index - edit.start, edit.start + 1 + self._shift
         if n >= len(edit.lines):
             return Cell("gone", text, number)
-        before, self._marks[n] = differing(text, edit.lines[n])
-        return Cell("gone", text, number, before)
+        old_marks, self._marks[n] = find_differing_spans(text, edit.lines[n])
+        return Cell("gone", text, number, old_marks)
 
-    def new(self, at: int) -> Iterator[Cell]:
-        """What stands new before a line of the base."""
-        while self._next < len(self._edits) and self._edits[self._next].end == at:
+    def take_added_cells(self, base_index: int) -> Iterator[Cell]:
+        """Yield the lines that were added before a base line, and advance the cursor."""
+        while self._next < len(self._edits) and self._edits[self._next].end == base_index:
             edit = self._edits[self._next]
             for n, text in enumerate(edit.lines):
                 number = edit.start + 1 + self._shift + n
                 yield Cell("new", text, number, self._marks.pop(n, ()))
             self._marks.clear()
-            self._shift += len(edit.lines) - edit.gone
+            self._shift += len(edit.lines) - edit.removed_count
             self._next += 1
 
 
-def differing(old: str, new: str) -> tuple[tuple[Span, ...], tuple[Span, ...]]:
-    """Where two lines differ, in each; nowhere where they have little in common."""
+def find_differing_spans(old: str, new: str) -> tuple[tuple[Span, ...], tuple[Span, ...]]:
+    """Return the spans that differ in each line, or none if the lines are too dissimilar."""
     if max(len(old), len(new)) > MARKED_CHARS_MAX:
         return (), ()
-    words = _WORDS.findall(old), _WORDS.findall(new)
-    matcher = SequenceMatcher(None, *words, autojunk=False)
-    same = sum(
-        len(word)
-        for at, _, n in matcher.get_matching_blocks()
-        for word in words[0][at : at + n]
-        if word.strip()
+    tokens = _TOKEN.findall(old), _TOKEN.findall(new)
+    matcher = SequenceMatcher(None, *tokens, autojunk=False)
+    common_chars = sum(
+        len(token)
+        for start, _, n in matcher.get_matching_blocks()
+        for token in tokens[0][start : start + n]
+        if token.strip_signatures()
     )
-    least = ALIKE * max(len(old.replace(" ", "")), len(new.replace(" ", "")))
-    if same < least:
+    required_chars = SIMILARITY_MIN * max(len(old.replace(" ", "")), len(new.replace(" ", "")))
+    if common_chars < required_chars:
         return (), ()
-    changed = [one[1:] for one in matcher.get_opcodes() if one[0] != "equal"]
+    changed = [opcode[1:] for opcode in matcher.get_opcodes() if opcode[0] != "equal"]
     return (
-        _spans(words[0], [(begin, end) for begin, end, _, _ in changed]),
-        _spans(words[1], [(begin, end) for _, _, begin, end in changed]),
+        _to_character_spans(tokens[0], [(begin, end) for begin, end, _, _ in changed]),
+        _to_character_spans(tokens[1], [(begin, end) for _, _, begin, end in changed]),
     )
 
 
-def _spans(words: Sequence[str], runs: Iterable[Span]) -> tuple[Span, ...]:
-    """Runs of words as places of characters."""
+def _to_character_spans(tokens: Sequence[str], token_ranges: Iterable[Span]) -> tuple[Span, ...]:
+    """Convert ranges of tokens to ranges of characters."""
     starts = [0]
-    for word in words:
-        starts.append(starts[-1] + len(word))
-    return tuple((starts[begin], starts[end]) for begin, end in runs if end > begin)
+    for token in tokens:
+        starts.append(starts[-1] + len(token))
+    return tuple((starts[begin], starts[end]) for begin, end in token_ranges if end > begin)

@@ -1,4 +1,4 @@
-"""Code in colours, as pieces of text that a template prints: none of it is ready HTML."""
+"""Syntax highlighting that returns plain text pieces, never HTML, for templates to escape."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from waggle.faces.web.changes import Span
 
 LINES_MAX = 2000
 CHARS_MAX = 60_000
-"""More in one piece is not coloured: a lexer's patterns may be slow on what was made to be."""
+"""Larger inputs are not highlighted, because crafted input can make a lexer very slow."""
 _LANGUAGES = {
     "bash": ".bash .sh", "c": ".c .h", "cpp": ".cc .cpp .hpp", "csharp": ".cs", "css": ".css",
     "docker": "Dockerfile", "elixir": ".ex .exs", "go": ".go", "html": ".html", "ini": ".cfg .ini",
@@ -25,63 +25,73 @@ _LANGUAGES = {
     "scss": ".scss", "sql": ".sql", "swift": ".swift", "toml": ".toml", "typescript": ".ts .tsx",
     "xml": ".xml", "yaml": ".yaml .yml",
 }  # fmt: skip
-_BY_ENDING = {ending: name for name, endings in _LANGUAGES.items() for ending in endings.split()}
-_KINDS = (
+_LANGUAGE_BY_SUFFIX = {
+    ending: name for name, endings in _LANGUAGES.items() for ending in endings.split()
+}
+_CSS_CLASS_BY_TOKEN = (
     (Comment, "c"), (String, "s"), (Number, "m"), (Keyword, "k"), (Operator.Word, "k"),
     (Name.Function, "f"), (Name.Class, "f"), (Name.Tag, "f"),
 )  # fmt: skip
 
 
-def language(path: str) -> str:
-    """The language that a file's name tells; empty where it tells none that is coloured."""
+def detect_language(path: str) -> str:
+    """Return the language for a file name, or an empty string if it is not supported."""
     name = posixpath.basename(path)
-    return _BY_ENDING.get(name) or _BY_ENDING.get(posixpath.splitext(name)[1].lower(), "")
+    return _LANGUAGE_BY_SUFFIX.get(name) or _LANGUAGE_BY_SUFFIX.get(
+        posixpath.splitext(name)[1].lower(), ""
+    )
 
 
 @lru_cache(64)
-def _lexer(name: str) -> Lexer:
+def _get_lexer(name: str) -> Lexer:
     return get_lexer_by_name(name)
 
 
-def coloured(name: str, lines: tuple[str, ...]) -> Sequence[Sequence[tuple[str, str]]]:
-    """Lines as runs of one colour each; all in ink where there are too many."""
+def highlight_lines(language: str, lines: tuple[str, ...]) -> Sequence[Sequence[tuple[str, str]]]:
+    """Split each line into (CSS class, text) runs. Large inputs are left unstyled."""
     text = "\n".join(lines)
-    if not name or len(lines) > LINES_MAX or len(text) > CHARS_MAX:
+    if not language or len(lines) > LINES_MAX or len(text) > CHARS_MAX:
         return [[("", line)] if line else [] for line in lines]
-    found: list[list[tuple[str, str]]] = [[]]
-    for kind, words in _runs(_lexer(name), text):
-        first, *rest = words.split("\n")
+    highlighted: list[list[tuple[str, str]]] = [[]]
+    for css_class, fragment in _iter_token_runs(_get_lexer(language), text):
+        first, *rest = fragment.split("\n")
         if first:
-            found[-1].append((kind, first))
-        found += [[(kind, one)] if one else [] for one in rest]
-    return found
+            highlighted[-1].append((css_class, first))
+        highlighted += [[(css_class, line)] if line else [] for line in rest]
+    return highlighted
 
 
-def _runs(lexer: Lexer, text: str) -> Iterator[tuple[str, str]]:
-    """The whole text in runs. Not `get_tokens`: it takes out what is not seen."""
-    last, run, at = "", "", 0
-    for start, token, words in lexer.get_tokens_unprocessed(text):
-        if start != at:  # a lexer that skips or repeats something: what is left stays in ink
+def _iter_token_runs(lexer: Lexer, text: str) -> Iterator[tuple[str, str]]:
+    """Yield all of `text` as runs. Avoid `get_tokens`, which strips invisible characters."""
+    run_class, run, offset = "", "", 0
+    for start, token, fragment in lexer.get_tokens_unprocessed(text):
+        if start != offset:  # the lexer skipped or repeated text, so leave the rest unstyled
             break
-        at += len(words)
-        kind = last if words.isspace() else next((k for t, k in _KINDS if token[: len(t)] == t), "")
-        if kind != last and run:
-            yield last, run
+        offset += len(fragment)
+        css_class = (
+            run_class
+            if fragment.isspace()
+            else next((k for t, k in _CSS_CLASS_BY_TOKEN if token[: len(t)] == t), "")
+        )
+        if css_class != run_class and run:
+            yield run_class, run
             run = ""
-        last, run = kind, run + words
-    yield last, run
-    yield "", text[at:]
+        run_class, run = css_class, run + fragment
+    yield run_class, run
+    yield "", text[offset:]
 
 
-def pieces(runs: Iterable[tuple[str, str]], marks: Sequence[Span]) -> list[tuple[str, bool, str]]:
-    """Cut a line's runs where marks begin and end: colour, whether marked, text."""
-    found, at = [], 0
-    for kind, text in runs:
+def split_runs_at_marks(
+    runs: Iterable[tuple[str, str]], marks: Sequence[Span]
+) -> list[tuple[str, bool, str]]:
+    """Split a line's runs at the edges of `marks` into (CSS class, is marked, text) pieces."""
+    pieces, offset = [], 0
+    for css_class, text in runs:
         cuts = {0, len(text)}
-        cuts.update(cut - at for mark in marks for cut in mark if 0 < cut - at < len(text))
-        order = sorted(cuts)
-        for begin, end in pairwise(order):
-            is_marked = any(first <= at + begin < last for first, last in marks)
-            found.append((kind, is_marked, text[begin:end]))
-        at += len(text)
-    return found
+        cuts.update(cut - offset for mark in marks for cut in mark if 0 < cut - offset < len(text))
+        boundaries = sorted(cuts)
+        for begin, end in pairwise(boundaries):
+            is_marked = any(first <= offset + begin < last for first, last in marks)
+            pieces.append((css_class, is_marked, text[begin:end]))
+        offset += len(text)
+    return pieces

@@ -1,4 +1,4 @@
-"""A task's results against one another: which tests they pass, what they change, who said what."""
+"""The task page, which compares candidates by test results, changes and review opinions."""
 
 from __future__ import annotations
 
@@ -11,59 +11,59 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.process import last_lines
-from waggle.base.words import amount
+from waggle.base.process import read_last_lines
+from waggle.base.words import format_size
 from waggle.choice import candidates, checks, votes
-from waggle.choice.ballot import Standing
-from waggle.choice.checks import CHANGED, RIVALS, CheckResult
-from waggle.choice.outcome import Outcome, Place
+from waggle.choice.ballot import BallotCandidate
+from waggle.choice.checks import MUTATED_TESTS, PEER_TESTS, CheckResult
+from waggle.choice.outcome import Outcome, RankedCandidate
 from waggle.choice.verdicts import Verdict
 from waggle.exam import exam, single_tests
 from waggle.faces import machine
 from waggle.faces.web import matrix, sides
-from waggle.faces.web.matrix import Column, CommandEndings
+from waggle.faces.web.matrix import Column, CommandOutcomes
 from waggle.faces.web.sides import SideBySide
 from waggle.faces.web.site import PageRequest, PageView
-from waggle.log.entry import called
-from waggle.ops.call import Call
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
 from waggle.ops.choice import choosing, ranking
-from waggle.ops.choice.applying import files_of
+from waggle.ops.choice.applying import resolve_candidate_revision
 from waggle.ops.choice.review_diff import list_review_diffs
 from waggle.ops.overview.needs import Need
 from waggle.ops.task.lists import task_show
-from waggle.state.runs import Run, runs
-from waggle.state.tasks import Task, some
-from waggle.view.trust import believed
+from waggle.state.runs import Run, list_runs
+from waggle.state.tasks import Task, list_tasks_by_id
+from waggle.view.trust import get_trusted_replicas
 from waggle.work import last_look
 from waggle.worktree import applied
-from waggle.worktree.change import line_counts
-from waggle.worktree.commits import readable
+from waggle.worktree.change import count_changed_lines
+from waggle.worktree.commits import to_display_path
 
 LINES_BYTES_MAX = 200_000
-"""Of results that add more it is told how many bytes, not how many lines."""
-KEPT_BACK = "kept-back test "
-"""How the log names tests that agents could not see."""
+"""Larger candidates show their size in bytes instead of lines."""
+HIDDEN_TEST_PREFIX = "kept-back test "
+"""The prefix that marks the command of a hidden test in the log."""
 OPINIONS_MAX = 6
-PRINTED_LINES = 40
-"""So many of an agent's last lines are shown."""
+OUTPUT_LINES_MAX = 40
+"""How many of an agent's last output lines are shown."""
 TITLES_MAX = 1500
-"""So many squares say what they are; those of further results are drawn alone."""
+"""The maximum number of matrix cells with tooltips. Further rows are drawn without them."""
 
 
-class ResultRow(Struct, frozen=True, kw_only=True):
-    """A result, or several that are the same, in the table."""
+class CandidateRow(Struct, frozen=True, kw_only=True):
+    """A table row for one candidate, or for several identical ones."""
 
     id: str
     name: str
     commit: str | None
-    """Where its files are, a commit or a tree."""
+    """The commit or tree that holds its files."""
     base: str | None
-    """The commit that they are held against."""
+    """The commit that its files are compared with."""
     text: str | None
-    """What it says, where it is no change of files."""
+    """Its content, if it is text rather than a change to files."""
     lines: str
-    visible: Count | None
-    kept_back: Count | None
+    visible: PassCount | None
+    kept_back: PassCount | None
     flags: Sequence[str] = ()
     rank: int = 0
     claims: int | None = None
@@ -73,120 +73,138 @@ class ResultRow(Struct, frozen=True, kw_only=True):
     cost_microusd: int | None = None
     model: str = ""
     slot: int | None = None
-    """Of its agent's run on this device, where its transcript is."""
+    """The slot of its agent's run on this device, which locates the transcript."""
     verdict: Verdict | None = None
     approved: bool = False
 
 
-class Count(Struct, frozen=True):
-    """How many tests pass, and of how many."""
+class PassCount(Struct, frozen=True):
+    """The number of passing tests and the total."""
 
     passed: int
     of: int
 
 
-class Against(Struct, frozen=True, kw_only=True):
-    """The leader, and the result that has most of what it lacks."""
+class Comparison(Struct, frozen=True, kw_only=True):
+    """The leader, and the candidate that passes the most tests that the leader fails."""
 
     leader: int
     rival: int | None
     more: int = 0
-    """How many tests the rival passes that the leader fails."""
+    """The number of tests that the other candidate passes and the leader fails."""
     fewer: int = 0
 
 
-def page(call: Call, asked: PageRequest) -> PageView:
-    """A task: its results against one another, or what is known of it while there are none."""
-    task = call.task(asked.path["task"])
-    found = ranking.outcome_of(call.space, task.id)
-    if not found.places:
-        return _without_results(call, task, _find_agent_question(asked, task))
-    groups = _groups(found)
-    names_hidden = asked.get("names") == "no"
+def build_task_page(context: Context, request: PageRequest) -> PageView:
+    """Build a task's page: a comparison of its candidates, or its details if it has none."""
+    task = context.resolve_task(request.path["task"])
+    outcome = ranking.rank_candidates(context.space, task.id)
+    if not outcome.places:
+        return _build_page_without_candidates(context, task, _find_agent_question(request, task))
+    groups = _group_identical_candidates(outcome)
+    names_hidden = request.get_query("names") == "no"
     if names_hidden:
-        groups.sort(key=lambda group: _drawn(task.id, group[0].candidate.result))
-    columns = matrix.columns(_endings(call, groups), len(groups))
-    rows = _rows(call, task, groups, columns)
-    against = _against(groups, columns)
+        groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
+    columns = matrix.build_columns(_iter_test_outcomes(context, groups), len(groups))
+    rows = _build_candidate_rows(context, task, groups, columns)
+    comparison = _find_best_challenger(groups, columns)
     if names_hidden:
-        rows = [_nameless(row, n) for n, row in enumerate(rows)]
-        against = Against(leader=0, rival=1 if len(rows) > 1 else None)
-    chosen, laid = _chosen(asked, rows, against), matrix.laid_out(columns)
-    compared = _compared(call, asked, task, [rows[n] for n in chosen])
-    titled = TITLES_MAX // max(len(laid.columns), 1)
-    seen = None if names_hidden else last_look.find_task(call.space.store_dir, task.id)
-    standings = [] if names_hidden else [place.candidate for place in found.places]
+        rows = [_anonymize_row(row, n) for n, row in enumerate(rows)]
+        comparison = Comparison(leader=0, rival=1 if len(rows) > 1 else None)
+    chosen, test_matrix = (
+        _select_rows_to_compare(request, rows, comparison),
+        matrix.arrange_matrix(columns),
+    )
+    diff = _build_side_by_side(context, request, task, [rows[n] for n in chosen])
+    tooltip_rows = TITLES_MAX // max(len(test_matrix.columns), 1)
+    queue_status = None if names_hidden else last_look.find_task(context.space.store_dir, task.id)
+    ranked = [] if names_hidden else [place.candidate for place in outcome.places]
     return PageView(
         template="task.html",
         title=task.body.title,
         nav="tasks",
         values={
             "task": task,
-            "found": None if names_hidden else found,
+            "found": None if names_hidden else outcome,
             "hidden": names_hidden,
             "rows": rows,
-            "matrix": laid,
-            "titled": titled,
-            "paths": {n: matrix.squares(laid, n) for n in range(titled, len(rows))},
-            "tests": _failing(laid.columns, rows),
-            "base_counts": _base_counts(columns),
-            "against": against,
+            "matrix": test_matrix,
+            "titled": tooltip_rows,
+            "paths": {
+                n: matrix.draw_row_paths(test_matrix, n) for n in range(tooltip_rows, len(rows))
+            },
+            "tests": _list_failing_tests(test_matrix.columns, rows),
+            "base_counts": _count_baseline_passes(columns),
+            "against": comparison,
             "chosen": chosen,
-            "compared": compared,
-            "spot": asked.get("at"),
-            "about": _spot(asked, compared),
-            "question": None if names_hidden else _question(asked, task),
-            "agent_asks": "" if names_hidden else _find_agent_question(asked, task),
-            "queue_state": seen.state if seen and seen.result else "",
-            "diffs": {diff.candidate: diff for diff in list_review_diffs(call, standings, seen)},
-            "opinions": () if names_hidden else _opinions(call, groups),
-            "has_runs": bool(runs(call.space.fresh(), task.id)),
-            "applied": None if names_hidden else _applied(call, task),
-            # What is under way tells of agents.
+            "compared": diff,
+            "spot": request.get_query("at"),
+            "about": _parse_comment_anchor(request, diff),
+            "question": None if names_hidden else _find_tiebreak_question(request, task),
+            "agent_asks": "" if names_hidden else _find_agent_question(request, task),
+            "queue_state": queue_status.state if queue_status and queue_status.result else "",
+            "diffs": {
+                review_diff.candidate: review_diff
+                for review_diff in list_review_diffs(context, ranked, queue_status)
+            },
+            "opinions": () if names_hidden else _list_opinions(context, groups),
+            "has_runs": bool(list_runs(context.space.refresh_view(), task.id)),
+            "applied": None if names_hidden else _find_applied_author(context, task),
+            # Running actions would reveal agent names.
             **({"acts": ()} if names_hidden else {}),
         },
     )
 
 
-# --- the table -----------------------------------------------------------------------------------
+# --- --- candidate table -----------------------------------------------------------------------------
 
 
-def _groups(found: Outcome) -> list[list[Place]]:
-    """Places by result: who brought the very same stands in one row."""
-    groups: dict[str, list[Place]] = {}
-    for place in found.places:
+def _group_identical_candidates(outcome: Outcome) -> list[list[RankedCandidate]]:
+    """Group the ranked candidates by content, so that identical ones share a row."""
+    groups: dict[str, list[RankedCandidate]] = {}
+    for place in outcome.places:
         groups.setdefault(place.candidate.result, []).append(place)
     return list(groups.values())
 
 
-def _rows(
-    call: Call, task: Task, groups: Sequence[Sequence[Place]], columns: Sequence[Column]
-) -> list[ResultRow]:
-    db = call.space.fresh()
-    by_result = {run.candidate: run for run in runs(db, task.id) if run.candidate}
-    mine = {run.candidate: run.slot for run in runs(db, task.id, call.space.replica)}
-    counted = _counted(call, task)
-    lines = _lines(call, [group[0].candidate for group in groups])
+def _build_candidate_rows(
+    context: Context,
+    task: Task,
+    groups: Sequence[Sequence[RankedCandidate]],
+    columns: Sequence[Column],
+) -> list[CandidateRow]:
+    db = context.space.refresh_view()
+    run_by_candidate = {run.candidate: run for run in list_runs(db, task.id) if run.candidate}
+    local_slots = {run.candidate: run.slot for run in list_runs(db, task.id, context.space.replica)}
+    logged_counts = _read_logged_pass_counts(context, task)
+    size_labels = _format_change_sizes(context, [group[0].candidate for group in groups])
     rows = []
     for n, group in enumerate(groups):
         first = group[0].candidate
-        files = _files(call, first)
+        files = _find_candidate_commit(context, first)
         run = next(
-            (by_result[one.candidate.id] for one in group if one.candidate.id in by_result), None
+            (
+                run_by_candidate[member.candidate.id]
+                for member in group
+                if member.candidate.id in run_by_candidate
+            ),
+            None,
         )
-        visible, kept_back = (matrix.passed(columns, n, kept_back=kept) for kept in (False, True))
-        told = counted.get(first.id, (None, None))
+        visible, hidden = (
+            matrix.count_passing(columns, n, hidden=is_hidden) for is_hidden in (False, True)
+        )
+        fallback_counts = logged_counts.get(first.id, (None, None))
         rows.append(
-            ResultRow(
+            CandidateRow(
                 id=first.id,
                 name=" = ".join(dict.fromkeys(place.candidate.name for place in group)),
                 commit=files,
                 base=first.base,
-                text=None if files else _text(first),
-                lines=lines[n],
-                visible=Count(*visible) if visible else told[0],
-                kept_back=Count(*kept_back) if kept_back else told[1],
-                flags=tuple(_flags(first, run)),
+                text=None if files else _decode_candidate_text(first),
+                lines=size_labels[n],
+                visible=PassCount(*visible) if visible else fallback_counts[0],
+                kept_back=PassCount(*hidden) if hidden else fallback_counts[1],
+                flags=tuple(_iter_candidate_flags(first, run)),
                 rank=n + 1,
                 claims=first.confidence,
                 ups=sum(votes.ups for place in group for votes in place.candidate.votes),
@@ -194,7 +212,7 @@ def _rows(
                 duration_ms=run.duration_ms if run else 0,
                 cost_microusd=run.cost_microusd if run else None,
                 model=(run.used_model or run.model or "") if run else "",
-                slot=mine.get(run.candidate) if run else None,
+                slot=local_slots.get(run.candidate) if run else None,
                 verdict=first.verdict,
                 approved=first.ruled > 0,
             )
@@ -202,164 +220,192 @@ def _rows(
     return rows
 
 
-def _files(call: Call, one: Standing) -> str | None:
-    """The commit or tree of a result; None for a text, and where its files are elsewhere."""
+def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str | None:
+    """Return a candidate's commit or tree, or None if it is text or not on this device."""
     try:
-        return files_of(call, one)
+        return resolve_candidate_revision(context, candidate)
     except WaggleError:
-        return one.commit
+        return candidate.commit
 
 
-def _text(one: Standing) -> str:
-    """A result's words, or the names of its files."""
-    said = msgspec.json.decode(one.content)
-    return said if isinstance(said, str) else "\n".join(said or ())
+def _decode_candidate_text(candidate: BallotCandidate) -> str:
+    """Return a candidate's text, or the names of its files."""
+    content = msgspec.json.decode(candidate.content)
+    return content if isinstance(content, str) else "\n".join(content or ())
 
 
-def _flags(one: Standing, run: Run | None) -> Iterator[str]:
-    if one.rejected is not None:
+def _iter_candidate_flags(candidate: BallotCandidate, run: Run | None) -> Iterator[str]:
+    if candidate.rejected is not None:
         yield "rejected"
-    if one.exams.void:
-        yield "knows the tests' answers by heart"
-    if one.exams.edited_tests:
+    if candidate.checks.cheated_test:
+        yield "hard-codes test answers"
+    if candidate.checks.edited_tests:
         yield "edited tests"
-    if run and run.status in _ENDED:
-        yield _ENDED[run.status]
+    if run and run.status in _STATUS_FLAGS:
+        yield _STATUS_FLAGS[run.status]
 
 
-_ENDED: Mapping[str | None, str] = {
-    "crashed": "its agent crashed", "timeout": "out of time", "limit": "over a limit",
+_STATUS_FLAGS: Mapping[str | None, str] = {
+    "crashed": "agent crashed", "timeout": "timed out", "limit": "exceeded a limit",
     "stopped": "stopped",
 }  # fmt: skip
 
 
-def _counted(call: Call, task: Task) -> Mapping[str, tuple[Count | None, Count | None]]:
-    """What the log has of single tests: how many passed, of those seen and of those kept back."""
-    db = call.space.fresh()
-    trusted = believed(db, call.space.replica)
-    found = candidates.of_task(db, task.id, trusted)
-    ids = {one.number: one.fields[0] for one in found}
-    ran = checks.of_others(db, {one.number: one.author for one in found})
+def _read_logged_pass_counts(
+    context: Context, task: Task
+) -> Mapping[str, tuple[PassCount | None, PassCount | None]]:
+    """Return the visible and hidden pass counts that the log records for each candidate."""
+    db = context.space.refresh_view()
+    trusted = get_trusted_replicas(db, context.space.replica)
+    task_candidates = candidates.list_for_task(db, task.id, trusted)
+    ids = {candidate.number: candidate.fields[0] for candidate in task_candidates}
+    checks_by_number = checks.read_checks_by_others(
+        db, {candidate.number: candidate.author for candidate in task_candidates}
+    )
     return {
-        ids[number]: (_sum(some, kept_back=False), _sum(some, kept_back=True))
-        for number, some in ran.items()
+        ids[number]: (
+            _sum_pass_counts(check_results, hidden=False),
+            _sum_pass_counts(check_results, hidden=True),
+        )
+        for number, check_results in checks_by_number.items()
     }
 
 
-def _sum(ran: Iterable[CheckResult], *, kept_back: bool) -> Count | None:
-    exams = {
-        one.command: one
-        for one in ran
-        if one.exam
-        and one.tests is not None
-        and one.environment not in {CHANGED, RIVALS}
-        and one.command.startswith(KEPT_BACK) == kept_back
+def _sum_pass_counts(check_results: Iterable[CheckResult], *, hidden: bool) -> PassCount | None:
+    test_runs = {
+        check.command: check
+        for check in check_results
+        if check.is_test_run
+        and check.tests is not None
+        and check.environment not in {MUTATED_TESTS, PEER_TESTS}
+        and check.command.startswith(HIDDEN_TEST_PREFIX) == hidden
     }.values()
-    of = sum(one.tests or 0 for one in exams)
-    return Count(of - sum(one.fails for one in exams), of) if exams else None
+    total = sum(check.tests or 0 for check in test_runs)
+    return PassCount(total - sum(check.fails for check in test_runs), total) if test_runs else None
 
 
-_LINES: dict[tuple[str, str | None, str], str] = {}
-"""How much results change: that never does."""
-_LINES_MAX = 10_000
+_LINE_COUNT_CACHE: dict[tuple[str, str | None, str], str] = {}
+"""Formatted line counts by repository, base and commit. They never change."""
+_LINE_COUNT_CACHE_MAX = 10_000
 
 
-def _lines(call: Call, results: Sequence[Standing]) -> list[str]:
-    """How many lines each result adds and takes away."""
-    folder = call.repository.common_dir
-    if len(_LINES) > _LINES_MAX:
-        _LINES.clear()
-    wanted: dict[str | None, list[str]] = {}
-    for one in results:
-        is_known = (folder, one.base, one.commit) in _LINES
-        if one.commit is None or is_known or one.size >= LINES_BYTES_MAX:
+def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) -> list[str]:
+    """Return the added and removed line counts of each candidate, or else its size."""
+    common_dir = context.repository.common_dir
+    if len(_LINE_COUNT_CACHE) > _LINE_COUNT_CACHE_MAX:
+        _LINE_COUNT_CACHE.clear()
+    commits_by_base: dict[str | None, list[str]] = {}
+    for candidate in ranked:
+        is_cached = (common_dir, candidate.base, candidate.commit) in _LINE_COUNT_CACHE
+        if candidate.commit is None or is_cached or candidate.size >= LINES_BYTES_MAX:
             continue
-        if call.space.objects.readable(one.commit):
-            wanted.setdefault(one.base, []).append(one.commit)
-    for base, found in wanted.items():
-        for commit, (added, gone) in line_counts(call.repository, base, found).items():
-            _LINES[folder, base, commit] = f"+{added} \N{MINUS SIGN}{gone}"
-    return [_LINES.get((folder, one.base, one.commit or "")) or amount(one.size) for one in results]
+        if context.space.objects.is_readable(candidate.commit):
+            commits_by_base.setdefault(candidate.base, []).append(candidate.commit)
+    for base, commits in commits_by_base.items():
+        for commit, (added, removed) in count_changed_lines(
+            context.repository, base, commits
+        ).items():
+            _LINE_COUNT_CACHE[common_dir, base, commit] = f"+{added} \N{MINUS SIGN}{removed}"
+    return [
+        _LINE_COUNT_CACHE.get((common_dir, candidate.base, candidate.commit or ""))
+        or format_size(candidate.size)
+        for candidate in ranked
+    ]
 
 
-# --- single tests --------------------------------------------------------------------------------
+# --- --- per-test results ----------------------------------------------------------------------------
 
 
-def _endings(call: Call, groups: Sequence[Sequence[Place]]) -> Iterable[CommandEndings]:
-    """What single tests did, as exams on this device saw them."""
-    ends: dict[tuple[bool, str, str], dict[int, single_tests.SeenTests]] = {}
+def _iter_test_outcomes(
+    context: Context, groups: Sequence[Sequence[RankedCandidate]]
+) -> Iterable[CommandOutcomes]:
+    """Yield the per-test outcomes of each command from the test runs on this device."""
+    results_by_command: dict[tuple[bool, str, str], dict[int, single_tests.StoredOutcomes]] = {}
     for n, group in enumerate(groups):
         for place in reversed(group):
-            for seen in single_tests.seen_of(call.space, place.candidate.id):
-                ends.setdefault((seen.is_kept_back, seen.command, seen.notes), {})[n] = seen
-    for (is_kept_back, command, notes), seen_by in ends.items():
-        base = exam.known_of(call.space, notes).get(command)
+            for test_results in single_tests.load_outcomes(context.space, place.candidate.id):
+                results_by_command.setdefault(
+                    (test_results.is_kept_back, test_results.command, test_results.notes), {}
+                )[n] = test_results
+    for (is_hidden, command, notes), by_row in results_by_command.items():
+        base = exam.load_baseline(context.space, notes).get(command)
         if base and base.results and base.results.outcomes:
-            yield CommandEndings(
-                is_kept_back=is_kept_back,
+            yield CommandOutcomes(
+                is_hidden=is_hidden,
                 base=base.results.outcomes,
-                ends={n: one.otherwise for n, one in seen_by.items()},
-                said={n: one.said for n, one in seen_by.items()},
+                changed={n: row_results.otherwise for n, row_results in by_row.items()},
+                messages={n: row_results.said for n, row_results in by_row.items()},
             )
 
 
 class FailingTest(Struct, frozen=True, kw_only=True):
-    """A test that some results fail."""
+    """A test that at least one candidate fails."""
 
     file: str
     name: str
     failing: Sequence[str]
-    said: str
+    message: str
 
 
-def _failing(columns: Iterable[Column], rows: Sequence[ResultRow]) -> list[FailingTest]:
-    found = []
-    for one in columns:
-        failing = [n for n, state in enumerate(one.states) if state in {matrix.FAILS, matrix.BROKE}]
+def _list_failing_tests(
+    columns: Iterable[Column], rows: Sequence[CandidateRow]
+) -> list[FailingTest]:
+    failing_tests = []
+    for column in columns:
+        failing = [
+            n for n, state in enumerate(column.states) if state in {matrix.FAILS, matrix.BROKE}
+        ]
         if failing:
             names = [rows[n].name for n in failing]
-            said = next((one.said[n] for n in failing if n in one.said), "")
-            found.append(FailingTest(file=one.file, name=one.name, failing=names, said=said))
-    return found
+            message = next((column.messages[n] for n in failing if n in column.messages), "")
+            failing_tests.append(
+                FailingTest(file=column.file, name=column.name, failing=names, message=message)
+            )
+    return failing_tests
 
 
-def _base_counts(columns: Sequence[Column]) -> tuple[Count | None, Count | None]:
-    found = []
-    for kept_back in (False, True):
-        states = [one.base for one in columns if one.is_kept_back == kept_back]
-        found.append(Count(states.count(matrix.PASSES), len(states)) if states else None)
-    return found[0], found[1]
+def _count_baseline_passes(columns: Sequence[Column]) -> tuple[PassCount | None, PassCount | None]:
+    counts = []
+    for hidden in (False, True):
+        states = [column.base for column in columns if column.is_hidden == hidden]
+        counts.append(PassCount(states.count(matrix.PASSES), len(states)) if states else None)
+    return counts[0], counts[1]
 
 
-def _against(groups: Sequence[Sequence[Place]], columns: Sequence[Column]) -> Against:
-    """Find who has most of what the first one lacks; else the next one."""
-    live = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
-    if not live:
-        return Against(leader=0, rival=1 if len(groups) > 1 else None)
-    more = {n: len(matrix.more(columns, n, 0)) for n in live}
-    rival = max(live, key=lambda n: (more[n], -n))
-    return Against(
-        leader=0, rival=rival, more=more[rival], fewer=len(matrix.more(columns, 0, rival))
+def _find_best_challenger(
+    groups: Sequence[Sequence[RankedCandidate]], columns: Sequence[Column]
+) -> Comparison:
+    """Pick the candidate that passes most of the leader's failures, or else the runner-up."""
+    eligible = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
+    if not eligible:
+        return Comparison(leader=0, rival=1 if len(groups) > 1 else None)
+    extra_passes = {n: len(matrix.find_extra_passes(columns, n, 0)) for n in eligible}
+    challenger = max(eligible, key=lambda n: (extra_passes[n], -n))
+    return Comparison(
+        leader=0,
+        rival=challenger,
+        more=extra_passes[challenger],
+        fewer=len(matrix.find_extra_passes(columns, 0, challenger)),
     )
 
 
-# --- names hidden --------------------------------------------------------------------------------
+# --- --- blind review --------------------------------------------------------------------------------
 
 
 @cache
-def _secret() -> bytes:
-    return machine.outside().entropy(16)
+def _get_shuffle_secret() -> bytes:
+    return machine.create_runtime().entropy(16)
 
 
-def _drawn(task: str, result: str) -> bytes:
-    """An order that tells nothing, the same as long as the page runs."""
-    return blake2b(f"{task} {result}".encode(), key=_secret()).digest()
+def _compute_shuffle_key(task: str, result: str) -> bytes:
+    """Return a sort key that reveals nothing and is stable while the server runs."""
+    return blake2b(f"{task} {result}".encode(), key=_get_shuffle_secret()).digest()
 
 
-def _nameless(row: ResultRow, n: int) -> ResultRow:
-    """What is known of a result without its author, and what anybody says of it."""
+def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
+    """Return `row` without its author, rank, votes and verdict."""
     letter = chr(ord("A") + n) if n < 26 else f"No. {n + 1}"
-    return ResultRow(
+    return CandidateRow(
         id=row.id,
         name=letter,
         commit=row.commit,
@@ -371,92 +417,100 @@ def _nameless(row: ResultRow, n: int) -> ResultRow:
     )
 
 
-# --- what others say -----------------------------------------------------------------------------
+# --- --- opinions and questions ----------------------------------------------------------------------
 
 
-class Said(Struct, frozen=True, kw_only=True):
-    """Somebody's words on a result."""
+class OpinionRow(Struct, frozen=True, kw_only=True):
+    """A voter's reason for or against a candidate."""
 
     of: str
     by: str
     is_for: bool
-    words: str
+    reason: str
 
 
-def _opinions(call: Call, groups: Sequence[Sequence[Place]]) -> list[Said]:
+def _list_opinions(
+    context: Context, groups: Sequence[Sequence[RankedCandidate]]
+) -> list[OpinionRow]:
     names = {place.candidate.id: place.candidate.name for group in groups for place in group}
     return [
-        Said(
-            of=names[one.candidate],
-            by=called(one.voter, call.space.replica),
-            is_for=one.score > 50,
-            words=one.reason,
+        OpinionRow(
+            of=names[opinion.candidate],
+            by=format_writer(opinion.voter, context.space.replica),
+            is_for=opinion.score > 50,
+            reason=opinion.reason,
         )
-        for one in votes.opinions(call.space.fresh(), names)[:OPINIONS_MAX]
+        for opinion in votes.list_opinions(context.space.refresh_view(), names)[:OPINIONS_MAX]
     ]
 
 
-def _question(asked: PageRequest, task: Task) -> Need | None:
-    waits = asked.needs.waits
-    return next((one for one in waits if one.kind == "question" and one.task == task.id), None)
+def _find_tiebreak_question(request: PageRequest, task: Task) -> Need | None:
+    pending = request.needs.waits
+    return next(
+        (need for need in pending if need.kind == "question" and need.task == task.id), None
+    )
 
 
-def _find_agent_question(asked: PageRequest, task: Task) -> str:
+def _find_agent_question(request: PageRequest, task: Task) -> str:
     """Return what an agent asked about `task`, or "" if none waits for an answer."""
-    waits = asked.needs.waits
-    return next((need.why for need in waits if need.kind == "input" and need.task == task.id), "")
+    pending = request.needs.waits
+    return next((need.why for need in pending if need.kind == "input" and need.task == task.id), "")
 
 
-def _applied(call: Call, task: Task) -> str | None:
-    """Whose result of the task is in the user's files, where it can be taken back."""
-    if call.repository.work_tree is None:
+def _find_applied_author(context: Context, task: Task) -> str | None:
+    """Return the author of the candidate that is applied to the working tree, if any."""
+    if context.repository.work_tree is None:
         return None
-    with applied.records(call.repository) as folder:
-        last = applied.latest(folder, task.id, None)
-        return applied.read(last).author if last else None
+    with applied.lock_undo_log(context.repository) as records_dir:
+        record = applied.find_latest_record(records_dir, task.id, None)
+        return applied.read_record(record).author if record else None
 
 
-# --- two changes ---------------------------------------------------------------------------------
+# --- --- side-by-side diff ---------------------------------------------------------------------------
 
 
-def _chosen(asked: PageRequest, rows: Sequence[ResultRow], against: Against) -> list[int]:
-    """Which results stand side by side: those that are asked for, else the first and its rival."""
-    found = []
-    for name, default in (("a", against.leader), ("b", against.rival)):
-        wanted = asked.get(name)
-        fitting = (n for n, row in enumerate(rows) if wanted and row.id.startswith(wanted))
-        found.append(next(fitting, default))
-    if found[0] == found[1]:
-        found[1] = next((n for n in range(len(rows)) if n != found[0]), None)
-    return [one for one in found if one is not None]
+def _select_rows_to_compare(
+    request: PageRequest, rows: Sequence[CandidateRow], comparison: Comparison
+) -> list[int]:
+    """Return the rows to show side by side: those requested, or the leader and challenger."""
+    indexes = []
+    for name, default in (("a", comparison.leader), ("b", comparison.rival)):
+        prefix = request.get_query(name)
+        matches = (n for n, row in enumerate(rows) if prefix and row.id.startswith(prefix))
+        indexes.append(next(matches, default))
+    if indexes[0] == indexes[1]:
+        indexes[1] = next((n for n in range(len(rows)) if n != indexes[0]), None)
+    return [index for index in indexes if index is not None]
 
 
-def _compared(
-    call: Call, asked: PageRequest, task: Task, pair: Sequence[ResultRow]
+def _build_side_by_side(
+    context: Context, request: PageRequest, task: Task, pair: Sequence[CandidateRow]
 ) -> SideBySide | str | None:
-    """Their changes; words where they cannot be shown, None for texts."""
+    """Return the diff of `pair`, an error message if it is unavailable, or None for text."""
     left, right = pair[0], pair[1] if len(pair) > 1 else None
-    if any(one.text is not None for one in pair):
+    if any(row.text is not None for row in pair):
         return None
     try:
-        for one in pair:
-            ranking.need_here(call.space, ranking.standing(call, one.id, task.id))
-        return sides.compared(
-            call.repository.common_dir,
-            left.base if {one.base for one in pair} == {left.base} else task.body.base,
+        for row in pair:
+            ranking.require_candidate_files(
+                context.space, ranking.load_candidate(context, row.id, task.id)
+            )
+        return sides.build_side_by_side(
+            context.repository.common_dir,
+            left.base if {row.base for row in pair} == {left.base} else task.body.base,
             (left.commit or "", right.commit if right else None),
-            file=asked.number("file", 0, 10**6) if asked.get("file") else None,
-            part=asked.number("part", 0, 10**6),
+            file=request.get_query_int("file", 0, 10**6) if request.get_query("file") else None,
+            part=request.get_query_int("part", 0, 10**6),
         )
     except WaggleError as error:
         return f"{error.message}. {error.next_step}"
 
 
-class Spot(Struct, frozen=True, kw_only=True):
-    """The line that a remark is about."""
+class CommentAnchor(Struct, frozen=True, kw_only=True):
+    """The line that a review comment refers to."""
 
     side: int
-    """0 is the left result, 1 the right one."""
+    """0 for the left candidate, 1 for the right."""
     path: str
     line: int
 
@@ -464,55 +518,65 @@ class Spot(Struct, frozen=True, kw_only=True):
         return f"{self.path}:{self.line}"
 
 
-_AT = re.compile(r"(\d{1,6})([lr])(\d{1,9})")
+_LINE_REFERENCE = re.compile(r"(\d{1,6})([lr])(\d{1,9})")
 
 
-def _spot(asked: PageRequest, compared: SideBySide | str | None) -> Spot | None:
-    """Read which line is meant: a file by its place in the order, a side and a number."""
-    found = _AT.fullmatch(asked.get("at"))
-    if found is None or not isinstance(compared, SideBySide):
+def _parse_comment_anchor(
+    request: PageRequest, diff: SideBySide | str | None
+) -> CommentAnchor | None:
+    """Parse the `at` query parameter: a file index, a side and a line number."""
+    match = _LINE_REFERENCE.fullmatch(request.get_query("at"))
+    if match is None or not isinstance(diff, SideBySide):
         return None
-    side = "lr".index(found[2])
-    file = next((one for one in compared.files if one.n == int(found[1])), None)
+    side = "lr".index(match[2])
+    file = next(
+        (compared_file for compared_file in diff.files if compared_file.n == int(match[1])), None
+    )
     changed = file and (file.left, file.right)[side]
-    return Spot(side=side, path=readable(changed.path), line=int(found[3])) if changed else None
+    return (
+        CommentAnchor(side=side, path=to_display_path(changed.path), line=int(match[3]))
+        if changed
+        else None
+    )
 
 
-# --- without results -----------------------------------------------------------------------------
+# --- --- tasks without candidates --------------------------------------------------------------------
 
 
-class Try(Struct, frozen=True, kw_only=True):
-    """An agent's run that brought nothing, with its last words."""
+class FailedAttempt(Struct, frozen=True, kw_only=True):
+    """An agent run that produced no candidate, with the end of its output."""
 
     agent: str
     status: str
     duration_ms: int
     note: str
-    said: str
+    output: str
 
 
-def _without_results(call: Call, task: Task, question: str) -> PageView:
-    tries = [
-        Try(
-            agent=one["agent"],
-            status=one["status"],
-            duration_ms=one["duration_ms"],
-            note=one["note"],
-            said=last_lines(one["log"], PRINTED_LINES) if one["log"] else "",
+def _build_page_without_candidates(context: Context, task: Task, question: str) -> PageView:
+    attempts = [
+        FailedAttempt(
+            agent=item["agent"],
+            status=item["status"],
+            duration_ms=item["duration_ms"],
+            note=item["note"],
+            output=read_last_lines(item["log"], OUTPUT_LINES_MAX) if item["log"] else "",
         )
-        for one in choosing.show(call, task.id).runs
+        for item in choosing.show(context, task.id).runs
     ]
-    found = task_show(call, task.id)
-    needed = some(call.space.fresh(), [one.id for one in found.needs])
+    details = task_show(context, task.id)
+    dependencies = list_tasks_by_id(
+        context.space.refresh_view(), [item.id for item in details.needs]
+    )
     return PageView(
         template="assignment.html",
         title=task.body.title,
         nav="tasks",
         values={
-            "found": found,
-            "titles": {one.id: one.body.title for one in needed},
-            "tries": tries,
+            "found": details,
+            "titles": {item.id: item.body.title for item in dependencies},
+            "tries": attempts,
             "agent_asks": question,
-            "has_runs": bool(tries),
+            "has_runs": bool(attempts),
         },
     )

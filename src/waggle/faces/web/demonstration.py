@@ -1,7 +1,7 @@
-"""`web --demo`: a project with bugs, on which repair agents race and then work off tasks.
+"""`waggle web --demo`: a buggy sample project on which repair agents race and run a queue.
 
-So a newcomer sees the page with something on it. Nobody's account is needed, and nothing outside a
-new folder is touched.
+It gives a newcomer a web UI with real content. It needs no account and changes nothing outside a
+new directory.
 """
 
 from __future__ import annotations
@@ -11,13 +11,14 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from waggle.log.entry import Agent
-from waggle.ops.branch.shapes import show_branch
-from waggle.ops.call import Call
+from waggle.ops.branch.shapes import format_branch
+from waggle.ops.call import Context
 from waggle.ops.device.setup import ensure_store
-from waggle.ops.race.demo import agent_for, prepared
+from waggle.ops.race.demo import build_agent_command
+from waggle.ops.race.demo import prepare_demo as prepared
 from waggle.ops.race.entering import RaceRequest
 from waggle.ops.race.race import race
-from waggle.ops.race.result import RaceResult, show_race
+from waggle.ops.race.result import RaceResult, format_race
 from waggle.ops.task.tasks import TaskAddRequest, task_add
 from waggle.ops.work.equipping import WorkRequest
 from waggle.ops.work.work import work
@@ -28,38 +29,43 @@ from waggle.store import operator
 if TYPE_CHECKING:
     from waggle.faces.web.site import Site
 
-WORD = "bees"
-"""The passphrase of the demonstration's operator."""
-_DIFFERENT = {"operators": ("20", "the timetable"), "constants": ("12", "ferry/crossings.py")}
-"""What two agents noted of the same thing, and from what."""
+DEMO_PASSPHRASE = "bees"
+"""The operator passphrase in the demo."""
+_CONFLICTING_FACTS = {
+    "operators": ("20", "the timetable"),
+    "constants": ("12", "ferry/crossings.py"),
+}
+"""The conflicting values that two agents record for one fact, with their sources."""
 
 
-def prepare(call: Call) -> tuple[Call, Callable[[Site], None]]:
-    """Make the project; give a call there, and what begins its race beside the page."""
-    inner, asked = prepared(call, None)
-    ensure_store(inner)
-    operator.load(inner.environ, lambda _question: WORD)
-    call.tell("demo", f"the operator's passphrase in it is {WORD!r}")
+def prepare_demo(context: Context) -> tuple[Context, Callable[[Site], None]]:
+    """Create the demo project. Return its context and a function that starts its race."""
+    demo_context, race_request = prepared(context, None)
+    ensure_store(demo_context)
+    operator.load_private_key(demo_context.environ, lambda _question: DEMO_PASSPHRASE)
+    context.emit("demo", f"the operator passphrase for this demo is {DEMO_PASSPHRASE!r}")
 
-    def begin(site: Site) -> None:
-        site.acts.begin("demo", "the demonstration", lambda there: _run(there, asked))
+    def start_demo(site: Site) -> None:
+        site.actions.start_action(
+            "demo", "demo", lambda action_context: _run_demo(action_context, race_request)
+        )
 
-    return inner, begin
+    return demo_context, start_demo
 
 
-def _run(call: Call, asked: RaceRequest) -> Sequence[str]:
-    for who, (value, source) in _DIFFERENT.items():
+def _run_demo(context: Context, race_request: RaceRequest) -> Sequence[str]:
+    for agent_name, (value, source) in _CONFLICTING_FACTS.items():
         fact = FactAssert(entity="the ferry", attribute="cars", value=value, source=source)
-        call.space.append(Draft(body=fact), Agent(name=who))
-    raced = race(call, asked)
-    said = [*show_race(raced)][:1] if isinstance(raced, RaceResult) else []
-    for module in sorted(os.listdir(os.path.join(call.cwd, "ferry"))):
+        context.space.append(Draft(body=fact), Agent(name=agent_name))
+    race_result = race(context, race_request)
+    race_summary = [*format_race(race_result)][:1] if isinstance(race_result, RaceResult) else []
+    for module in sorted(os.listdir(os.path.join(context.cwd, "ferry"))):
         if module.endswith(".py") and not module.startswith("_"):
-            task_add(call, TaskAddRequest(title=f"make the tests of ferry/{module} pass"))
+            task_add(context, TaskAddRequest(title=f"make the tests of ferry/{module} pass"))
     request = WorkRequest(
-        agent=(agent_for("operators"), agent_for("broad")),
-        test=asked.test,
-        timeout=asked.timeout,
-        readable=asked.readable,
+        agent=(build_agent_command("operators"), build_agent_command("broad")),
+        test=race_request.test,
+        timeout=race_request.timeout,
+        readable=race_request.readable,
     )
-    return [*said, *show_branch(work(call, request).branch)]
+    return [*race_summary, *format_branch(work(context, request).branch)]

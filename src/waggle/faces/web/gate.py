@@ -1,7 +1,7 @@
-"""Who gets in: whoever has the link, from this machine, and from no other page.
+"""Access control: a request needs the secret URL, a loopback host and the same origin.
 
-The link has a secret that is new at each start. A cookie would not do: those of 127.0.0.1 go to
-every port, so to any server that somebody opens while developing.
+The secret in the URL is new at each start. A cookie would be unsafe, because browsers send the
+cookies of 127.0.0.1 to every port and therefore to any development server.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ if TYPE_CHECKING:
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 _LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost|\[::1\])(:\d{1,5})?")
-"""Of any port: `ssh -L` has one of its own."""
-_OWN = "'self'"
-_SOURCES = ("script", "style", "img", "connect")
-SAFE = {
+"""Any port is allowed, because `ssh -L` may forward from a different one."""
+_SELF_SOURCE = "'self'"
+_CSP_DIRECTIVES = ("script", "style", "img", "connect")
+SECURITY_HEADERS = {
     "Content-Security-Policy": "; ".join(
         [
             "default-src 'none'",
-            *(f"{one}-src {_OWN}" for one in _SOURCES),
-            f"form-action {_OWN}",
+            *(f"{one}-src {_SELF_SOURCE}" for one in _CSP_DIRECTIVES),
+            f"form-action {_SELF_SOURCE}",
             "base-uri 'none'",
             "frame-ancestors 'none'",
         ]
     ),
-    # Without one, Chromium would send our own forms with the origin `null`.
+    # With `no-referrer`, Chromium would submit our own forms with the origin `null`.
     "Referrer-Policy": "same-origin",
     "X-Content-Type-Options": "nosniff",
     "Cross-Origin-Resource-Policy": "same-origin",
@@ -39,45 +39,51 @@ SAFE = {
 }
 
 
-class Gate:
-    """Lets requests through that have the secret, and takes it off their path."""
+class AuthMiddleware:
+    """Admits requests whose path starts with the secret, and strips it from the path."""
 
     def __init__(self, app: ASGIApp, secret: str) -> None:
         self._app = app
         self._secret = secret.encode()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer a request, or refuse it."""
+        """Pass a request to the application, or reject it."""
         if scope["type"] == "lifespan":
             await self._app(scope, receive, send)
             return
 
-        async def guarded(message: Message) -> None:
+        async def send_with_security_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                MutableHeaders(scope=message).update(SAFE)
+                MutableHeaders(scope=message).update(SECURITY_HEADERS)
             await send(message)
 
-        refused = self._refuse(scope)
-        if refused is not None:
-            status, why = refused
-            await PlainTextResponse(why, status)(scope, receive, guarded)
+        rejection = self._find_rejection(scope)
+        if rejection is not None:
+            status, reason = rejection
+            await PlainTextResponse(reason, status)(scope, receive, send_with_security_headers)
             return
         _, secret, rest = scope["path"].split("/", 2)
-        inside = {**scope, "path": f"/{rest}", "root_path": "", "raw_path": None, "secret": secret}
-        await self._app(inside, receive, guarded)
+        inner_scope = {
+            **scope,
+            "path": f"/{rest}",
+            "root_path": "",
+            "raw_path": None,
+            "secret": secret,
+        }
+        await self._app(inner_scope, receive, send_with_security_headers)
 
-    def _refuse(self, scope: Scope) -> tuple[int, str] | None:
-        """The status and the reason for which a request is refused; None where it is not."""
+    def _find_rejection(self, scope: Scope) -> tuple[int, str] | None:
+        """Return the HTTP status and reason for rejecting a request, or None to allow it."""
         headers = Headers(scope=scope)
         host = headers.get("host", "")
         if scope["type"] != "http" or not _LOOPBACK.fullmatch(host):
-            return 400, "This page answers on 127.0.0.1 alone."
+            return 400, "The web UI is available only on 127.0.0.1."
         parts = scope["path"].split("/", 2)
         if len(parts) < 3 or not compare_digest(parts[1].encode(), self._secret):
-            return 404, "Use the whole link that `waggle web` printed when it began."
+            return 404, "Use the full URL that `waggle web` printed at startup."
         if scope["method"] in {"GET", "HEAD"}:
             return None
-        own = headers.get("origin") == f"http://{host}"
-        if not own or headers.get("sec-fetch-site", "same-origin") != "same-origin":
-            return 403, "This came from another page. Nothing was done."
+        is_same_origin = headers.get("origin") == f"http://{host}"
+        if not is_same_origin or headers.get("sec-fetch-site", "same-origin") != "same-origin":
+            return 403, "Cross-origin request rejected. Nothing was done."
         return None

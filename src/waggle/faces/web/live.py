@@ -1,7 +1,7 @@
-"""What changes while somebody reads: numbers, never words.
+"""Live updates over server-sent events. They change numbers and states, never prose.
 
-A page that is in view listens. Numbers change in place; what somebody reads stays where it is, and
-a line says that there is more.
+Only a visible page subscribes. Numbers are updated in place, the text that the user is reading does
+not move, and a notice offers to load anything new.
 """
 
 from __future__ import annotations
@@ -16,38 +16,42 @@ from starlette.responses import StreamingResponse
 
 from waggle.faces import machine
 from waggle.faces.web import races
-from waggle.faces.web.site import Site, mark_of
+from waggle.faces.web.site import Site, count_accepted_entries
 
 if TYPE_CHECKING:
     from starlette.requests import Request
 
-LOOK_S = 1.0
+POLL_INTERVAL_S = 1.0
 
 
-def _look(site: Site, race: str) -> dict[str, object]:
-    with site.call() as call:
-        found = site.needs(call)
-        running = site.acts.running
+def _collect_live_values(site: Site, race_task: str) -> dict[str, object]:
+    with site.open_context() as call:
+        attention = site.get_attention_items(call)
+        running = site.actions.running
         return {
-            **(races.numbers(call, race) if race else {}),
-            "mark": mark_of(call.space.view.admitted()),
-            "needed": len(found.wrong) + len(found.waits),
-            "acts": {one.key: (machine.now_ms() - one.began_ms) // 1000 for one in running},
+            **(races.collect_live_values(call, race_task) if race_task else {}),
+            "mark": count_accepted_entries(call.space.view.get_accepted_heads()),
+            "needed": len(attention.wrong) + len(attention.waits),
+            "acts": {
+                action.key: (machine.now_ms() - action.began_ms) // 1000 for action in running
+            },
         }
 
 
-async def events(request: Request) -> StreamingResponse:
-    """Tell a page the numbers whenever they are others."""
+async def stream_events(request: Request) -> StreamingResponse:
+    """Send a page its live values whenever they change."""
     site: Site = request.app.state.site
-    race = request.query_params.get("race", "")
+    race_task = request.query_params.get("race", "")
 
-    async def told() -> AsyncIterator[bytes]:
+    async def generate_events() -> AsyncIterator[bytes]:
         last = b""
         yield b"retry: 1000\n\n"
         while not await request.is_disconnected():
-            now = msgspec.json.encode(await run_in_threadpool(_look, site, race))
-            yield b": \n\n" if now == last else b"data: %s\n\n" % now
-            last = now
-            await asyncio.sleep(LOOK_S)
+            current = msgspec.json.encode(
+                await run_in_threadpool(_collect_live_values, site, race_task)
+            )
+            yield b": \n\n" if current == last else b"data: %s\n\n" % current
+            last = current
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    return StreamingResponse(told(), media_type="text/event-stream")
+    return StreamingResponse(generate_events(), media_type="text/event-stream")

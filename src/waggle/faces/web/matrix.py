@@ -1,4 +1,4 @@
-"""Results against single tests, as squares. Pure: values in, values out."""
+"""The grid of candidates by individual tests. This module is pure."""
 
 from __future__ import annotations
 
@@ -10,219 +10,232 @@ from itertools import groupby
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.exam.results import Ending
+from waggle.exam.results import TestOutcome
 
 TESTS_MAX = 200
-"""Of more tests only those are shown that tell results apart."""
+"""With more tests than this, only those that distinguish candidates are shown."""
 WIDTH = 784
-"""Of the squares together, in pixels, where there are few enough."""
+"""The total width of the grid in pixels, unless there are too many tests to fit."""
 STEP_MAX, STEP_MIN = 12, 4
 _GAP, _WIDE_GAP = 4, 18
-_LETTER = 6
-"""About as wide is a letter of a label."""
-PASSES, NOW, FAILS, BROKE, UNKNOWN = "pnfb?"
-"""A test passes as on the base, or passes now, still fails, fails now; or nobody here knows."""
-WELL = frozenset({PASSES, NOW})
-_GOOD = frozenset[Ending | None]({"passed", "xpassed", "xfailed"})
-_CUT = re.compile(r"[:./ ]")
-_AGAIN = re.compile(r" \(\d+\)$")
-"""A test that ran twice."""
-_PREFIX = re.compile(r"^test_|[_.](?:test|spec)$")
+_CHAR_WIDTH = 6
+"""The approximate width of a label's character in pixels."""
+PASSES, FIXED, FAILS, BROKE, UNKNOWN = "pnfb?"
+"""A test's state relative to the baseline: still passes, fixed, still fails, broken, unknown."""
+PASSING_STATES = frozenset({PASSES, FIXED})
+_PASSING_OUTCOMES = frozenset[TestOutcome | None]({"passed", "xpassed", "xfailed"})
+_SEPARATOR = re.compile(r"[:./ ]")
+_REPEAT_SUFFIX = re.compile(r" \(\d+\)$")
+"""The suffix of a test that ran more than once."""
+_TEST_AFFIX = re.compile(r"^test_|[_.](?:test|spec)$")
 
 
-class CommandEndings(Struct, frozen=True, kw_only=True):
-    """What a command's single tests did on the base, and on results by their numbers."""
+class CommandOutcomes(Struct, frozen=True, kw_only=True):
+    """The per-test outcomes of one command on the baseline and on each candidate, by row."""
 
-    is_kept_back: bool
-    base: Mapping[str, Ending]
-    ends: Mapping[int, Mapping[str, Ending | None]]
-    """How those ended that did so otherwise than on the base."""
-    said: Mapping[int, Mapping[str, str]]
+    is_hidden: bool
+    base: Mapping[str, TestOutcome]
+    changed: Mapping[int, Mapping[str, TestOutcome | None]]
+    """The outcomes that differ from the baseline."""
+    messages: Mapping[int, Mapping[str, str]]
 
 
 class Column(Struct, frozen=True, kw_only=True):
-    """A test: where its squares stand, and how it ended on each result."""
+    """One test: its position in the grid and its state for each candidate."""
 
     file: str
     name: str
-    is_kept_back: bool
+    is_hidden: bool
     base: str
     states: str
-    """A letter for each result."""
-    said: Mapping[int, str]
+    """One state letter for each candidate."""
+    messages: Mapping[int, str]
     x: int = 0
 
     @property
-    def well(self) -> int:
-        """How many results pass it."""
-        return self.states.count(PASSES) + self.states.count(NOW)
+    def pass_count(self) -> int:
+        """The number of candidates that pass this test."""
+        return self.states.count(PASSES) + self.states.count(FIXED)
 
     @property
-    def tells(self) -> int:
-        """How well it tells results apart: how many are on the smaller side."""
-        return min(self.well, len(self.states) - self.well)
+    def discrimination(self) -> int:
+        """How well the test distinguishes candidates: the smaller of its pass and fail counts."""
+        return min(self.pass_count, len(self.states) - self.pass_count)
 
 
 class Label(Struct, frozen=True):
-    """Words above some columns."""
+    """A label above a range of columns."""
 
     x: int
     width: int
-    words: str
+    text: str
 
 
 class Matrix(Struct, frozen=True, kw_only=True):
-    """Columns in their places."""
+    """The columns and labels with their positions."""
 
     columns: Sequence[Column]
     files: Sequence[Label]
     parts: Sequence[Label]
-    """Visible tests, and those kept back."""
+    """The section labels for visible and hidden tests."""
     step: int
     width: int
     left_out: int
-    """How many tests are not shown, since they tell no results apart."""
+    """The number of tests omitted because they do not distinguish candidates."""
 
 
-def columns(reports: Iterable[CommandEndings], results: int) -> list[Column]:
-    """Every single test of the base's, by file."""
-    found = [column for report in reports for column in _of(report, results)]
-    return sorted(found, key=lambda one: (one.is_kept_back, one.file))
+def build_columns(reports: Iterable[CommandOutcomes], candidate_count: int) -> list[Column]:
+    """Return a column for every test of the baseline, sorted by file."""
+    all_columns = [
+        column for report in reports for column in _iter_command_columns(report, candidate_count)
+    ]
+    return sorted(all_columns, key=lambda item: (item.is_hidden, item.file))
 
 
-def _of(report: CommandEndings, results: int) -> Iterator[Column]:
-    added = {name for ends in report.ends.values() for name in ends} - report.base.keys()
-    loaded = {name: file for name in added if (file := _file(name, report))}
+def _iter_command_columns(report: CommandOutcomes, candidate_count: int) -> Iterator[Column]:
+    added = {name for outcomes in report.changed.values() for name in outcomes} - report.base.keys()
+    loaded = {name: file for name in added if (file := _find_unloadable_file(name, report))}
     files = {*loaded.values()}
     names = [
         name
         for name in sorted({*report.base, *loaded})
         if report.base.get(name) != "skipped" and name not in files
     ]
-    before = [report.base.get(name) for name in names]
-    same = [_state(end, end) for end in before]
-    places = {name: n for n, name in enumerate(names)}
+    base_outcomes = [report.base.get(name) for name in names]
+    base_states = [_classify_outcome(outcome, outcome) for outcome in base_outcomes]
+    index_by_name = {name: n for n, name in enumerate(names)}
     rows = []
-    for n in range(results):
-        ends = report.ends.get(n)
-        row = [UNKNOWN] * len(names) if ends is None else [*same]
-        for name, end in (ends or {}).items():
-            if name in places:
-                row[places[name]] = _state(before[places[name]], end)
+    for n in range(candidate_count):
+        outcomes = report.changed.get(n)
+        row = [UNKNOWN] * len(names) if outcomes is None else [*base_states]
+        for name, outcome in (outcomes or {}).items():
+            if name in index_by_name:
+                row[index_by_name[name]] = _classify_outcome(
+                    base_outcomes[index_by_name[name]], outcome
+                )
         rows.append(row)
-    said: dict[str, dict[int, str]] = {}
-    for n, each in report.said.items():
-        for name, words in each.items():
-            said.setdefault(name, {})[n] = words
-    for name, base, states in zip(names, same, zip(*rows, strict=True), strict=True):
-        file, label = _named(name)
+    messages: dict[str, dict[int, str]] = {}
+    for n, row_messages in report.messages.items():
+        for name, message in row_messages.items():
+            messages.setdefault(name, {})[n] = message
+    for name, base, states in zip(names, base_states, zip(*rows, strict=True), strict=True):
+        file, label = _split_test_name(name)
         yield Column(
             file=file,
             name=label,
-            is_kept_back=report.is_kept_back,
+            is_hidden=report.is_hidden,
             base=base,
             states="".join(states),
-            said=said.get(name, {}),
+            messages=messages.get(name, {}),
         )
 
 
-def _file(name: str, report: CommandEndings) -> str | None:
-    """The file of tests that could not be loaded on the base, where a test stands in one."""
-    if _AGAIN.search(name):
+def _find_unloadable_file(name: str, report: CommandOutcomes) -> str | None:
+    """Return the test's file if that file failed to load on the baseline, and None otherwise."""
+    if _REPEAT_SUFFIX.search(name):
         return None
-    starts = (name[: cut.start()] for cut in _CUT.finditer(name))
-    return next((start for start in starts if report.base.get(start) == "failed"), None)
+    prefixes = (name[: separator.start()] for separator in _SEPARATOR.finditer(name))
+    return next((prefix for prefix in prefixes if report.base.get(prefix) == "failed"), None)
 
 
-def _state(before: Ending | None, end: Ending | None) -> str:
-    if end in _GOOD:
-        return PASSES if before in _GOOD else NOW
-    return BROKE if before in _GOOD else FAILS
+def _classify_outcome(base_outcome: TestOutcome | None, outcome: TestOutcome | None) -> str:
+    if outcome in _PASSING_OUTCOMES:
+        return PASSES if base_outcome in _PASSING_OUTCOMES else FIXED
+    return BROKE if base_outcome in _PASSING_OUTCOMES else FAILS
 
 
-def _named(test: str) -> tuple[str, str]:
-    """The file that a test stands in, and its name there, both as short as they can be told."""
+def _split_test_name(test: str) -> tuple[str, str]:
+    """Split a test id into a short file name and a short test name."""
     file, _, name = test.partition("::")
     if not name:
-        plain = test.partition("[")[0].partition("(")[0]
-        cut = max(plain.rfind("."), plain.rfind("/"))
-        file, name = (test[:cut], test[cut + 1 :]) if cut > 0 else ("", test)
+        bare_name = test.partition("[")[0].partition("(")[0]
+        split_at = max(bare_name.rfind("."), bare_name.rfind("/"))
+        file, name = (test[:split_at], test[split_at + 1 :]) if split_at > 0 else ("", test)
     stem = posixpath.splitext(posixpath.basename(file))[0] if "/" in file or "::" in test else file
-    return _PREFIX.sub("", stem.rpartition(".")[2] or stem), name.removeprefix("test_")
+    return _TEST_AFFIX.sub("", stem.rpartition(".")[2] or stem), name.removeprefix("test_")
 
 
-def laid_out(found: Sequence[Column]) -> Matrix:
-    """Give columns their places; of too many those stay that tell results apart best."""
-    shown = found
-    if len(found) > TESTS_MAX:
-        telling = sorted((one for one in found if one.tells), key=lambda one: -one.tells)
-        kept = {id(one) for one in telling[:TESTS_MAX]}
-        shown = [one for one in found if id(one) in kept]
+def arrange_matrix(all_columns: Sequence[Column]) -> Matrix:
+    """Position the columns. If there are too many, keep the most discriminating ones."""
+    shown = all_columns
+    if len(all_columns) > TESTS_MAX:
+        discriminating = sorted(
+            (column for column in all_columns if column.discrimination),
+            key=lambda column: -column.discrimination,
+        )
+        kept = {id(column) for column in discriminating[:TESTS_MAX]}
+        shown = [column for column in all_columns if id(column) in kept]
     step = max(STEP_MIN, min(STEP_MAX, WIDTH // max(len(shown), 1)))
     placed: list[Column] = []
     files, parts = list[Label](), list[Label]()
     x = 0
-    for is_kept_back, part in groupby(shown, lambda one: one.is_kept_back):
+    for is_hidden, part in groupby(shown, lambda column: column.is_hidden):
         x += _WIDE_GAP if placed else 0
         begin = x
-        for file, group in groupby(part, lambda one: one.file):
+        for file, group in groupby(part, lambda column: column.file):
             start = x
-            # What passes everywhere comes first, so that a glance finds what does not.
-            for one in sorted(group, key=_order):
-                placed.append(_at(one, x))
+            # Put tests that always pass first, so that the failures stand out.
+            for column in sorted(group, key=_column_sort_key):
+                placed.append(_place_column(column, x))
                 x += step
-            files.append(Label(start, x - start, _fitting(file, x - start)))
+            files.append(Label(start, x - start, _truncate_label(file, x - start)))
             x += _GAP
-        words = "kept back" if is_kept_back else "visible to the agents"
-        x = max(x, begin + _LETTER * len(words))
-        parts.append(Label(begin, x - begin, words))
+        title = "hidden tests" if is_hidden else "visible tests"
+        x = max(x, begin + _CHAR_WIDTH * len(title))
+        parts.append(Label(begin, x - begin, title))
     return Matrix(
         columns=placed,
         files=files,
         parts=parts,
         step=step,
         width=x,
-        left_out=len(found) - len(shown),
+        left_out=len(all_columns) - len(shown),
     )
 
 
-def _order(one: Column) -> tuple[bool, int, str]:
-    return one.base != PASSES, -one.well, one.name
+def _column_sort_key(column: Column) -> tuple[bool, int, str]:
+    return column.base != PASSES, -column.pass_count, column.name
 
 
-def _at(one: Column, x: int) -> Column:
-    return replace(one, x=x)
+def _place_column(column: Column, x: int) -> Column:
+    return replace(column, x=x)
 
 
-def _fitting(words: str, width: int) -> str:
-    most = width // _LETTER
-    if len(words) <= most:
-        return words
-    return f"{words[: most - 1]}…" if most > 3 else ""
+def _truncate_label(text: str, width: int) -> str:
+    max_chars = width // _CHAR_WIDTH
+    if len(text) <= max_chars:
+        return text
+    return f"{text[: max_chars - 1]}…" if max_chars > 3 else ""
 
 
-def passed(found: Iterable[Column], result: int, *, kept_back: bool) -> tuple[int, int] | None:
-    """How many tests a result passes, and of how many; None where nobody here knows."""
-    states = [one.states[result] for one in found if one.is_kept_back == kept_back]
-    known = [state for state in states if state != UNKNOWN]
-    return (sum(state in WELL for state in known), len(known)) if known else None
+def count_passing(
+    all_columns: Iterable[Column], row: int, *, hidden: bool
+) -> tuple[int, int] | None:
+    """Return a candidate's passing and total test counts, or None if they are unknown."""
+    states = [column.states[row] for column in all_columns if column.is_hidden == hidden]
+    known_states = [state for state in states if state != UNKNOWN]
+    return (
+        (sum(state in PASSING_STATES for state in known_states), len(known_states))
+        if known_states
+        else None
+    )
 
 
-def more(found: Iterable[Column], one: int, other: int) -> list[Column]:
-    """Tests that one result passes and another fails."""
+def find_extra_passes(all_columns: Iterable[Column], row: int, other_row: int) -> list[Column]:
+    """Return the tests that the candidate in `row` passes and the one in `other_row` fails."""
     return [
         column
-        for column in found
-        if column.states[one] in WELL and column.states[other] in {FAILS, BROKE}
+        for column in all_columns
+        if column.states[row] in PASSING_STATES and column.states[other_row] in {FAILS, BROKE}
     ]
 
 
-def squares(found: Matrix, result: int) -> Mapping[str, str]:
-    """All squares of a result as strokes, one path for each state: so many results take little."""
+def draw_row_paths(matrix: Matrix, row: int) -> Mapping[str, str]:
+    """Return a row's cells as one SVG path for each state, which keeps large pages small."""
     paths: dict[str, list[str]] = {}
-    middle = (found.step - 1) / 2
-    for one in found.columns:
-        state = one.states[result]
-        down = "11v7" if state in WELL else "2v16"
-        paths.setdefault(state, []).append(f"M{one.x + middle:g} {down}")
+    middle = (matrix.step - 1) / 2
+    for column in matrix.columns:
+        state = column.states[row]
+        stroke = "11v7" if state in PASSING_STATES else "2v16"
+        paths.setdefault(state, []).append(f"M{column.x + middle:g} {stroke}")
     return {state: "".join(path) for state, path in paths.items()}

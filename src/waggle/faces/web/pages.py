@@ -1,4 +1,4 @@
-"""The pages that show a space: what an operation gives, as a template takes it."""
+"""The pages that show a space. Each turns command results into template values."""
 
 from __future__ import annotations
 
@@ -9,342 +9,367 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import race
-from waggle.base.clock import millis
-from waggle.base.files import read_note, write_note
-from waggle.base.words import clock, counted
-from waggle.choice.records import JudgedResult, judged_results
-from waggle.faces.web.shifts import shifts
+from waggle.base.clock import timestamp_to_millis
+from waggle.base.files import read_cache_file, write_cache_file
+from waggle.base.words import format_count, format_local_time
+from waggle.choice.records import JudgedCandidate, list_judged_candidates
+from waggle.faces.web.shifts import summarize_activity
 from waggle.faces.web.site import PageRequest, PageView
-from waggle.log.entry import called
+from waggle.log.entry import format_writer
 from waggle.ops.branch.landing import next_
-from waggle.ops.branch.shapes import BranchShape, TaskStanding, list_unfinished
-from waggle.ops.call import Call
+from waggle.ops.branch.shapes import BranchShape, TaskStanding, list_unfinished_tasks
+from waggle.ops.call import Context
 from waggle.ops.choice import ranking
 from waggle.ops.choice.review_diff import read_review_diff
 from waggle.ops.fact.facts import fact_conflicts, fact_search
+from waggle.ops.log.log import format_entry_fields
 from waggle.ops.log.log import log as read_log
-from waggle.ops.log.log import said
 from waggle.ops.member.members import members
 from waggle.ops.overview.needs import Needs
 from waggle.ops.task.lists import task_list
 from waggle.ops.work.morning import DAY_MS, Morning
-from waggle.ops.work.morning import morning as look_at_work
+from waggle.ops.work.morning import build_queue_summary as look_at_work
 from waggle.state import runs
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 from waggle.work import last_look
-from waggle.work.target import settings_of
-from waggle.worktree.change import size
+from waggle.work.target import load_settings
+from waggle.worktree.change import format_change_size
 
-BOARD = ("waiting", "ready", "running", "needs_input", "review", "done", "failed")
+BOARD_STATES = ("waiting", "ready", "running", "needs_input", "review", "done", "failed")
 CARDS_MAX = 100
-"""So many tasks of a state are shown; the others are counted."""
+"""The maximum number of tasks shown for each state. The rest are only counted."""
 ROWS_MAX = 200
 DIFFS_MAX = 50
 """The overview shows the test diffs of this many candidates in review."""
 SIZED_MAX = 100
-"""Of so many results on the branch it is said how much they change."""
+"""The maximum number of candidates on the integration branch whose size is shown."""
 
 
-def morning(call: Call, asked: PageRequest) -> PageView:
-    """What went wrong, what waits for the person, what is on its way, and what is done."""
-    work = look_at_work(call)
-    now_ms = call.outside.now_ms()
-    looked_ms = _last_looked(call, now_ms)
-    ended = runs.ended_since(call.space.fresh(), now_ms - DAY_MS)
-    begin = min((millis(one.ended_at) - one.duration_ms for one in ended), default=now_ms)
-    new = [one for one in ended if millis(one.ended_at) > looked_ms]
-    groups, tried = _by_state(call, asked), {one.task for one in new}
-    in_review = work.for_you if work else []
-    held = work.held if work and in_review else []
+def build_overview_page(context: Context, request: PageRequest) -> PageView:
+    """Build the overview: problems, pending decisions, work in progress and finished tasks."""
+    summary = look_at_work(context)
+    now_ms = context.runtime.now_ms()
+    last_visit_ms = _record_visit(context, now_ms)
+    ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
+    begin_ms = min(
+        (timestamp_to_millis(item.ended_at) - item.duration_ms for item in ended), default=now_ms
+    )
+    recent_runs = [item for item in ended if timestamp_to_millis(item.ended_at) > last_visit_ms]
+    groups, recent_tasks = (
+        _group_tasks_by_state(context, request),
+        {item.task for item in recent_runs},
+    )
+    in_review = summary.for_you if summary else []
+    held = summary.held if summary and in_review else []
     listed = {task.task: task.title for task in (*in_review, *held)}
     return PageView(
         template="morning.html",
         title="Morning",
         nav="morning",
         values={
-            "headline": _headline(asked.needs, work),
-            "needs": asked.needs,
+            "headline": _format_headline(request.needs, summary),
+            "needs": request.needs,
             "waits": [
                 need
-                for need in asked.needs.waits
+                for need in request.needs.waits
                 if need.kind != "review" or need.task not in listed
             ],
-            "work": work,
+            "work": summary,
             "running": groups["running"],
             "diffs": {
-                task.result: read_review_diff(call, task.result, task.verdict)
+                task.result: read_review_diff(context, task.result, task.verdict)
                 for task in in_review[:DIFFS_MAX]
                 if task.result
             },
             "held_behind": listed,
             "waiting": [task for task in groups["waiting"] if task.task not in listed],
             "ready": groups["ready"],
-            "done": [one for one in groups["done"] if one.task in tried],
-            "shifts": shifts(ended, begin, now_ms),
-            "begin": clock(begin),
-            "end": clock(now_ms),
-            "looked": clock(looked_ms) if looked_ms else "",
-            "new": new,
+            "done": [item for item in groups["done"] if item.task in recent_tasks],
+            "shifts": summarize_activity(ended, begin_ms, now_ms),
+            "begin": format_local_time(begin_ms),
+            "end": format_local_time(now_ms),
+            "looked": format_local_time(last_visit_ms) if last_visit_ms else "",
+            "new": recent_runs,
         },
     )
 
 
-_NOTE = "looked.json"
-VISIT_MS = 15 * 60 * 1000
-"""Who comes back within that has not been away."""
+_VISITS_FILE = "looked.json"
+VISIT_GAP_MS = 15 * 60 * 1000
+"""Page loads closer together than this belong to one visit."""
 
 
 class Visits(Struct, frozen=True):
-    """When the morning's page was looked at last, and when before this visit."""
+    """When the overview was last loaded, and when the previous visit ended."""
 
     last_ms: int = 0
     before_ms: int = 0
 
 
-def _last_looked(call: Call, now_ms: int) -> int:
-    """When the person was here before this visit; 0 for the first one."""
-    path = os.path.join(call.space.store_dir, _NOTE)
-    seen = read_note(path, Visits) or Visits()
-    before = seen.last_ms if now_ms - seen.last_ms > VISIT_MS else seen.before_ms
-    write_note(path, msgspec.json.encode(Visits(now_ms, before)))
-    return before
+def _record_visit(context: Context, now_ms: int) -> int:
+    """Record this visit and return the time of the previous one, or 0 if there was none."""
+    path = os.path.join(context.space.store_dir, _VISITS_FILE)
+    visits = read_cache_file(path, Visits) or Visits()
+    previous_ms = visits.last_ms if now_ms - visits.last_ms > VISIT_GAP_MS else visits.before_ms
+    write_cache_file(path, msgspec.json.encode(Visits(now_ms, previous_ms)))
+    return previous_ms
 
 
-def _headline(found: Needs, work: Morning | None) -> str:
-    """The one thing to know first: what blocks, what is wrong, what is ready, or that all is well.
+def _format_headline(attention: Needs, summary: Morning | None) -> str:
+    """Return the most important status: a blocker, a problem, ready commits, or all clear.
 
-    Agents' words are no part of it.
+    The headline never contains text written by agents.
     """
-    ready = work.to_land if work else 0
+    ready = summary.to_land if summary else 0
     commits = f"{ready} commit{'s are' if ready != 1 else ' is'} ready"
-    if ready and work and work.stuck:
-        return f"{commits}, and something keeps {'them' if ready > 1 else 'it'} from landing."
-    if found.wrong:
-        many = len(found.wrong)
-        wrong = f"{many} thing{'s' * (many != 1)} went wrong"
+    if ready and summary and summary.stuck:
+        return f"{commits}, but landing {'them' if ready > 1 else 'it'} is blocked."
+    if attention.wrong:
+        count = len(attention.wrong)
+        wrong = f"{count} problem{'s need' if count != 1 else ' needs'} attention"
         return f"{commits}. {wrong}." if ready else f"{wrong}."
-    if work and (work.for_you or work.questions):
-        return _format_decisions(work)
+    if summary and (summary.for_you or summary.questions):
+        return _format_decisions(summary)
     if ready:
         return f"{commits} to land."
-    if found.waits:
-        many = len(found.waits)
-        return f"{many} thing{'s wait' if many != 1 else ' waits'} for you."
-    return "Nothing waits for you."
+    if attention.waits:
+        count = len(attention.waits)
+        return f"{count} item{'s need' if count != 1 else ' needs'} your attention."
+    return "Nothing needs your attention."
 
 
-def _format_decisions(work: Morning) -> str:
-    """Count the reviews and questions that wait, and the commits that do not."""
+def _format_decisions(summary: Morning) -> str:
+    """Summarize the pending reviews and questions, and the commits that are ready to land."""
     counts = (
-        (len(work.for_you), "candidate", "to review"),
-        (len(work.questions), "question", "to answer"),
-        (work.to_land, "commit", "ready to land"),
+        (len(summary.for_you), "candidate", "to review"),
+        (len(summary.questions), "question", "to answer"),
+        (summary.to_land, "commit", "ready to land"),
     )
-    return f"{', '.join(f'{counted(n, noun)} {what}' for n, noun, what in counts if n)}."
+    return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
 
 
-class Moving(Struct, frozen=True):
-    """A task that needs nobody, and what there is to say of it."""
+class TaskCard(Struct, frozen=True):
+    """A task's title and status note, as shown in lists and on the board."""
 
     task: str
     title: str
     why: str
 
 
-def _by_state(call: Call, asked: PageRequest) -> Mapping[str, Sequence[Moving]]:
-    """Tasks that need nobody, by state; as workers saw them, or as the list has them."""
-    found: dict[str, list[Moving]] = {"running": [], "waiting": [], "ready": [], "done": []}
-    for state, task, title, why in _standing(call, asked):
-        if state in found:
-            found[state].append(Moving(task, title, why))
-    return found
+def _group_tasks_by_state(
+    context: Context, request: PageRequest
+) -> Mapping[str, Sequence[TaskCard]]:
+    """Return the running, waiting, ready and done tasks, grouped by state."""
+    cards: dict[str, list[TaskCard]] = {"running": [], "waiting": [], "ready": [], "done": []}
+    for state, task, title, detail in _iter_task_states(context, request):
+        if state in cards:
+            cards[state].append(TaskCard(task, title, detail))
+    return cards
 
 
-def _standing(call: Call, asked: PageRequest) -> Iterator[tuple[str, str, str, str]]:
-    """State, id, title and what there is to say, of every task that is shown."""
-    seen = last_look.last(call.space.store_dir)
-    known = seen.tasks if seen else {}
-    rows = task_list(call, all_=True, limit=5 * CARDS_MAX).tasks
-    titles = {one.id: one.title for one in rows}
-    waiting = {one.task for one in asked.needs.waits if one.kind != "review"}
-    questions = {need.task: need.why for need in asked.needs.waits if need.kind == "input"}
-    for one in rows:
-        if one.removed:
+def _iter_task_states(
+    context: Context, request: PageRequest
+) -> Iterator[tuple[str, str, str, str]]:
+    """Yield the state, id, title and status note of each task, preferring the workers' view."""
+    cached = last_look.load_status(context.space.store_dir)
+    cached_tasks = cached.tasks if cached else {}
+    rows = task_list(context, all_=True, limit=5 * CARDS_MAX).tasks
+    titles = {row.id: row.title for row in rows}
+    awaiting_decision = {row.task for row in request.needs.waits if row.kind != "review"}
+    questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
+    for row in rows:
+        if row.removed:
             continue
-        if one.id in questions:
-            state, why = "needs_input", questions[one.id]
-        elif one.id in waiting:
-            state, why = "review", f"{one.candidates} result{'s' * (one.candidates != 1)}"
-        elif one.id in known:
-            state, why = known[one.id].state, known[one.id].why
-            why = called(why, call.space.replica) if state == "running" else why
-        elif one.state != "open":
-            state, why = one.state, ""
-        elif one.holder:
-            state, why = _claimed(call, one.id, one.holder)
-        elif one.candidates:
-            state, why = "review", f"{one.candidates} result{'s' * (one.candidates != 1)}"
+        if row.id in questions:
+            state, detail = "needs_input", questions[row.id]
+        elif row.id in awaiting_decision:
+            state, detail = "review", f"{row.candidates} candidate{'s' * (row.candidates != 1)}"
+        elif row.id in cached_tasks:
+            state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
+            detail = format_writer(detail, context.space.replica) if state == "running" else detail
+        elif row.state != "open":
+            state, detail = row.state, ""
+        elif row.holder:
+            state, detail = _describe_claimed_task(context, row.id, row.holder)
+        elif row.candidates:
+            state, detail = "review", f"{row.candidates} candidate{'s' * (row.candidates != 1)}"
         else:
-            state, why = ("waiting" if one.blockers else "ready"), ""
-        if state == "waiting" and not why:
-            names = [titles.get(other.id, other.id[:8]) for other in one.waits]
-            why = f"for {', '.join(names[:3])}" if names else ""
-        yield state, one.id, one.title, why
+            state, detail = ("waiting" if row.blockers else "ready"), ""
+        if state == "waiting" and not detail:
+            names = [titles.get(other.id, other.id[:8]) for other in row.waits]
+            detail = f"depends on {', '.join(names[:3])}" if names else ""
+        yield state, row.id, row.title, detail
 
 
-def _claimed(call: Call, task: str, holder: str) -> tuple[str, str]:
-    if race.was_stopped(call.space, task):
-        return "waiting", "its race was stopped"
-    return "running", called(holder, call.space.replica)
+def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
+    if race.was_race_interrupted(context.space, task):
+        return "waiting", "race stopped"
+    return "running", format_writer(holder, context.space.replica)
 
 
-def tasks(call: Call, asked: PageRequest) -> PageView:
-    """The board: all tasks by state."""
-    columns: dict[str, list[Moving]] = {state: [] for state in BOARD}
-    words = asked.get("find").casefold()
-    for state, task, title, why in _standing(call, asked):
-        if words in title.casefold():
-            columns.setdefault(state, []).append(Moving(task, title, why))
+def build_task_board_page(context: Context, request: PageRequest) -> PageView:
+    """Build the task board, with all tasks grouped by state."""
+    columns: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
+    query = request.get_query("find").casefold()
+    for state, task, title, detail in _iter_task_states(context, request):
+        if query in title.casefold():
+            columns.setdefault(state, []).append(TaskCard(task, title, detail))
     return PageView(
         template="tasks.html",
         title="Tasks",
         nav="tasks",
-        values={"columns": columns, "most": CARDS_MAX, "find": asked.get("find")},
+        values={"columns": columns, "most": CARDS_MAX, "find": request.get_query("find")},
     )
 
 
-# --- the branch ----------------------------------------------------------------------------------
+# --- --- integration branch --------------------------------------------------------------------------
 
 
-class Laid(Struct, frozen=True, kw_only=True):
-    """A result on the branch, and what stands on it."""
+class BranchNode(Struct, frozen=True, kw_only=True):
+    """A candidate on the integration branch, with the candidates that depend on it."""
 
-    standing: TaskStanding
+    entry: TaskStanding
     size: str
     instead: str
-    """Whose result would take its place."""
-    on_it: Sequence[Laid]
+    """The author of the candidate that would replace it."""
+    dependents: Sequence[BranchNode]
     count: int
-    """How many stand on it, and on those."""
+    """The number of direct and indirect dependents."""
     also: Sequence[str]
-    """Titles of others that it stands on."""
+    """The titles of its other dependencies."""
 
 
-def branch(call: Call, _asked: PageRequest) -> PageView:
-    """What would land, as what it was tested, and what stands on what."""
+def build_branch_page(context: Context, _request: PageRequest) -> PageView:
+    """Build the page that shows what would land, its test status and its dependencies."""
     values: dict[str, object] = {"branch": None}
-    if settings_of(call.space.store_dir) is not None:  # else no agent has worked on tasks here
-        found = next_(call)
-        values = {"branch": found, "tree": _tree(call, found), "others": list_unfinished(found)}
+    if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
+        integration_branch = next_(context)
+        values = {
+            "branch": integration_branch,
+            "tree": _build_dependency_tree(context, integration_branch),
+            "others": list_unfinished_tasks(integration_branch),
+        }
     return PageView(template="next.html", title="Next", nav="next", values=values)
 
 
-def _tree(call: Call, found: BranchShape) -> Sequence[Laid]:
-    titles = {one.task: one.title for one in found.results}
-    below: dict[str, list[TaskStanding]] = {}
-    for one in found.results:
-        below.setdefault(one.stands_on[0] if one.stands_on else "", []).append(one)
-    sized = {one.task for one in found.results[:SIZED_MAX]}
+def _build_dependency_tree(
+    context: Context, integration_branch: BranchShape
+) -> Sequence[BranchNode]:
+    titles = {entry.task: entry.title for entry in integration_branch.results}
+    dependents_by_task: dict[str, list[TaskStanding]] = {}
+    for entry in integration_branch.results:
+        dependents_by_task.setdefault(entry.stands_on[0] if entry.stands_on else "", []).append(
+            entry
+        )
+    sized = {entry.task for entry in integration_branch.results[:SIZED_MAX]}
 
-    def laid(one: TaskStanding) -> Laid:
-        on_it = [laid(other) for other in below.get(one.task, ())]
-        is_sized = one.task in sized
-        return Laid(
-            standing=one,
-            size=_size(call, one) if is_sized else "",
-            instead=_instead(call, one) if is_sized else "",
-            on_it=on_it,
-            count=len(on_it) + sum(other.count for other in on_it),
-            also=[titles[other] for other in one.stands_on[1:]],
+    def build_node(entry: TaskStanding) -> BranchNode:
+        dependents = [build_node(other) for other in dependents_by_task.get(entry.task, ())]
+        is_sized = entry.task in sized
+        return BranchNode(
+            entry=entry,
+            size=_format_change_size(context, entry) if is_sized else "",
+            instead=_find_runner_up(context, entry) if is_sized else "",
+            dependents=dependents,
+            count=len(dependents) + sum(other.count for other in dependents),
+            also=[titles[other] for other in entry.stands_on[1:]],
         )
 
-    return [laid(one) for one in below.get("", ())]
+    return [build_node(entry) for entry in dependents_by_task.get("", ())]
 
 
-def _size(call: Call, one: TaskStanding) -> str:
-    if one.commit is None or not call.space.objects.readable(one.commit):
+def _format_change_size(context: Context, entry: TaskStanding) -> str:
+    if entry.commit is None or not context.space.objects.is_readable(entry.commit):
         return ""
-    return size(call.repository, one.base, one.commit).partition(", ")[2]
+    return format_change_size(context.repository, entry.base, entry.commit).partition(", ")[2]
 
 
-def _instead(call: Call, one: TaskStanding) -> str:
-    """Who has the next best result of a task."""
-    places = [place.candidate for place in ranking.outcome_of(call.space, one.task).places]
-    own = next((place.result for place in places if place.id == one.result), None)
-    others = (place for place in places if place.rejected is None and place.result != own)
+def _find_runner_up(context: Context, entry: TaskStanding) -> str:
+    """Return the author of the task's next best candidate, or an empty string."""
+    places = [
+        place.candidate for place in ranking.rank_candidates(context.space, entry.task).places
+    ]
+    own_content = next((place.result for place in places if place.id == entry.result), None)
+    others = (place for place in places if place.rejected is None and place.result != own_content)
     return next((place.name for place in others), "")
 
 
-# --- agents, facts, the log ----------------------------------------------------------------------
+# --- --- agents, facts and log -----------------------------------------------------------------------
 
 
-KNOWN_FROM = 20
-"""Fewer judged results say little of an agent."""
+RELIABLE_SAMPLE_MIN = 20
+"""A track record with fewer judged candidates than this is unreliable."""
 
 
 class AgentRecord(Struct, frozen=True, kw_only=True):
-    """How often an agent was right, and how sure it was."""
+    """An agent's track record: its accuracy and its stated confidence."""
 
     name: str
     judged: int
     right: int
     claimed: int | None
-    """How sure it was on the average, in percent, where it said so."""
+    """Its average stated confidence in percent, or None if it never gave one."""
     last: Sequence[bool]
-    """Whether its latest results were right, the oldest first."""
+    """Whether each of its latest candidates was correct, oldest first."""
 
 
-def agents(call: Call, _asked: PageRequest) -> PageView:
-    """Devices and agents, and how what they claimed compares with what was true."""
-    db = call.space.fresh()
-    groups: dict[str, list[JudgedResult]] = {}
-    for one in judged_results(db, believed(db, call.space.replica)):
-        name = called(one.author, call.space.replica).partition(".")[0]
-        groups.setdefault(name, []).append(one)
-    tracks = [_record(name, found) for name, found in groups.items()]
-    tracks.sort(key=lambda one: (-one.judged, one.name))
+def build_agents_page(context: Context, _request: PageRequest) -> PageView:
+    """Build the page of devices and agents, comparing stated confidence with accuracy."""
+    db = context.space.refresh_view()
+    groups: dict[str, list[JudgedCandidate]] = {}
+    for item in list_judged_candidates(db, get_trusted_replicas(db, context.space.replica)):
+        name = format_writer(item.author, context.space.replica).partition(".")[0]
+        groups.setdefault(name, []).append(item)
+    records = [_summarize_track_record(name, judged) for name, judged in groups.items()]
+    records.sort(key=lambda item: (-item.judged, item.name))
     return PageView(
         template="agents.html",
         title="Agents",
         nav="agents",
-        values={"found": members(call), "tracks": tracks, "known_from": KNOWN_FROM},
+        values={"found": members(context), "tracks": records, "known_from": RELIABLE_SAMPLE_MIN},
     )
 
 
-def _record(name: str, found: Sequence[JudgedResult]) -> AgentRecord:
-    claims = [one.claimed for one in found if one.claimed is not None]
+def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> AgentRecord:
+    confidences = [candidate.confidence for candidate in judged if candidate.confidence is not None]
     return AgentRecord(
         name=name,
-        judged=len(found),
-        right=sum(one.right for one in found),
-        claimed=round(sum(claims) / len(claims)) if claims else None,
-        last=[one.right for one in found[-60:]],
+        judged=len(judged),
+        right=sum(candidate.right for candidate in judged),
+        claimed=round(sum(confidences) / len(confidences)) if confidences else None,
+        last=[candidate.right for candidate in judged[-60:]],
     )
 
 
-def facts(call: Call, asked: PageRequest) -> PageView:
-    """What agents know; where they disagree first."""
-    words = asked.get("find").split()
-    hits = fact_search(call, tuple(words), limit=ROWS_MAX).hits if words else None
+def build_facts_page(context: Context, request: PageRequest) -> PageView:
+    """Build the fact search page, with conflicting facts first."""
+    terms = request.get_query("find").split()
+    hits = fact_search(context, tuple(terms), limit=ROWS_MAX).hits if terms else None
     return PageView(
         template="facts.html",
         title="Facts",
         nav="facts",
-        values={"find": asked.get("find"), "hits": hits, "conflicts": fact_conflicts(call)},
+        values={
+            "find": request.get_query("find"),
+            "hits": hits,
+            "conflicts": fact_conflicts(context),
+        },
     )
 
 
-def log(call: Call, asked: PageRequest) -> PageView:
-    """The newest entries, filtered by one word."""
-    word = asked.get("find").casefold()
-    entries = read_log(call, limit=10 * ROWS_MAX if word else ROWS_MAX).entries
-    shown = [one for one in entries if word in f"{one.by} {one.kind} {one.line}".casefold()]
+def build_log_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of the newest log entries, filtered by the search text."""
+    query = request.get_query("find").casefold()
+    entries = read_log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
+    shown = [
+        entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
+    ]
     return PageView(
         template="log.html",
         title="Log",
         nav="log",
         values={
-            "find": asked.get("find"),
-            "entries": [(one, said(one)) for one in shown[:ROWS_MAX]],
+            "find": request.get_query("find"),
+            "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
         },
     )

@@ -1,4 +1,4 @@
-"""How a race goes, and what its agents say: a lane and a transcript for each."""
+"""The race pages: a timeline with one lane for each agent, transcripts and changes so far."""
 
 from __future__ import annotations
 
@@ -7,34 +7,34 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from waggle.agents import lanes, race
-from waggle.agents.lanes import RaceCourse
-from waggle.agents.noting import noted
-from waggle.base.clock import millis
+from waggle.agents.lanes import RaceTimeline
+from waggle.agents.noting import read_events
+from waggle.base.clock import timestamp_to_millis
 from waggle.base.errors import WaggleError
-from waggle.base.words import clock
+from waggle.base.words import format_local_time
 from waggle.exam import exam
 from waggle.faces.web import chart, sides
 from waggle.faces.web.site import PageRequest, PageView
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.choice import ranking
 from waggle.ops.operation import NUMBER_MAX
-from waggle.ops.race.transcript import took, transcript
+from waggle.ops.race.transcript import format_run_stats, transcript
 from waggle.state import claims
-from waggle.state.runs import Run, checkpoints, runs
+from waggle.state.runs import Run, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task
-from waggle.work.model import WORKER
+from waggle.work.model import WORKER_NAME_PREFIX
 
 PAGE_BYTES = 64 * 1024
 
 
-def page(call: Call, asked: PageRequest) -> PageView:
-    """A race while it runs, and afterwards."""
-    task = call.task(asked.path["task"])
-    found, running = _course(call, task)
-    mine = runs(call.space.fresh(), task.id, call.space.replica)
-    outcome = None if running else ranking.outcome_of(call.space, task.id)
-    here = {one.slot for one in mine}
-    values = {} if found is None else _numbers(found, running=running)
+def build_race_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of a running or finished race."""
+    task = context.resolve_task(request.path["task"])
+    timeline, running = _load_timeline(context, task)
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    outcome = None if running else ranking.rank_candidates(context.space, task.id)
+    local_slots = {run.slot for run in local_runs}
+    values = {} if timeline is None else _build_live_values(timeline, running=running)
     return PageView(
         template="race.html",
         title=task.body.title,
@@ -44,109 +44,128 @@ def page(call: Call, asked: PageRequest) -> PageView:
             "task": task,
             "running": running,
             "resumable": not running
-            and race.was_stopped(call.space, task.id)
-            and any(one.waits for one in mine),
-            "stoppable": race.is_under_way(call.space, task.id),
-            "course": found,
+            and race.was_race_interrupted(context.space, task.id)
+            and any(run.is_pending for run in local_runs),
+            "stoppable": race.is_race_running(context.space, task.id),
+            "course": timeline,
             "numbers": values,
-            "runs": {one.slot: one for one in mine},
-            "elsewhere": [one for one in runs(call.space.fresh(), task.id) if one.slot not in here],
-            "price": sum(one.cost_microusd or 0 for one in mine) or None,
-            "saved": _saved(call, task, mine),
+            "runs": {run.slot: run for run in local_runs},
+            "elsewhere": [
+                run
+                for run in list_runs(context.space.refresh_view(), task.id)
+                if run.slot not in local_slots
+            ],
+            "price": sum(run.cost_microusd or 0 for run in local_runs) or None,
+            "saved": _find_checkpointed_slots(context, task, local_runs),
             "outcome": outcome,
-            "legend": "" if found is None else chart.legend(found),
+            "legend": "" if timeline is None else chart.format_legend(timeline),
             "frames": any(name.endswith("-later") and path for name, path in values.items()),
-            "parts": chart.PARTS,
+            "parts": chart.TICK_COUNT,
         },
     )
 
 
-def numbers(call: Call, task: str) -> Mapping[str, str]:
-    """What changes on a race's page while somebody reads it."""
-    found, running = _course(call, call.task(task))
-    return {} if found is None else _numbers(found, running=running)
+def collect_live_values(context: Context, task: str) -> Mapping[str, str]:
+    """Return the values on a race's page that are updated live."""
+    timeline, running = _load_timeline(context, context.resolve_task(task))
+    return {} if timeline is None else _build_live_values(timeline, running=running)
 
 
-def _numbers(found: RaceCourse, *, running: bool) -> Mapping[str, str]:
-    words = chart.words_of(found.lanes)
-    state = "has stopped" if "unfinished" in words.values() else "has ended"
+def _build_live_values(timeline: RaceTimeline, *, running: bool) -> Mapping[str, str]:
+    labels = chart.build_lane_labels(timeline.lanes)
+    state = "stopped" if "unfinished" in labels.values() else "finished"
     return {
         "state": "runs" if running else state,
-        **chart.drawn(found, running=running),
-        **words,
+        **chart.build_chart_values(timeline, running=running),
+        **labels,
     }
 
 
-def _course(call: Call, task: Task) -> tuple[RaceCourse | None, bool]:
-    now_ms = call.outside.now_ms()
-    running = race.is_under_way(call.space, task.id) or _is_worked_on(call, task, now_ms)
-    known = [one.results for one in exam.known_of(call.space, task.id).values() if one.results]
-    tests = sum(one.tests for one in known)
-    on_base = (tests - sum(one.fails for one in known), tests) if tests else None
-    events = noted(call.space, task.id)
-    return lanes.course(events, now_ms if running else None, on_base), running
+def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, bool]:
+    now_ms = context.runtime.now_ms()
+    running = race.is_race_running(context.space, task.id) or _is_claimed_by_local_worker(
+        context, task, now_ms
+    )
+    baselines = [
+        item.results for item in exam.load_baseline(context.space, task.id).values() if item.results
+    ]
+    tests = sum(item.tests for item in baselines)
+    baseline_counts = (tests - sum(item.fails for item in baselines), tests) if tests else None
+    events = read_events(context.space, task.id)
+    return lanes.build_timeline(events, now_ms if running else None, baseline_counts), running
 
 
-def _is_worked_on(call: Call, task: Task, now_ms: int) -> bool:
-    """Whether `waggle work` is at it here; of one that was killed, until its claim ends."""
-    db, worker = call.space.fresh(), f"{call.space.replica}/{WORKER}"
-    at_it = any(one.by.startswith(worker) for one in claims.claims(db, task.id, now_ms))
-    return at_it and any(run.waits for run in runs(db, task.id, call.space.replica))
+def _is_claimed_by_local_worker(context: Context, task: Task, now_ms: int) -> bool:
+    """Return whether a local `waggle work` has the task, even a killed one with a live claim."""
+    db, worker = context.space.refresh_view(), f"{context.space.replica}/{WORKER_NAME_PREFIX}"
+    is_claimed = any(
+        claim.by.startswith(worker) for claim in claims.list_active_claims(db, task.id, now_ms)
+    )
+    return is_claimed and any(
+        run.is_pending for run in list_runs(db, task.id, context.space.replica)
+    )
 
 
-def _saved(call: Call, task: Task, mine: Sequence[Run]) -> set[int]:
-    """Slots of runs that have saved something."""
-    saved = {one.run for one in checkpoints(call.space.fresh(), task.id)}
-    return {one.slot for one in mine if one.label in saved}
+def _find_checkpointed_slots(context: Context, task: Task, local_runs: Sequence[Run]) -> set[int]:
+    """Return the slots of the runs that have a checkpoint."""
+    labels = {item.run for item in list_latest_checkpoints(context.space.refresh_view(), task.id)}
+    return {item.slot for item in local_runs if item.label in labels}
 
 
-def said(call: Call, asked: PageRequest) -> PageView:
-    """What one agent of a race said and did."""
-    task, find = call.task(asked.path["task"]), asked.get("find")
-    begin = asked.number("from", 0, NUMBER_MAX) or None
-    found = transcript(call, task.id, asked.path["slot"], find=find, from_=begin, limit=PAGE_BYTES)
-    mine = runs(call.space.fresh(), task.id, call.space.replica)
-    at = next(place for place, one in enumerate(mine) if one.slot == found.slot)
-    first = found.passages[0].n if found.passages else 1
-    last = found.passages[-1].n if found.passages else found.total
+def build_transcript_page(context: Context, request: PageRequest) -> PageView:
+    """Build the transcript page of one agent in a race."""
+    task, query = context.resolve_task(request.path["task"]), request.get_query("find")
+    begin = request.get_query_int("from", 0, NUMBER_MAX) or None
+    excerpt = transcript(
+        context, task.id, request.path["slot"], find=query, from_=begin, limit=PAGE_BYTES
+    )
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    position = next(index for index, run in enumerate(local_runs) if run.slot == excerpt.slot)
+    first = excerpt.passages[0].n if excerpt.passages else 1
+    last = excerpt.passages[-1].n if excerpt.passages else excerpt.total
     return PageView(
         template="transcript.html",
-        title=f"{found.agent}: {task.body.title}",
+        title=f"{excerpt.agent}: {task.body.title}",
         nav="tasks",
         values={
             "task": task,
-            "found": found,
-            "took": list(took(found))[1:],
-            "find": find,
-            "cut": partial(_cut, find=find),
-            "before": mine[at - 1] if at else None,
-            "after": mine[at + 1] if at + 1 < len(mine) else None,
-            # Passages before these are likely to be as long.
-            "earlier": max(1, first - (last - first + 1)) if found.before else None,
-            "later": last + 1 if found.after else None,
+            "found": excerpt,
+            "took": list(format_run_stats(excerpt))[1:],
+            "find": query,
+            "cut": partial(_split_at_matches, find=query),
+            "before": local_runs[position - 1] if position else None,
+            "after": local_runs[position + 1] if position + 1 < len(local_runs) else None,
+            # Assume that the previous page has as many passages as this one.
+            "earlier": max(1, first - (last - first + 1)) if excerpt.before else None,
+            "later": last + 1 if excerpt.after else None,
         },
     )
 
 
-def _cut(text: str, find: str) -> list[str]:
-    """A text cut where it has what is looked for: that is every other piece, from the second on."""
+def _split_at_matches(text: str, find: str) -> list[str]:
+    """Split `text` at the matches of `find`, which become the odd-numbered pieces."""
     return re.split(f"({re.escape(find)})", text, flags=re.IGNORECASE) if find else [text]
 
 
-# --- what an agent has changed so far ------------------------------------------------------------
+# --- --- an agent's changes so far -------------------------------------------------------------------
 
 
-def changes(call: Call, asked: PageRequest) -> PageView:
-    """What an agent had changed at its last checkpoint."""
-    task, slot = call.task(asked.path["task"]), asked.path["slot"]
-    db = call.space.fresh()
+def build_changes_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of an agent's changes at its last checkpoint."""
+    task, slot = context.resolve_task(request.path["task"]), request.path["slot"]
+    db = context.space.refresh_view()
     run = next(
-        (one for one in runs(db, task.id, call.space.replica) if str(one.slot) == slot), None
+        (item for item in list_runs(db, task.id, context.space.replica) if str(item.slot) == slot),
+        None,
     )
     if run is None:
-        raise WaggleError("not_found", "there is no such agent here", "See the race's page.")
-    writer = f"{call.space.replica}/{run.name}"
-    saved = next((one for one in checkpoints(db, task.id) if one.writer == writer), None)
+        raise WaggleError(
+            "not_found", "no such agent on this device", "See the race page for its agents."
+        )
+    writer = f"{context.space.replica}/{run.name}"
+    checkpoint = next(
+        (item for item in list_latest_checkpoints(db, task.id) if item.writer == writer), None
+    )
     return PageView(
         template="progress.html",
         title=f"{run.name}: {task.body.title}",
@@ -154,21 +173,28 @@ def changes(call: Call, asked: PageRequest) -> PageView:
         values={
             "task": task,
             "run": run,
-            "said": f"as it was at {clock(millis(saved.at))}, checkpoint {saved.n}"
-            if saved
+            "said": (
+                f"as of {format_local_time(timestamp_to_millis(checkpoint.at))}, checkpoint "
+                f"{checkpoint.n}"
+            )
+            if checkpoint
             else "",
             "here": f"/changes/{task.id}/{run.slot}",
             "hidden": False,
             "names": "",
-            "rows": [{"id": saved.commit if saved else "", "name": run.name, "text": None}],
+            "rows": [
+                {"id": checkpoint.commit if checkpoint else "", "name": run.name, "text": None}
+            ],
             "chosen": [0],
-            "compared": saved
-            and sides.compared(
-                call.repository.common_dir,
+            "compared": checkpoint
+            and sides.build_side_by_side(
+                context.repository.common_dir,
                 run.base or task.body.base,
-                (saved.commit, None),
-                file=asked.number("file", 0, NUMBER_MAX) if asked.get("file") else None,
-                part=asked.number("part", 0, NUMBER_MAX),
+                (checkpoint.commit, None),
+                file=request.get_query_int("file", 0, NUMBER_MAX)
+                if request.get_query("file")
+                else None,
+                part=request.get_query_int("part", 0, NUMBER_MAX),
             ),
         },
     )

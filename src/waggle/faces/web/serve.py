@@ -1,4 +1,4 @@
-"""`web`: serve the operator's page on this machine, until Ctrl-C."""
+"""The `web` command, which serves the web UI on this machine until Ctrl-C."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Annotated
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.ops.call import Call
+from waggle.base.shape import Model
+from waggle.ops.call import Context
 from waggle.ops.device.setup import ensure_store
 from waggle.ops.operation import operation, opt
 from waggle.store import operator, page_link
@@ -22,72 +22,81 @@ if TYPE_CHECKING:
 GRACE_S = 1
 
 
-class PageClosed(Shape, frozen=True, kw_only=True):
-    """The page has ended."""
+class PageClosed(Model, frozen=True, kw_only=True):
+    """The result of `waggle web` after the server has stopped."""
 
     link: str
-    """Where it was."""
+    """The URL that it served."""
 
 
-def _show(_result: PageClosed) -> Iterator[str]:
-    yield "the page has ended; every command goes on working without it"
+def _format_closed(_result: PageClosed) -> Iterator[str]:
+    yield "The web UI has stopped. All commands work without it."
 
 
 @operation(
     "web",
     example="waggle web",
-    show=_show,
-    tells="events",
-    not_in_race="the page is for the person who wants the work",
+    show=_format_closed,
+    progress_style="events",
+    race_refusal="the web UI is only for the operator",
 )
 def web(
-    call: Call,
+    context: Context,
     *,
-    port: Annotated[int, opt("the port; 0 takes a free one", "N", least=0, most=65535)] = 0,
+    port: Annotated[
+        int, opt("the port to listen on; 0 picks a free one", "N", minimum=0, maximum=65535)
+    ] = 0,
     demo: Annotated[
-        bool, opt("with a new project of its own, on whose bugs real repair agents race")
+        bool, opt("create a sample project and race real repair agents on its bugs")
     ] = False,
 ) -> PageClosed:
-    """Show on a page in the browser what waits for you, and take your word on it."""
-    begin: Callable[[Site], None] | None = None
+    """Open the web UI.
+
+    The web UI shows what needs your attention and lets you review, approve and land candidates.
+    """
+    on_start: Callable[[Site], None] | None = None
     if demo:
-        from waggle.faces.web.demonstration import prepare  # here: it loads races and work
+        from waggle.faces.web.demonstration import (
+            prepare_demo,  # imported lazily: it is slow to load
+        )
 
-        call, begin = prepare(call)
-    ensure_store(call)
+        context, on_start = prepare_demo(context)
+    ensure_store(context)
     if not demo:
-        _protect_key(call)
-    listening = _listen(port)
-    secret = call.outside.entropy(16).hex()
-    link = f"http://127.0.0.1:{listening.getsockname()[1]}/{secret}/"
-    _hide_memory()
-    _serve(call, listening, secret, link, begin)
-    return PageClosed(link=link)
+        _offer_key_passphrase(context)
+    listener = _open_listener(port)
+    secret = context.runtime.entropy(16).hex()
+    url = f"http://127.0.0.1:{listener.getsockname()[1]}/{secret}/"
+    _protect_process_memory()
+    _run_server(context, listener, secret, url, on_start)
+    return PageClosed(link=url)
 
 
-def _protect_key(call: Call) -> None:
-    """Let the person at the terminal give the operator's key a passphrase, where it has none."""
-    with contextlib.suppress(WaggleError):  # there is none: the page shows, and cannot rule
-        if call.attended and not operator.is_protected(call.environ):
-            operator.load(call.environ)
+def _offer_key_passphrase(context: Context) -> None:
+    """Prompt on the terminal for a passphrase if the operator key does not have one."""
+    with contextlib.suppress(WaggleError):  # without one, the UI works but cannot sign
+        if context.interactive and not operator.has_passphrase(context.environ):
+            operator.load_private_key(context.environ)
 
 
-def _listen(port: int) -> socket.socket:
-    listening = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+def _open_listener(port: int) -> socket.socket:
+    listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
-        listening.bind(("127.0.0.1", port))
+        listener.bind(("127.0.0.1", port))
     except OSError as error:
-        listening.close()
+        listener.close()
         raise WaggleError(
-            "busy", f"port {port} is taken: {error.strerror}", "Leave out --port for a free one."
+            "busy",
+            f"cannot listen on port {port}: {error.strerror}",
+            "Omit --port to use a free one.",
         ) from error
-    listening.listen()  # whoever comes before the server is ready waits
-    return listening
+    listener.listen()  # early connections wait until the server is ready
+    return listener
 
 
-def _hide_memory() -> None:
-    """Keep other programs of the user's from reading a passphrase out of this one's memory."""
+def _protect_process_memory() -> None:
+    """Prevent the user's other processes from reading a passphrase from this one's memory."""
     if sys.platform == "linux":
         import ctypes
 
@@ -95,31 +104,34 @@ def _hide_memory() -> None:
         ctypes.CDLL(None).prctl(pr_set_dumpable, 0, 0, 0, 0)
 
 
-def _serve(
-    call: Call,
-    listening: socket.socket,
+def _run_server(
+    context: Context,
+    listener: socket.socket,
     secret: str,
-    link: str,
-    begin: Callable[[Site], None] | None,
+    url: str,
+    on_start: Callable[[Site], None] | None,
 ) -> None:
-    import uvicorn  # here: it takes as long to load as most commands take in all
+    import uvicorn  # imported lazily: it takes as long to load as most commands take to run
 
-    from waggle.faces.web.app import application
+    from waggle.faces.web.app import create_app
     from waggle.faces.web.site import Site
 
-    store_dir = call.repository.store_dir
-    with contextlib.closing(Site(call, secret)) as site, page_link.shown(store_dir, link):
-        if begin is not None:
-            begin(site)
+    store_dir = context.repository.store_dir
+    with (
+        contextlib.closing(Site(context, secret)) as site,
+        page_link.publish_web_url(store_dir, url),
+    ):
+        if on_start is not None:
+            on_start(site)
         settings = uvicorn.Config(
-            application(site),
+            create_app(site),
             log_level="warning",
             access_log=False,
             server_header=False,
             timeout_graceful_shutdown=GRACE_S,
         )
         server = uvicorn.Server(settings)
-        call.tell("page", link)
-        threading.Thread(target=site.warm, daemon=True).start()
-        with contextlib.suppress(KeyboardInterrupt):  # which is how it ends
-            server.run(sockets=[listening])
+        context.emit("page", url)
+        threading.Thread(target=site.precompile_templates, daemon=True).start()
+        with contextlib.suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop
+            server.run(sockets=[listener])

@@ -1,4 +1,4 @@
-"""What two results change, read from git's objects and laid side by side, file by file."""
+"""Reads two candidates' changes from git and arranges them side by side, file by file."""
 
 from __future__ import annotations
 
@@ -10,293 +10,347 @@ from itertools import groupby
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.faces.web.changes import AlignedRow, Cell, Edit, aligned, edits
-from waggle.faces.web.colours import coloured, language, pieces
+from waggle.faces.web.changes import AlignedRow, Cell, Edit, align_edits, parse_edits
+from waggle.faces.web.colours import detect_language, highlight_lines, split_runs_at_marks
 from waggle.git.locate import Repository
-from waggle.worktree.change import EXECUTABLE, file_parts, obeyed_in, patch
-from waggle.worktree.commits import ABSENT, LINK, blobs, compare, readable, sizes
+from waggle.worktree.change import (
+    EXECUTABLE,
+    build_patch,
+    find_sensitive_files_in_commit,
+    split_patch_by_file,
+)
+from waggle.worktree.commits import (
+    ABSENT,
+    LINK,
+    get_object_sizes,
+    read_blobs,
+    run_diff_tree,
+    to_display_path,
+)
 
 FILES_MAX = 50
 LINES_MAX = 400
-"""So many changed lines of a file are shown at once."""
+"""The maximum number of changed lines shown for one file."""
 PAGE_LINES_MAX = 1000
-"""So many of all files."""
+"""The maximum number of changed lines shown for all files together."""
 PART_LINES = 2000
-"""So many of a file that is looked at alone."""
+"""The number of changed lines in each part when a single file is shown."""
 CHARS_MAX = 1000
-"""So much of a line is shown; of a file that is looked at alone, more."""
-CHARS_ALONE = 100_000
+"""The maximum number of characters shown of a line. The single-file view shows more."""
+SINGLE_FILE_CHARS_MAX = 100_000
 BASE_BYTES_MAX = 32 << 20
-"""Lines of a larger file are not shown."""
-_MADE = re.compile(
+"""The lines of larger files are not shown."""
+_GENERATED_PATH = re.compile(
     r"(^|/)([^/]*[.-]lock(\.\w+)?|go\.sum|.*\.(min\.\w+|map|snap)|(dist|vendor)/.*)$"
 )
-"""What programs write: nobody reads it line by line."""
-_PLAIN = frozenset({"", "json", "markdown", "xml", "yaml"})
+"""Generated files, which nobody reads line by line."""
+_DATA_LANGUAGES = frozenset({"", "json", "markdown", "xml", "yaml"})
 
 
-class ResultFile(Struct, frozen=True, kw_only=True):
-    """What one result does to a file."""
+class CandidateFileChange(Struct, frozen=True, kw_only=True):
+    """One candidate's change to one file."""
 
     path: str
-    was: str
-    """Its path in the base."""
+    old_path: str
+    """The file's path in the base."""
     old_blob: str
-    """Empty where the base has none."""
+    """Empty if the file is not in the base."""
     blob: str
     what: str
-    """What becomes of the file itself, in words."""
+    """A description of the change to the file itself, such as "deleted"."""
     patch: str
     added: int
     gone: int
     opaque: str
-    """Why no lines are shown."""
+    """The reason why no lines are shown, if any."""
 
-    def edits(self, most: int) -> Sequence[Edit]:
-        """What it does to the base's lines, up to so many that change."""
-        return edits(self.patch, most)
+    def parse_patch(self, max_lines: int) -> Sequence[Edit]:
+        """Return the edits to the base's lines, up to about `max_lines` of them."""
+        return parse_edits(self.patch, max_lines)
 
 
 @lru_cache(8)
-def changed_files(folder: str, base: str | None, commit: str) -> Mapping[str, ResultFile]:
-    """All that a result changes, by the files' paths in the base; `folder` is the repository's."""
-    repository = Repository(folder, None)
-    raw = compare(repository, base, commit, "--raw", "--no-abbrev", "-M", "-z")
+def read_changed_files(
+    git_dir: str, base: str | None, commit: str
+) -> Mapping[str, CandidateFileChange]:
+    """Return the files that `commit` changes, keyed by their path in the base."""
+    repository = Repository(git_dir, None)
+    raw = run_diff_tree(repository, base, commit, "--raw", "--no-abbrev", "-M", "-z")
     fields = iter(raw.decode(errors="surrogateescape").split("\0"))
-    parts = file_parts(patch(repository, base, commit))
-    found = {}
+    parts = split_patch_by_file(build_patch(repository, base, commit))
+    changes = {}
     for meta in fields:
         if not meta:
             break
         old_mode, mode, old_blob, blob, status = meta.removeprefix(":").split(" ")
-        was = path = next(fields)
+        old_path = path = next(fields)
         if status[0] in "RC":
             path = next(fields)
-        # A file that became a link is told in two parts.
-        told = [next(parts, b"").partition(b"\n@@") for _ in range(1 + (status == "T"))]
-        bodies = [body for _, _, body in told if body]
-        is_opaque = any(b"\nbinary, " in head for head, _, _ in told)
-        found[was] = ResultFile(
+        # Git prints a type change, such as a file that became a symlink, as two patches.
+        sections = [next(parts, b"").partition(b"\n@@") for _ in range(1 + (status == "T"))]
+        bodies = [body for _, _, body in sections if body]
+        is_opaque = any(b"\nbinary, " in header for header, _, _ in sections)
+        changes[old_path] = CandidateFileChange(
             path=path,
-            was=was,
+            old_path=old_path,
             old_blob="" if old_mode == ABSENT else old_blob,
             blob=blob,
-            what=_what(status, old_mode, mode, was),
-            patch=_joined(bodies),
+            what=_describe_file_status(status, old_mode, mode, old_path),
+            patch=_join_hunks(bodies),
             added=sum(body.count(b"\n+") for body in bodies),
             gone=sum(body.count(b"\n-") for body in bodies),
-            opaque="a picture, an archive or a program" if is_opaque else "",
+            opaque="binary file" if is_opaque else "",
         )
-    return found
+    return changes
 
 
-def _joined(bodies: Sequence[bytes]) -> str:
-    """A file's hunks; those of one that became a link as one change."""
+def _join_hunks(bodies: Sequence[bytes]) -> str:
+    """Join a file's hunks, combining the two patches of a type change into one."""
     first, *others = bodies or (b"",)
-    more = b"".join(body.partition(b"\n")[2] for body in others)
-    return f"@@{(first + more).decode(errors='surrogateescape')}"
+    remainder = b"".join(body.partition(b"\n")[2] for body in others)
+    return f"@@{(first + remainder).decode(errors='surrogateescape')}"
 
 
-def _what(status: str, old_mode: str, mode: str, was: str) -> str:
+def _describe_file_status(status: str, old_mode: str, mode: str, old_path: str) -> str:
     if status[0] == "R":
-        return f"was {readable(was)}"
+        return f"renamed from {to_display_path(old_path)}"
     if status == "D":
         return "deleted"
     if mode == LINK != old_mode:
-        return "is a link now" if status == "T" else "new link"
+        return "now a symlink" if status == "T" else "new symlink"
     if mode == EXECUTABLE != old_mode:
-        return "new program" if status == "A" else "is a program now"
+        return "new executable" if status == "A" else "now executable"
     return "new" if status == "A" else ""
 
 
-class ShownCell(Struct, frozen=True):
-    """A side's part of a row: its text in pieces of one colour, marked or not."""
+class RenderedCell(Struct, frozen=True):
+    """One side of a row, with its text split into highlighted pieces."""
 
     kind: str
     number: int
     pieces: Sequence[tuple[str, bool, str]]
     more: int
-    """How many characters of the line are left out."""
+    """The number of characters omitted from the line."""
 
 
-class ShownRow(Struct, frozen=True):
-    """A row as the template prints it."""
+class RenderedRow(Struct, frozen=True):
+    """A row that is ready for the template."""
 
     number: int | None
-    left: ShownCell
-    right: ShownCell
+    left: RenderedCell
+    right: RenderedCell
 
 
 class ComparedFile(Struct, frozen=True, kw_only=True):
-    """A file that either result changes."""
+    """A file that either candidate changes."""
 
     n: int
-    """Its place in the order, by which it is asked for."""
+    """The file's index in the list, which URLs use to select it."""
     path: str
-    left: ResultFile | None
-    right: ResultFile | None
+    left: CandidateFileChange | None
+    right: CandidateFileChange | None
     obeyed: str
-    """What tool of the user's obeys it, and how."""
-    hunks: Sequence[Sequence[ShownRow]] = ()
+    """If one of the user's tools runs or obeys this file, which tool and how."""
+    hunks: Sequence[Sequence[RenderedRow]] = ()
     rest: int = 0
-    """How many changed lines follow."""
+    """The number of changed lines that are not shown."""
     opaque: str = ""
-    """Why no lines are shown."""
+    """The reason why no lines are shown, if any."""
 
     @property
     def is_same(self) -> bool:
-        """Whether both results do the same to it."""
+        """Whether both candidates make the same change to the file."""
         left, right = self.left, self.right
         return bool(left and right and (left.path, left.blob) == (right.path, right.blob))
 
     @property
     def lines(self) -> int:
-        """How many lines both sides change."""
-        return sum(one.added + one.gone for one in (self.left, self.right) if one)
+        """The total number of changed lines on both sides."""
+        return sum(side.added + side.gone for side in (self.left, self.right) if side)
 
 
 class SideBySide(Struct, frozen=True, kw_only=True):
-    """Two results' changes, what costs most to read first."""
+    """Two candidates' changes, starting with the files that need the most review."""
 
     files: Sequence[ComparedFile]
     part: int | None = None
-    """Which part it is of a file that is looked at alone."""
+    """The part that is shown, in the single-file view."""
 
 
 @lru_cache(8)
-def compared(
-    folder: str,
+def build_side_by_side(
+    git_dir: str,
     base: str | None,
-    results: tuple[str, str | None],
+    commits: tuple[str, str | None],
     *,
     file: int | None = None,
     part: int = 0,
 ) -> SideBySide:
-    """Lay two results beside each other, or one alone; or a part of one of their files."""
-    sides = [changed_files(folder, base, one) if one else {} for one in results]
+    """Compare one or two candidates with their base, or show one part of a single file."""
+    sides = [read_changed_files(git_dir, base, item) if item else {} for item in commits]
     paths = dict.fromkeys([*sides[0], *sides[1]])
-    both = [(sides[0].get(path), sides[1].get(path)) for path in paths]
-    obeyed = _obeyed(folder, base, results)
-    files = [_file(pair, obeyed) for pair in both]
-    files.sort(key=_cost, reverse=True)
-    files = [replace(one, n=n) for n, one in enumerate(files)]
+    pairs = [(sides[0].get(path), sides[1].get(path)) for path in paths]
+    sensitive = _find_sensitive_files(git_dir, base, commits)
+    files = [_build_compared_file(pair, sensitive) for pair in pairs]
+    files.sort(key=_estimate_review_effort, reverse=True)
+    files = [replace(item, n=n) for n, item in enumerate(files)]
     if file is not None:
-        skip, most = part * PART_LINES, PART_LINES
-        one = _filled(folder, files[file : file + 1], skip, most, most, CHARS_ALONE)
-        return SideBySide(files=one, part=part)
-    first = _filled(folder, files[:FILES_MAX], 0, LINES_MAX, PAGE_LINES_MAX, CHARS_MAX)
+        skip, max_lines = part * PART_LINES, PART_LINES
+        item = _attach_hunks(
+            git_dir, files[file : file + 1], skip, max_lines, max_lines, SINGLE_FILE_CHARS_MAX
+        )
+        return SideBySide(files=item, part=part)
+    first = _attach_hunks(git_dir, files[:FILES_MAX], 0, LINES_MAX, PAGE_LINES_MAX, CHARS_MAX)
     return SideBySide(files=[*first, *files[FILES_MAX:]])
 
 
-def _file(
-    pair: tuple[ResultFile | None, ResultFile | None], obeyed: Mapping[str, str]
+def _build_compared_file(
+    pair: tuple[CandidateFileChange | None, CandidateFileChange | None],
+    sensitive: Mapping[str, str],
 ) -> ComparedFile:
-    paths = [readable(one.path) for one in pair if one]
-    opaque = next((one.opaque for one in pair if one and one.opaque), "")
-    why = next((obeyed[path] for path in paths if path in obeyed), "")
-    return ComparedFile(n=0, path=paths[0], left=pair[0], right=pair[1], obeyed=why, opaque=opaque)
+    paths = [to_display_path(side.path) for side in pair if side]
+    opaque = next((side.opaque for side in pair if side and side.opaque), "")
+    warning = next((sensitive[path] for path in paths if path in sensitive), "")
+    return ComparedFile(
+        n=0, path=paths[0], left=pair[0], right=pair[1], obeyed=warning, opaque=opaque
+    )
 
 
 @lru_cache(8)
-def _obeyed(folder: str, base: str | None, results: tuple[str, str | None]) -> Mapping[str, str]:
-    repository = Repository(folder, None)
-    found = (obeyed_in(repository, base, one) for one in results if one)
-    return {one.path: one.why for some in found for one in some}
+def _find_sensitive_files(
+    git_dir: str, base: str | None, commits: tuple[str, str | None]
+) -> Mapping[str, str]:
+    repository = Repository(git_dir, None)
+    per_commit = (
+        find_sensitive_files_in_commit(repository, base, item) for item in commits if item
+    )
+    return {item.path: item.why for sensitive_files in per_commit for item in sensitive_files}
 
 
-def _cost(one: ComparedFile) -> tuple[bool, bool, float]:
-    """What it takes to read a file: what tools obey first, what programs write last."""
-    weight = 0.001 if _MADE.search(one.path) else 0.2 if language(one.path) in _PLAIN else 1.0
-    return bool(one.obeyed), not one.is_same, weight * (one.lines + 1)
+def _estimate_review_effort(file: ComparedFile) -> tuple[bool, bool, float]:
+    """Return a sort key that ranks tool configuration highest and generated files lowest."""
+    weight = (
+        0.001
+        if _GENERATED_PATH.search(file.path)
+        else 0.2
+        if detect_language(file.path) in _DATA_LANGUAGES
+        else 1.0
+    )
+    return bool(file.obeyed), not file.is_same, weight * (file.lines + 1)
 
 
 # --- lines ---------------------------------------------------------------------------------------
 
 
-def _filled(
-    folder: str, files: Sequence[ComparedFile], skip: int, each: int, together: int, chars: int
+def _attach_hunks(
+    git_dir: str,
+    files: Sequence[ComparedFile],
+    skip: int,
+    file_lines_max: int,
+    lines_left: int,
+    chars_max: int,
 ) -> list[ComparedFile]:
-    """Files with their lines, as far as there is room for them."""
-    texts = _texts(folder, [one for one in files if not one.opaque])
-    found = []
-    for one in files:
-        blob = _base_blob(one)
-        if one.opaque or blob not in texts:
-            found.append(replace(one, opaque=one.opaque or "too large to lay it side by side"))
+    """Return `files` with their rendered hunks, as far as the line limits allow."""
+    texts = _read_base_files(git_dir, [file for file in files if not file.opaque])
+    rendered = []
+    for file in files:
+        blob = _get_base_blob(file)
+        if file.opaque or blob not in texts:
+            rendered.append(replace(file, opaque=file.opaque or "too large to show side by side"))
             continue
-        filled = _laid(one, texts[blob], skip, min(each, together), chars)
-        together -= one.lines - skip - filled.rest
-        found.append(filled)
-    return found
+        filled = _render_file(file, texts[blob], skip, min(file_lines_max, lines_left), chars_max)
+        lines_left -= file.lines - skip - filled.rest
+        rendered.append(filled)
+    return rendered
 
 
-def _base_blob(one: ComparedFile) -> str:
-    return next((side.old_blob for side in (one.left, one.right) if side), "")
+def _get_base_blob(file: ComparedFile) -> str:
+    return next((side.old_blob for side in (file.left, file.right) if side), "")
 
 
-def _texts(folder: str, files: Iterable[ComparedFile]) -> Mapping[str, Sequence[str]]:
-    """Lines of the base's files, but for those that are too large."""
-    return _lines(folder, tuple(blob for one in files if (blob := _base_blob(one))))
-
-
-@lru_cache(4)
-def _lines(folder: str, ids: tuple[str, ...]) -> Mapping[str, Sequence[str]]:
-    repository = Repository(folder, None)
-    each = zip(ids, sizes(repository, ids), strict=True)
-    read = blobs(repository, [blob for blob, size in each if size < BASE_BYTES_MAX])
-    found: dict[str, Sequence[str]] = {"": ()}
-    for blob, raw in read.items():
-        text = raw.decode(errors="surrogateescape")
-        found[blob] = text.removesuffix("\n").split("\n") if text else ()
-    return found
-
-
-def _laid(one: ComparedFile, base: Sequence[str], skip: int, most: int, chars: int) -> ComparedFile:
-    left, right = (side.edits(skip + most) if side else () for side in (one.left, one.right))
-    rows, seen = list[AlignedRow](), 0
-    for row in aligned(base, left, right):
-        if seen >= skip + most:
-            break
-        if seen >= skip:
-            rows.append(row)
-        seen += row.changed
-    hunks: list[list[AlignedRow]] = []
-    for row in rows:
-        if row.begins or not hunks:
-            hunks.append([])
-        hunks[-1].append(row)
-    name = language(one.path)
-    return replace(
-        one, hunks=[_coloured(name, hunk, chars) for hunk in hunks], rest=one.lines - seen
+def _read_base_files(git_dir: str, files: Iterable[ComparedFile]) -> Mapping[str, Sequence[str]]:
+    """Return the lines of the base version of `files`, omitting those that are too large."""
+    return _read_blob_lines(
+        git_dir, tuple(blob for file in files if (blob := _get_base_blob(file)))
     )
 
 
-def _coloured(name: str, rows: Sequence[AlignedRow], most: int) -> list[ShownRow]:
-    """Rows in colours. The base's lines are read as one text, and so are new ones of a place.
+@lru_cache(4)
+def _read_blob_lines(git_dir: str, ids: tuple[str, ...]) -> Mapping[str, Sequence[str]]:
+    repository = Repository(git_dir, None)
+    blob_sizes = zip(ids, get_object_sizes(repository, ids), strict=True)
+    contents = read_blobs(repository, [blob for blob, size in blob_sizes if size < BASE_BYTES_MAX])
+    lines_by_blob: dict[str, Sequence[str]] = {"": ()}
+    for blob, raw in contents.items():
+        text = raw.decode(errors="surrogateescape")
+        lines_by_blob[blob] = text.removesuffix("\n").split("\n") if text else ()
+    return lines_by_blob
 
-    Of each line so many characters are shown at most.
+
+def _render_file(
+    file: ComparedFile, base: Sequence[str], skip: int, max_lines: int, chars_max: int
+) -> ComparedFile:
+    left, right = (
+        side.parse_patch(skip + max_lines) if side else () for side in (file.left, file.right)
+    )
+    rows, seen = list[AlignedRow](), 0
+    for row in align_edits(base, left, right):
+        if seen >= skip + max_lines:
+            break
+        if seen >= skip:
+            rows.append(row)
+        seen += row.changed_count
+    hunks: list[list[AlignedRow]] = []
+    for row in rows:
+        if row.starts_hunk or not hunks:
+            hunks.append([])
+        hunks[-1].append(row)
+    language_name = detect_language(file.path)
+    return replace(
+        file,
+        hunks=[_highlight_rows(language_name, hunk, chars_max) for hunk in hunks],
+        rest=file.lines - seen,
+    )
+
+
+def _highlight_rows(
+    language_name: str, rows: Sequence[AlignedRow], chars_max: int
+) -> list[RenderedRow]:
+    """Highlight `rows`, lexing the base lines as one text and each added block as another.
+
+    Each line is truncated to `chars_max` characters.
     """
-    old = iter(coloured(name, tuple(row.left.text[:most] for row in rows if row.number)))
-    found = []
-    for is_old, some in groupby(rows, lambda row: row.number is not None):
-        group = list(some)
+    base_runs = iter(
+        highlight_lines(
+            language_name, tuple(row.left.text[:chars_max] for row in rows if row.number)
+        )
+    )
+    rendered = []
+    for is_old, grouped_rows in groupby(rows, lambda row: row.number is not None):
+        group = list(grouped_rows)
         if is_old:
             for row in group:
-                runs = next(old)
-                cells = (_cell(cell, runs, most) for cell in (row.left, row.right))
-                found.append(ShownRow(row.number, *cells))
+                runs = next(base_runs)
+                cells = (_render_cell(cell, runs, chars_max) for cell in (row.left, row.right))
+                rendered.append(RenderedRow(row.number, *cells))
             continue
         sides = [
-            coloured(name, tuple(one.text[:most] for one in cells if one.kind == "new"))
+            highlight_lines(
+                language_name,
+                tuple(side_cell.text[:chars_max] for side_cell in cells if side_cell.kind == "new"),
+            )
             for cells in ([row.left for row in group], [row.right for row in group])
         ]
         for n, row in enumerate(group):
             left, right = (side[n] if n < len(side) else () for side in sides)
-            both = (_cell(row.left, left, most), _cell(row.right, right, most))
-            found.append(ShownRow(None, *both))
-    return found
+            cell_pair = (
+                _render_cell(row.left, left, chars_max),
+                _render_cell(row.right, right, chars_max),
+            )
+            rendered.append(RenderedRow(None, *cell_pair))
+    return rendered
 
 
-def _cell(cell: Cell, runs: Iterable[tuple[str, str]], most: int) -> ShownCell:
-    more = max(0, len(cell.text) - most)
-    return ShownCell(cell.kind, cell.number, pieces(runs, cell.marks), more)
+def _render_cell(cell: Cell, runs: Iterable[tuple[str, str]], chars_max: int) -> RenderedCell:
+    omitted = max(0, len(cell.text) - chars_max)
+    return RenderedCell(cell.kind, cell.number, split_runs_at_marks(runs, cell.marks), omitted)

@@ -1,4 +1,4 @@
-"""What all requests share: the open space, the templates, what is under way."""
+"""The state that all requests share: the open space, the templates and the running actions."""
 
 from __future__ import annotations
 
@@ -13,78 +13,82 @@ import jinja2
 from markupsafe import Markup
 from msgspec import Struct
 
-from waggle.base.words import amount, short, spelled
+from waggle.base.words import escape_invisible, format_size, shorten_id
 from waggle.faces import machine
 from waggle.faces.library import Space
-from waggle.faces.web.acts import Acts
-from waggle.log.entry import called
+from waggle.faces.web.acts import ActionRunner
+from waggle.log.entry import format_writer
 from waggle.ops import verdict_text
-from waggle.ops.call import Call
-from waggle.ops.overview.needs import Need, Needs, in_doubt, needs
+from waggle.ops.call import Context
+from waggle.ops.overview.needs import Need, Needs, collect_attention_items, list_effects_in_doubt
 from waggle.work import last_look
 
 if TYPE_CHECKING:
     from waggle.log.chain import Head
 
-LEDGER_MS = 60_000
-"""How often the ledger is asked."""
-FOLDER = str(files("waggle") / "faces" / "web")
+LEDGER_POLL_MS = 60_000
+"""How often the ledger is polled."""
+WEB_DIR = str(files("waggle") / "faces" / "web")
 
 
 class PageRequest(Struct, frozen=True, kw_only=True):
-    """What an address asks for."""
+    """The path and query parameters of a request, and the items that need attention."""
 
     path: Mapping[str, str]
     query: Mapping[str, str]
     needs: Needs
 
-    def get(self, name: str, default: str = "") -> str:
-        """A word of the query."""
+    def get_query(self, name: str, default: str = "") -> str:
+        """Return a query parameter, or `default` if it is absent."""
         return self.query.get(name, default)
 
-    def number(self, name: str, default: int, most: int) -> int:
-        """A number of the query, from 0; what is none is the default."""
-        text = self.get(name)
-        return min(int(text), most) if text.isdecimal() and text.isascii() else default
+    def get_query_int(self, name: str, default: int, maximum: int) -> int:
+        """Return a non-negative query parameter capped at `maximum`, or `default` if invalid."""
+        text = self.get_query(name)
+        return min(int(text), maximum) if text.isdecimal() and text.isascii() else default
 
 
 class PageView(Struct, frozen=True, kw_only=True):
-    """A page: a template with its values."""
+    """A template and the values to render it with."""
 
     template: str
     title: str
     values: Mapping[str, Any]
     nav: str = ""
-    """Which of the pages above it belongs to."""
+    """The navigation item to highlight."""
     status: int = 200
     live: str = ""
-    """What it asks for of what changes while somebody reads; see live.py."""
+    """The query string for the page's live updates; see live_updates.py."""
 
 
 class Site:
-    """A repository's space as the page has it."""
+    """The web UI's state for one space of a repository."""
 
-    def __init__(self, call: Call, secret: str) -> None:
-        self._call = call
+    def __init__(self, context: Context, secret: str) -> None:
+        self._context = context
         self.secret = secret
         self.root = f"/{secret}"
-        self.space = Space(call.repository, call.space_name, call.outside)
-        self.acts = Acts(self.call)
-        self.name = os.path.basename(call.repository.work_tree or call.repository.git_dir)
-        self._counted: tuple[object, Needs] | None = None
+        self.space = Space(context.repository, context.space_name, context.runtime)
+        self.actions = ActionRunner(self.open_context)
+        self.name = os.path.basename(context.repository.work_tree or context.repository.git_dir)
+        self._attention_cache: tuple[object, Needs] | None = None
         self._lock = threading.Lock()
-        self._doubts: tuple[Need, ...] = ()
-        self._asked_ledger_ms = 0
+        self._in_doubt_effects: tuple[Need, ...] = ()
+        self._ledger_polled_ms = 0
         self._templates = jinja2.Environment(
-            loader=jinja2.FileSystemLoader(os.path.join(FOLDER, "templates")),
+            loader=jinja2.FileSystemLoader(os.path.join(WEB_DIR, "templates")),
             autoescape=True,
             undefined=jinja2.StrictUndefined,
-            finalize=_shown,
+            finalize=_finalize_template_value,
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.filters.update(short=short, called=self._called, amount=amount)
-        self._templates.globals.update(root=self.root, project=self.name, fresh_key=self._key)
+        self._templates.filters.update(
+            short=shorten_id, called=self._format_writer_name, amount=format_size
+        )
+        self._templates.globals.update(
+            root=self.root, project=self.name, fresh_key=self._generate_form_key
+        )
         self._templates.globals.update(
             verdict_label=verdict_text.format_label,
             verdict_reason=verdict_text.format_reason,
@@ -94,90 +98,97 @@ class Site:
         )
 
     def close(self) -> None:
-        """Stop what is under way, and close the space."""
-        self.acts.close()
+        """Stop the running actions and close the space."""
+        self.actions.close()
         self.space.close()
 
-    def warm(self) -> None:
-        """Compile the templates: the first pages would wait for that."""
+    def precompile_templates(self) -> None:
+        """Compile all templates, so that the first requests do not wait for it."""
         for name in self._templates.list_templates():
             self._templates.get_template(name)
 
-    def _called(self, writer: str) -> str:
-        return called(writer, self.replica)
+    def _format_writer_name(self, writer: str) -> str:
+        return format_writer(writer, self.replica)
 
-    def _key(self) -> str:
-        """A key for a form: what is sent twice is done once."""
-        return self._call.outside.entropy(12).hex()
+    def _generate_form_key(self) -> str:
+        """Return a new idempotency key, so that a form that is submitted twice runs once."""
+        return self._context.runtime.entropy(12).hex()
 
     @property
     def replica(self) -> str:
-        """This device."""
-        with self.space.stored() as one:
-            return one.replica
+        """The id of this device."""
+        with self.space.stored() as local_space:
+            return local_space.replica
 
     @contextmanager
-    def call(self, key: str | None = None) -> Iterator[Call]:
-        """The context of an operation, for this thread."""
-        call = Call(
-            cwd=self._call.cwd,
-            environ=self._call.environ,
-            outside=self._call.outside,
+    def open_context(self, key: str | None = None) -> Iterator[Context]:
+        """Yield a command context for this thread."""
+        context = Context(
+            cwd=self._context.cwd,
+            environ=self._context.environ,
+            runtime=self._context.runtime,
             space=self.space.name,
             key=key,
         )
-        with self.space.stored() as one:
-            call.lend(one)
-            yield call
+        with self.space.stored() as local_space:
+            context.borrow_space(local_space)
+            yield context
 
-    def pulse(self) -> Mapping[str, Head]:
-        """Up to where each log counts: it changes with whatever is written or arrives."""
-        with self.space.stored() as one:
-            one.fresh()
-            return dict(one.view.admitted())
+    def read_log_heads(self) -> Mapping[str, Head]:
+        """Return the accepted head of each log, which changes with every write or sync."""
+        with self.space.stored() as local_space:
+            local_space.refresh_view()
+            return dict(local_space.view.get_accepted_heads())
 
-    def needs(self, call: Call) -> Needs:
-        """What needs the person; looked up anew after each change, and every few seconds."""
-        call.space.fresh()
-        snapshot = last_look.read_version(call.space.store_dir)
-        mark = dict(call.space.view.admitted()), snapshot, machine.now_ms() // 5000
+    def get_attention_items(self, context: Context) -> Needs:
+        """Return what needs the operator's attention, cached until a change or for 5 seconds."""
+        context.space.refresh_view()
+        status_version = last_look.read_version(context.space.store_dir)
+        cache_key = (
+            dict(context.space.view.get_accepted_heads()),
+            status_version,
+            machine.now_ms() // 5000,
+        )
         with self._lock:
-            if machine.now_ms() > self._asked_ledger_ms + LEDGER_MS:
-                self._asked_ledger_ms = machine.now_ms()
-                threading.Thread(target=self._ask_ledger, daemon=True).start()
-            if self._counted is None or self._counted[0] != mark:
-                self._counted = mark, needs(call, self._doubts)
-            return self._counted[1]
+            if machine.now_ms() > self._ledger_polled_ms + LEDGER_POLL_MS:
+                self._ledger_polled_ms = machine.now_ms()
+                threading.Thread(target=self._poll_ledger, daemon=True).start()
+            if self._attention_cache is None or self._attention_cache[0] != cache_key:
+                self._attention_cache = (
+                    cache_key,
+                    collect_attention_items(context, self._in_doubt_effects),
+                )
+            return self._attention_cache[1]
 
-    def _ask_ledger(self) -> None:
-        """Ask what is in doubt, beside the page: the ledger may be far away."""
-        with self.call() as call:
-            self._doubts = in_doubt(call)
+    def _poll_ledger(self) -> None:
+        """Load the effects that are in doubt. Runs in a thread, as the ledger may be remote."""
+        with self.open_context() as context:
+            self._in_doubt_effects = list_effects_in_doubt(context)
 
-    def render(self, call: Call, view: PageView, said: str = "") -> str:
-        """The page's HTML."""
-        waiting = self.needs(call)
+    def render_page(self, context: Context, view: PageView, action_key: str = "") -> str:
+        """Render `view` as HTML."""
+        attention = self.get_attention_items(context)
         values = {
             "title": view.title,
             "nav": view.nav,
-            "needed": len(waiting.wrong) + len(waiting.waits),
-            "mark": mark_of(call.space.view.admitted()),
-            "acts": self.acts.shown(said),
+            "needed": len(attention.wrong) + len(attention.waits),
+            "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
+            "acts": self.actions.list_visible(action_key),
             "live": view.live,
             **view.values,
         }
         return self._templates.get_template(view.template).render(values)
 
 
-def mark_of(admitted: Mapping[str, Head]) -> int:
-    """How much counts here: a page that shows less is no longer new."""
+def count_accepted_entries(admitted: Mapping[str, Head]) -> int:
+    """Return the number of accepted entries. A page rendered at a lower count is stale."""
     return sum(head.seq for head in admitted.values())
 
 
-def _shown(value: object) -> object:
-    """What a template prints: others' words with all spelled out that is not seen."""
+def _finalize_template_value(value: object) -> object:
+    """Prepare a value for output, making the invisible characters in untrusted text visible."""
     if value is None:
         return ""
     if isinstance(value, str) and not isinstance(value, Markup):
-        return spelled(value)
+        return escape_invisible(value)
     return value

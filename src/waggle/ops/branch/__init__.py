@@ -1,1 +1,1 @@
-"""Results combined, and the tested branch that they land from."""
+"""Commands that combine candidates and land the integration branch."""

@@ -1,4 +1,4 @@
-"""`combine`: two results laid on one another, and tested as one."""
+"""The `combine` command, which merges two candidates and tests the result."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from typing import Annotated
 
 from waggle.agents.publish import Claims, publish_commit
 from waggle.agents.task_verdicts import TaskJudge
-from waggle.base.errors import FAILED, WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short
-from waggle.choice.ballot import Standing
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list, sanitize_line, shorten_id
+from waggle.choice.ballot import BallotCandidate
 from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.exam import exam
 from waggle.exam.exam import TestPlan, TestRun
 from waggle.exam.gate import record_verdict
 from waggle.exam.verdict import Evidence
-from waggle.log.entry import called
+from waggle.log.entry import format_writer
 from waggle.ops import boxes
-from waggle.ops.call import Call, Durable
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import ranking
 from waggle.ops.operation import arg, operation, opt
-from waggle.state.tasks import Task, bounds_of
-from waggle.work.differences import File
-from waggle.work.laying import Collision, Layer, NewCommit, PathChange, write
+from waggle.state.tasks import Task, read_work_paths
+from waggle.work.differences import FileEntry
+from waggle.work.laying import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 from waggle.worktree import commits, folders
 
 
-class Combined(Shape, frozen=True, kw_only=True):
-    """A new result, made of two."""
+class Combined(Model, frozen=True, kw_only=True):
+    """A new candidate that was made by merging two others."""
 
     candidate: str
     task: str
@@ -43,142 +43,164 @@ class Combined(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _show(result: Combined) -> Iterator[str]:
-    first, second = map(short, result.of)
-    said = "passes its tests" if result.passed else "did not pass"
-    said = f"fails {few(result.failing, 3)}" if result.failing else said
-    yield f"result {short(result.candidate)}, of {first} and {second}: {said}"
+def _format_combined(result: Combined) -> Iterator[str]:
+    first, second = map(shorten_id, result.of)
+    status = "passes its tests" if result.passed else "did not pass"
+    status = f"fails {format_truncated_list(result.failing, 3)}" if result.failing else status
+    yield f"candidate {shorten_id(result.candidate)} (merge of {first} and {second}): {status}"
     if result.verdict is not None:
-        yield printable(format_verdict(result.verdict), REASON_CHARS_MAX)
-    name = short(result.candidate)
-    yield f"`waggle diff {name}` shows it, `waggle approve {name}` lets it count before the others"
+        yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+    name = shorten_id(result.candidate)
+    yield f"View it with `waggle diff {name}`, or rank it first with `waggle approve {name}`."
 
 
 @operation(
     "combine",
     example="waggle combine claude codex --take README.md=codex",
-    show=_show,
+    show=_format_combined,
     writes=True,
-    tells="progress",
-    status=lambda result: 0 if result.passed else FAILED,
-    not_in_race="it would show you your rivals' results",
+    progress_style="progress",
+    status=lambda result: 0 if result.passed else EXIT_FAILED,
+    race_refusal="it would reveal the other agents' candidates",
 )
 def combine(
-    call: Call,
-    first: Annotated[str, arg("RESULT", "a result, A: its agent's name, or its id")],
-    second: Annotated[str, arg("RESULT", "the result, B, whose change is laid on it")],
+    context: Context,
+    first: Annotated[str, arg("RESULT", "candidate A: an agent's name or a candidate id")],
+    second: Annotated[str, arg("RESULT", "candidate B, whose change is merged into A")],
     *,
     take: Annotated[
-        tuple[str, ...], opt("whose version of a file to take where both changed it", "PATH=A|B")
+        tuple[str, ...], opt("which version of a file to use if both changed it", "PATH=A|B")
     ] = (),
 ) -> Combined:
-    """Lay two results on one another, and test what comes of it as a result of its own."""
-    one, other = ranking.standing(call, first), ranking.standing(call, second)
-    task = call.task(call.task_or_candidate(one.id)[0].id)
-    for each in (one, other):
-        if each.commit is None or each.base is None:
+    """Merge two candidates and test the result."""
+    candidate_a, candidate_b = (
+        ranking.load_candidate(context, first),
+        ranking.load_candidate(context, second),
+    )
+    task = context.resolve_task(context.resolve_task_or_candidate(candidate_a.id)[0].id)
+    for candidate in (candidate_a, candidate_b):
+        if candidate.commit is None or candidate.base is None:
             raise WaggleError(
                 "invalid",
-                f"{short(each.id)} is no change of files",
-                "Only results that are commits can be combined; nothing was made.",
+                f"{shorten_id(candidate.id)} is not a commit",
+                "Only candidates that are commits can be combined. Nothing was created.",
             )
-    ranking.need_here(call.space, one, other)
-    commit = _laid(call, one, other, _taken(take, first, second))
-    test_runs, verdict = call.run(_test_combined(call, task, task.body.base or one.base, commit))
-    who = " and ".join(called(each.author, call.space.replica) for each in (one, other))
+    ranking.require_candidate_files(context.space, candidate_a, candidate_b)
+    commit = _merge_candidates(
+        context, candidate_a, candidate_b, _parse_take_options(take, first, second)
+    )
+    test_runs, verdict = context.run_async(
+        _test_combined(context, task, task.body.base or candidate_a.base, commit)
+    )
+    authors = " and ".join(
+        format_writer(candidate.author, context.space.replica)
+        for candidate in (candidate_a, candidate_b)
+    )
     written = publish_commit(
-        call.space,
+        context.space,
         task,
         commit,
-        call.by,
-        claims=Claims(summary=f"made of the results of {who}"),
-        key=call.own_key(),
+        context.agent,
+        claims=Claims(summary=f"merge of the candidates by {authors}"),
+        key=context.get_journal_key(),
     )
     if written is None:
         raise WaggleError(
             "invalid",
-            "this is what you published last",
-            "See it with `waggle show`; nothing was added.",
+            "the merge is identical to your latest candidate",
+            "Nothing was added. View that candidate with `waggle show`.",
         )
-    record_verdict(call.space, written.id, verdict)
+    record_verdict(context.space, written.id, verdict)
     for test_run in test_runs:
-        exam.record(call.space, task.id, written.id, test_run)
+        exam.record_check(context.space, task.id, written.id, test_run)
     failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
     return Combined(
         candidate=written.id,
         task=task.id,
-        of=(one.id, other.id),
+        of=(candidate_a.id, candidate_b.id),
         passed=bool(test_runs) and not failing and verdict.kind != "failed",
         failing=failing,
         verdict=verdict,
     )
 
 
-def _taken(take: Sequence[str], first: str, second: str) -> dict[str, bool]:
-    """Read `--take`: for each path whether the first result's version counts."""
-    found = {}
-    for words in take:
-        path, _, whose = words.rpartition("=")
-        if not path or whose not in {"A", "B", first, second}:
+def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[str, bool]:
+    """Parse `--take`, and return for each path whether to use the first candidate's version."""
+    use_first = {}
+    for option in take:
+        path, _, side = option.rpartition("=")
+        if not path or side not in {"A", "B", first, second}:
             raise WaggleError(
                 "usage",
-                f"--take {words} does not say whose version of which file",
-                f"Say e.g. `--take README.md=B`, or =A; A is {first}, B is {second}.",
+                f"--take {option} must have the form PATH=A or PATH=B",
+                f"For example, `--take README.md=B`. A is {first} and B is {second}.",
             )
-        found[os.path.normpath(path)] = whose in {"A", first}
-    return found
+        use_first[os.path.normpath(path)] = side in {"A", first}
+    return use_first
 
 
-def _laid(call: Call, one: Standing, other: Standing, taken: Mapping[str, bool]) -> str:
-    """The commit of the first result with the second one's change on it."""
-    repository = call.repository
-    ours, base, theirs = one.commit or "", other.base or "", other.commit or ""
-    rest = commits.without(repository, base, theirs, [*taken])
-    changes = Layer(repository).onto(ours).lay(base, rest)
-    if isinstance(changes, Collision):
+def _merge_candidates(
+    context: Context, first: BallotCandidate, second: BallotCandidate, use_first: Mapping[str, bool]
+) -> str:
+    """Merge the second candidate's change into the first, and return the new commit."""
+    repository = context.repository
+    ours, base, theirs = first.commit or "", second.base or "", second.commit or ""
+    remaining_commit = commits.revert_paths(repository, base, theirs, [*use_first])
+    changes = MergeCache(repository).open_tree(ours).merge(base, remaining_commit)
+    if isinstance(changes, MergeConflict):
         raise WaggleError(
             "failed",
-            f"both changed the same lines of {few(changes.paths, 5)}; nothing was made",
-            f"Say whose version counts: `--take {changes.paths[0]}=A` or `=B`.",
+            f"the candidates conflict in {format_truncated_list(changes.paths, 5)}; nothing was "
+            "created",
+            f"Choose a version with `--take {changes.paths[0]}=A` or `=B`.",
         )
     chosen = [
-        PathChange(path=file.path, file=None if file.is_gone else File(file.mode, file.blob))
-        for file in commits.file_changes(repository, ours, theirs)
-        if taken.get(file.path) is False
+        PathChange(
+            path=file.path, file=None if file.is_deleted else FileEntry(file.mode, file.blob)
+        )
+        for file in commits.list_file_changes(repository, ours, theirs)
+        if use_first.get(file.path) is False
     ]
-    step = NewCommit(
+    new_commit = NewCommit(
         changes=(*changes, *chosen),
         message="two results combined\n",
         name="candidate",
         email="candidate@waggle.invalid",
         at_s=0,
     )
-    return write(repository, ours, [step])[0].commit
+    return write_commits(repository, ours, [new_commit])[0].commit
 
 
 async def _test_combined(
-    call: Call, task: Task, base: str | None, commit: str
+    context: Context, task: Task, base: str | None, commit: str
 ) -> tuple[list[TestRun], Verdict]:
     """Test and judge `commit` like a candidate of a race."""
-    folder = os.path.join(call.worktrees, call.space.replica[:12], f"combine-{commit[:12]}")
-    logs = call.space.notes(task.id, f"combined-{commit[:12]}")
+    directory = os.path.join(
+        context.worktrees_dir, context.space.replica[:12], f"combine-{commit[:12]}"
+    )
+    logs = context.space.get_run_path(task.id, f"combined-{commit[:12]}")
     os.makedirs(os.path.dirname(logs), exist_ok=True)
     plan = TestPlan(
         base=base or "",
         commit=commit,
         tests=task.body.tests,
-        bounds=bounds_of(call.space.fresh(), task),
-        results=task.body.results,
-        timeout_s=task.body.timeout_s or exam.TEST_S,
+        work_paths=read_work_paths(context.space.refresh_view(), task),
+        report_globs=task.body.results,
+        timeout_s=task.body.timeout_s or exam.DEFAULT_TEST_TIMEOUT_S,
     )
-    environments = boxes.build_environments(call, task, folder)
-    judge = TaskJudge(call.space, task.id, environments, plan, folder)
+    environments = boxes.build_environments(context, task, directory)
+    judge = TaskJudge(context.space, task.id, environments, plan, directory)
     test_runs: list[TestRun] = []
     try:
         if plan.tests:
             test_env = await judge.find_environment(commit, await environments.prepare(plan.base))
-            known, place = exam.known_of(call.space, task.id), os.path.join(folder, "candidate")
-            test_runs = await exam.examine(known, test_env, plan, place, logs)
-        return test_runs, await judge.judge(commit, test_runs, Evidence())
+            case_store, checkout_dir = (
+                exam.load_baseline(context.space, task.id),
+                os.path.join(directory, "candidate"),
+            )
+            test_runs = await exam.run_against_baseline(
+                case_store, test_env, plan, checkout_dir, logs
+            )
+        return test_runs, await judge.judge_commit(commit, test_runs, Evidence())
     finally:
-        await asyncio.to_thread(folders.remove, folder)
+        await asyncio.to_thread(folders.remove_run_dir, directory)

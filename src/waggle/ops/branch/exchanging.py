@@ -1,45 +1,56 @@
-"""A sync for long work: with all remotes, quietly, and as often as their hosts like it."""
+"""Background sync for long-running commands: all remotes, quietly, within their rate limits."""
 
 from __future__ import annotations
 
 from waggle.base.errors import WaggleError
 from waggle.git.host import Transport
-from waggle.git.remote import address_of
-from waggle.ops.call import Call
-from waggle.sync.exchange import Exchange, bring
-from waggle.sync.manners import pause_s
-from waggle.work.doubles import remove_doubles, told
+from waggle.git.remote import get_remote_url
+from waggle.ops.call import Context
+from waggle.sync.exchange import GitSync, publish_withheld_commits
+from waggle.sync.manners import compute_sync_interval_s
+from waggle.work.doubles import describe_removed_duplicates, remove_duplicate_tasks
 
 TIMEOUT_S = 120.0
-ALONE_S = 2.0
-"""Between two looks where there is no remote: other processes write here, too."""
+LOCAL_POLL_INTERVAL_S = 2.0
+"""The refresh interval when there is no remote. Other local processes may still write."""
 
 
-def exchange(call: Call, away: dict[str, str]) -> float:
-    """Exchange the logs of this space; give how long to wait until the next time, in seconds.
+def sync_remotes(context: Context, remote_errors: dict[str, str]) -> float:
+    """Sync this space's logs, and return the number of seconds to wait before the next sync.
 
-    Where no remote can be reached, work goes on: what was written is safe here. `away` remembers
-    what kept remotes away, by their names, so that each is told of once, and when it is back.
+    Work continues if no remote is reachable, since all writes are stored locally. `remote_errors`
+    holds the last error kind for each remote, so that a failure and the recovery from it are each
+    reported once.
     """
-    with call.open_space() as space:
+    with context.open_space() as space:
         try:
-            remotes = space.remotes((), call.cwd)
+            remotes = space.resolve_remotes((), context.cwd)
         except WaggleError:
-            return ALONE_S  # there is none, and this device works alone
-        bring(space, remotes, lambda _kept: False)
-        transport = Transport(call.repository.common_dir, call.environ, TIMEOUT_S)
-        report = Exchange(space, transport, hidden=space.distrusted(), begins=lambda _: None).sync(
-            remotes, lambda _done: None
-        )
-        for one in report.remotes:
-            kind, before = one.trouble.kind if one.trouble else "", away.get(one.remote, "")
-            away[one.remote] = kind
-            if one.trouble and kind != before:
-                call.tell("remote", f"{one.remote}: {one.trouble.text}; work goes on here")
-            elif before and not kind:
-                call.tell("remote", f"{one.remote} is back")
-        if doubles := remove_doubles(space, call.by):
-            call.tell("remote", f"{told(doubles)}; work goes on with those")
-        addresses = [address_of(space.objects.git, one) for one in remotes]
-        devices = len(space.counting()[0])
-    return max((pause_s(one, devices) for one in addresses), default=ALONE_S)
+            return LOCAL_POLL_INTERVAL_S  # there is no remote, so this device works alone
+        publish_withheld_commits(space, remotes, lambda _item: False)
+        transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+        report = GitSync(
+            space, transport, hidden=space.get_distrusted_replicas(), on_first_push=lambda _: None
+        ).sync(remotes, lambda _report: None)
+        for remote in report.remotes:
+            kind, previous_kind = (
+                remote.trouble.kind if remote.trouble else "",
+                remote_errors.get(remote.remote, ""),
+            )
+            remote_errors[remote.remote] = kind
+            if remote.trouble and kind != previous_kind:
+                context.emit(
+                    "remote", f"{remote.remote}: {remote.trouble.text}; continuing locally"
+                )
+            elif previous_kind and not kind:
+                context.emit("remote", f"{remote.remote} is reachable again")
+        if duplicates := remove_duplicate_tasks(space, context.agent):
+            context.emit(
+                "remote", f"{describe_removed_duplicates(duplicates)}; continuing with those"
+            )
+        addresses = [get_remote_url(space.objects.git, remote) for remote in remotes]
+        devices = len(space.count_entries()[0])
+    return max(
+        (compute_sync_interval_s(remote, devices) for remote in addresses),
+        default=LOCAL_POLL_INTERVAL_S,
+    )

@@ -1,4 +1,4 @@
-"""`next` and `land`: what stands on the branch, and how it gets onto yours."""
+"""The `next` and `land` commands, which show the integration branch and land it."""
 
 from __future__ import annotations
 
@@ -9,100 +9,113 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import counted, few, printable, short
+from waggle.base.shape import Model
+from waggle.base.words import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.choice.verdicts import format_verdict
 from waggle.exam.environments import EnvironmentCache
 from waggle.exam.verdict import format_failing
 from waggle.git.locate import Repository
 from waggle.git.program import Git
 from waggle.ops import boxes
-from waggle.ops.branch.exchanging import exchange
+from waggle.ops.branch.exchanging import sync_remotes
 from waggle.ops.branch.pull_request_text import build_pull_request_text, summarize_tests
-from waggle.ops.branch.shapes import BranchShape, branch_shape, show_branch
+from waggle.ops.branch.shapes import BranchShape, describe_branch, format_branch
 from waggle.ops.branch.suites import open_tests
-from waggle.ops.call import Call
-from waggle.ops.choice.checking import own_tests
-from waggle.ops.files.with_result import with_result
+from waggle.ops.call import Context
+from waggle.ops.choice.checking import detect_test_commands
+from waggle.ops.files.with_result import apply_shared_edits
 from waggle.ops.operation import arg, operation, opt
 from waggle.space import Draft
 from waggle.state.branch import TreeCheck
-from waggle.state.branch import checks as tree_checks
+from waggle.state.branch import list_tree_test_results as tree_checks
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 from waggle.work import last_look, policy, target
 from waggle.work.blame import find_shortfall
-from waggle.work.branch import step_of
+from waggle.work.branch import build_candidate_commit
 from waggle.work.git_policy import requires_signature
 from waggle.work.landing import apply_git_policy, land_commits
-from waggle.work.laying import Collision, Layer, MemoryTree, NewCommit, write
-from waggle.work.model import TaskResult, Work
-from waggle.work.picture import Picture, look
+from waggle.work.laying import MemoryTree, MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.work.model import QueuedCandidate, QueueState
+from waggle.work.picture import Snapshot, take_snapshot
 from waggle.work.pull_request_branch import check_branch_name, find_own_branch, update_branch
-from waggle.work.reading import read_work, tests_digest
+from waggle.work.reading import compute_tests_digest, load_queue_state
 from waggle.work.target import Target, WorkSettings
 from waggle.worktree import commits
 
-_FIND_CULPRIT = "`waggle work` finds the candidate at fault; `waggle reject ID` takes one out."
+_FIND_CULPRIT_HINT = "`waggle work` finds the candidate at fault; `waggle reject ID` removes one."
 
 
-def settings(call: Call) -> WorkSettings:
-    """What workers were started with here; else the project's own tests, and keep that."""
-    store_dir = call.repository.store_dir
-    found = target.settings_of(store_dir)
-    if found is None:
-        onto = target.find(call.repository, "", call.environ)
-        asked_for = policy.read(call.repository, onto.commit).policy
-        tests = tuple(map(call.shared, asked_for.tests)) or own_tests(call, setup=asked_for.setup)
-        found = WorkSettings(tests=tests, setup=asked_for.setup)
-        target.keep_settings(store_dir, found)
-    return found
+def load_work_settings(context: Context) -> WorkSettings:
+    """Return the settings of the last local worker, or derive and save the project's defaults."""
+    store_dir = context.repository.store_dir
+    work_settings = target.load_settings(store_dir)
+    if work_settings is None:
+        onto = target.resolve_target(context.repository, "", context.environ)
+        work_policy = policy.read_policy(context.repository, onto.commit).policy
+        tests = tuple(
+            map(context.make_command_portable, work_policy.tests)
+        ) or detect_test_commands(context, setup=work_policy.setup)
+        work_settings = WorkSettings(tests=tests, setup=work_policy.setup)
+        target.save_settings(store_dir, work_settings)
+    return work_settings
 
 
-def picture_of(call: Call, onto: str = "") -> Picture:
-    """Lay the branch anew from what is here; `waggle/next` shows it."""
-    known = settings(call)
-    layer = Layer(call.repository)
-    picture = look(call.space, layer, onto or known.onto, known.tests, call.environ)
-    # The target may ask for more by now than when workers were started.
-    rules = policy.read(call.repository, picture.target.commit).policy
-    asked_for = tuple(map(call.shared, rules.tests))
-    if not {*asked_for} <= {*known.tests}:
-        tests = tuple(dict.fromkeys([*asked_for, *known.tests]))
-        known = replace(known, tests=tests, setup=known.setup or rules.setup)
-        target.keep_settings(call.repository.store_dir, known)
-        picture = look(call.space, layer, onto or known.onto, tests, call.environ)
-    return picture
+def refresh_queue_snapshot(context: Context, onto: str = "") -> Snapshot:
+    """Rebuild `waggle/next` from the local log and return the snapshot."""
+    work_settings = load_work_settings(context)
+    layer = MergeCache(context.repository)
+    snapshot = take_snapshot(
+        context.space, layer, onto or work_settings.onto, work_settings.tests, context.environ
+    )
+    # The target may require more tests now than when the workers were started.
+    work_policy = policy.read_policy(context.repository, snapshot.target.commit).policy
+    required_tests = tuple(map(context.make_command_portable, work_policy.tests))
+    if not {*required_tests} <= {*work_settings.tests}:
+        tests = tuple(dict.fromkeys([*required_tests, *work_settings.tests]))
+        work_settings = replace(
+            work_settings, tests=tests, setup=work_settings.setup or work_policy.setup
+        )
+        target.save_settings(context.repository.store_dir, work_settings)
+        snapshot = take_snapshot(
+            context.space, layer, onto or work_settings.onto, tests, context.environ
+        )
+    return snapshot
 
 
-@operation("next", example="waggle next", show=show_branch)
+@operation("next", example="waggle next", show=format_branch)
 def next_(
-    call: Call,
+    context: Context,
     onto: Annotated[
-        str | None, arg("[BRANCH]", "the branch to land on; default: `work`'s, or the remote's")
+        str | None,
+        arg("[BRANCH]", "the target branch; default: the one `work` used, or the remote's"),
     ] = None,
 ) -> BranchShape:
-    """Show the branch `waggle/next`: what would land, what does not fit, what waits."""
-    return branch_shape(call.space, picture_of(call, onto or ""))
+    """Show what would land, what conflicts and what waits.
+
+    The integration branch `waggle/next` is the target branch plus one commit for each accepted
+    candidate.
+    """
+    return describe_branch(context.space, refresh_queue_snapshot(context, onto or ""))
 
 
 # --- landing -------------------------------------------------------------------------------------
 
 
-class Landed(Shape, frozen=True, kw_only=True):
-    """What was moved where."""
+class Landed(Model, frozen=True, kw_only=True):
+    """The outcome of landing: which branch moved, and to which commit."""
 
     branch: str
     commit: str
     before: str | None
-    """Where the branch stood; None for a new one."""
+    """The branch's previous commit, or None for a new branch."""
     results: list[str]
     text: str
-    """What a pull request could say."""
+    """Suggested text for a pull request."""
     pushed: bool
-    """Whether a remote has it; else it is in this repository alone."""
+    """Whether it was pushed to a remote, rather than only updated locally."""
     taken_back: tuple[str, ...] = ()
-    """Results that had landed, were rejected since, and are reversed."""
+    """Landed candidates that were later rejected and are now reverted."""
     signed: bool = False
     """Whether the commits were signed, as `commit.gpgsign` requires."""
     tested: bool = True
@@ -110,17 +123,19 @@ class Landed(Shape, frozen=True, kw_only=True):
     already_failing: tuple[str, ...] = ()
     """Tests that fail on `commit` and are excused because the target failed them too."""
     awaiting_review: int = 0
-    """How many candidates stay behind because they wait for review."""
+    """The number of candidates that did not land because they await review."""
 
 
-def _show_landed(result: Landed) -> Iterator[str]:
-    changes = counted(len(result.results), "candidate")
+def _format_landed(result: Landed) -> Iterator[str]:
+    changes = format_count(len(result.results), "candidate")
     if result.taken_back:
-        changes += f", {few(list(map(short, result.taken_back)), 3)} reverted"
+        changes += (
+            f", {format_truncated_list(list(map(shorten_id, result.taken_back)), 3)} reverted"
+        )
     if result.signed:
         changes += ", signed"
     if result.text:
-        action = "pushed" if result.pushed else "created here"
+        action = "pushed" if result.pushed else "created locally"
         if result.before is not None:
             action = "is up to date" if result.before == result.commit else "updated"
         yield f"Branch {result.branch} {action} at {result.commit[:12]}: {changes}."
@@ -133,7 +148,7 @@ def _show_landed(result: Landed) -> Iterator[str]:
         if result.pushed:
             yield "Run `git pull` to update your checkout."
     if result.awaiting_review:
-        waiting = counted(result.awaiting_review, "candidate")
+        waiting = format_count(result.awaiting_review, "candidate")
         yield f"Still waiting for review: {waiting}. See `waggle status`."
     if result.text:
         yield from ("Text for its pull request:", "", *result.text.splitlines())
@@ -142,118 +157,129 @@ def _show_landed(result: Landed) -> Iterator[str]:
 @operation(
     "land",
     example="waggle land",
-    show=_show_landed,
-    tells="progress",
-    not_in_race="what lands is decided by a person",
+    show=_format_landed,
+    progress_style="progress",
+    race_refusal="only a person can decide what lands",
 )
 def land(
-    call: Call,
+    context: Context,
     what: Annotated[
-        str | None, arg("[BRANCH|RESULT]", "the branch to move; with --as, what to put on it")
+        str | None, arg("[BRANCH|RESULT]", "the branch to update; with --as, the candidate to push")
     ] = None,
     *,
     as_: Annotated[
-        str | None, opt("push it as a branch of this name, for a pull request", "NAME")
+        str | None, opt("push to a branch of this name, for a pull request", "NAME")
     ] = None,
     no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
 ) -> Landed:
-    """Move your branch to exactly what was tested, or not at all.
+    """Update your branch to the tested waggle/next.
 
-    The commits pass your commit hooks, and are signed and signed off if git is set up for that.
-    With `--as NAME`, a branch gets one candidate, or all, and the text for a pull request.
+    The branch moves to exactly what was tested, or not at all. The commits go through your commit
+    hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one
+    candidate or all of them are pushed to a new branch, and the text for a pull request is printed.
     """
     if as_ is not None:
-        check_branch_name(call.repository, as_)
-    exchange(call, {})  # what was rejected on another device must not land
+        check_branch_name(context.repository, as_)
+    sync_remotes(context, {})  # a candidate that was rejected on another device must not land
     if as_ is not None:
-        return _push_branch(call, as_, what, run_hooks=not no_verify)
-    picture = _take_tested_picture(call, what or "")
-    if not picture.branch.placed:
-        return _report_nothing(picture)
+        return _push_branch(context, as_, what, run_hooks=not no_verify)
+    snapshot = _get_tested_snapshot(context, what or "")
+    if not snapshot.branch.commits:
+        return _build_empty_report(snapshot)
     commit = _move_target(
-        call, picture.target, picture.tip, settings(call), run_hooks=not no_verify
+        context, snapshot.target, snapshot.tip, load_work_settings(context), run_hooks=not no_verify
     )
-    last_look.has_landed(call.repository.store_dir, commit)
-    for candidate in picture.branch.results:
-        with_result(call, candidate)
-    return replace(_report_branch(call, picture), commit=commit)
+    last_look.mark_branch_landed(context.repository.store_dir, commit)
+    for candidate in snapshot.branch.candidates:
+        apply_shared_edits(context, candidate)
+    return replace(_build_branch_report(context, snapshot), commit=commit)
 
 
-def _report_branch(call: Call, picture: Picture) -> Landed:
-    """Describe a landing of the whole branch in `picture` with its own commit ids."""
+def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
+    """Describe landing the whole branch in `snapshot` with its own commit ids."""
     return replace(
-        _report_nothing(picture),
-        commit=picture.tip,
-        results=list(picture.branch.results),
-        taken_back=picture.branch.taken_back,
-        signed=requires_signature(call.repository, call.environ),
-        tested=bool(settings(call).tests),
+        _build_empty_report(snapshot),
+        commit=snapshot.tip,
+        results=list(snapshot.branch.candidates),
+        taken_back=snapshot.branch.reverted,
+        signed=requires_signature(context.repository, context.environ),
+        tested=bool(load_work_settings(context).tests),
     )
 
 
-def _report_nothing(picture: Picture) -> Landed:
+def _build_empty_report(snapshot: Snapshot) -> Landed:
     return Landed(
-        branch=picture.target.name,
-        commit=picture.target.commit,
-        before=picture.target.commit,
+        branch=snapshot.target.name,
+        commit=snapshot.target.commit,
+        before=snapshot.target.commit,
         results=[],
         text="",
-        pushed=picture.target.remote is not None,
-        already_failing=picture.already_failing,
-        awaiting_review=_count_awaiting_review(picture),
+        pushed=snapshot.target.remote is not None,
+        already_failing=snapshot.already_failing,
+        awaiting_review=_count_awaiting_review(snapshot),
     )
 
 
-def _count_awaiting_review(picture: Picture, included: Sequence[str] = ()) -> int:
+def _count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> int:
     """Count the open tasks with a candidate in review, apart from those of `included`."""
-    work = picture.work
-    tasks = {candidate.task for candidate in work.results.values() if candidate.awaits_review}
-    tasks -= {*picture.branch.taken, *(work.results[candidate].task for candidate in included)}
+    work = snapshot.queue
+    tasks = {candidate.task for candidate in work.candidates.values() if candidate.awaits_review}
+    tasks -= {
+        *snapshot.branch.candidate_by_task,
+        *(work.candidates[candidate].task for candidate in included),
+    }
     return sum(task in work.tasks and not work.tasks[task].dropped for task in tasks)
 
 
-def _take_tested_picture(call: Call, onto: str) -> Picture:
-    """Return a picture whose branch may land, testing it first if necessary."""
-    picture = picture_of(call, onto)
-    _check_landable(picture)
-    if not picture.branch.placed or picture.is_tested or not settings(call).tests:
-        return picture
-    _run_tests(call, settings(call), picture.target.commit, picture.tip, picture.branch.results)
+def _get_tested_snapshot(context: Context, onto: str) -> Snapshot:
+    """Return a snapshot whose branch may land, testing it first if necessary."""
+    snapshot = refresh_queue_snapshot(context, onto)
+    _check_landable(snapshot)
+    if not snapshot.branch.commits or snapshot.is_tested or not load_work_settings(context).tests:
+        return snapshot
+    _run_tests(
+        context,
+        load_work_settings(context),
+        snapshot.target.commit,
+        snapshot.tip,
+        snapshot.branch.candidates,
+    )
     # A passing run is not enough: the fold also compares the number of tests.
-    exchange(call, {})
-    fresh = picture_of(call, onto)
+    sync_remotes(context, {})
+    fresh = refresh_queue_snapshot(context, onto)
     _check_landable(fresh)
     if fresh.is_tested:
         return fresh
-    if fresh.tip != picture.tip:
+    if fresh.tip != snapshot.tip:
         raise WaggleError(
             "busy",
             f"nothing landed: {fresh.target.name} or the queue changed while the tests ran",
-            "Repeat the command to test the branch as it is now.",
+            "Run the command again to test the current branch.",
         )
     raise WaggleError(
         "failed",
-        "nothing landed: the branch runs fewer tests than the target and its candidates add up to",
-        _FIND_CULPRIT,
+        "nothing landed: the branch runs fewer tests than expected from the target and its "
+        "candidates",
+        _FIND_CULPRIT_HINT,
     )
 
 
-def _check_landable(picture: Picture) -> None:
-    if picture.branch.stuck:
+def _check_landable(snapshot: Snapshot) -> None:
+    if snapshot.branch.blocked_reason:
         raise WaggleError(
             "failed",
-            f"nothing landed: {picture.branch.stuck}",
-            "Take it out by hand (`git revert`), or approve the result again.",
+            f"nothing landed: {snapshot.branch.blocked_reason}",
+            "Revert it manually with `git revert`, or approve the candidate again.",
         )
-    for candidate in picture.branch.results:
-        _check_accepted(picture.work.results[candidate])
+    for candidate in snapshot.branch.candidates:
+        _check_accepted(snapshot.queue.candidates[candidate])
 
 
-def _check_accepted(candidate: TaskResult) -> None:
+def _check_accepted(candidate: QueuedCandidate) -> None:
     """Raise `failed` if the verdict is against `candidate` and the operator has not approved it."""
     if candidate.approved or candidate.verdict is None or candidate.verdict.is_accepted:
         return
-    name, verdict = short(candidate.id), printable(format_verdict(candidate.verdict), 300)
+    name, verdict = shorten_id(candidate.id), sanitize_line(format_verdict(candidate.verdict), 300)
     raise WaggleError(
         "failed",
         f"nothing landed: candidate {name} is not accepted ({verdict})",
@@ -263,179 +289,212 @@ def _check_accepted(candidate: TaskResult) -> None:
 
 
 def _run_tests(
-    call: Call, known: WorkSettings, base: str, tip: str, candidates: Sequence[str]
+    context: Context, work_settings: WorkSettings, base: str, tip: str, candidates: Sequence[str]
 ) -> None:
     """Test `tip` against `base` and record the outcome. Raise `failed` if the tests fail."""
 
     async def test_tip() -> TreeCheck:
-        tests = await open_tests(call, known, base, "land")
-        return await tests.of_branch(base, tip)
+        tests = await open_tests(context, work_settings, base, "land")
+        return await tests.run_on_branch(base, tip)
 
-    call.tell("testing", f"{counted(len(candidates), 'candidate')} on the branch")
-    check = call.run(test_tip())
-    call.space.append(Draft(body=check), call.by)
+    context.emit("testing", f"{format_count(len(candidates), 'candidate')} on the branch")
+    check = context.run_async(test_tip())
+    context.space.append(Draft(body=check), context.agent)
     if check.exit:
         raise WaggleError(
             "failed",
             f"nothing landed: {format_failing(check.failing)} on the branch",
-            _FIND_CULPRIT,
+            _FIND_CULPRIT_HINT,
         )
 
 
-def _open_environments(call: Call, known: WorkSettings) -> tuple[EnvironmentCache, str]:
+def _open_hook_environments(
+    context: Context, work_settings: WorkSettings
+) -> tuple[EnvironmentCache, str]:
     """Return the environments for commit hooks, and the directory in which these run."""
-    folder = os.path.join(call.worktrees, call.space.replica[:12], "land")
+    directory = os.path.join(context.worktrees_dir, context.space.replica[:12], "land")
     environments = EnvironmentCache(
-        boxes.test_env(call, boxes.BoxOptions()),
-        known.setup,
-        folder,
-        call.space.notes("land"),
-        lambda message: call.tell("testing", message),
+        boxes.build_test_environment(context, boxes.SandboxOptions()),
+        work_settings.setup,
+        directory,
+        context.space.get_run_path("land"),
+        lambda message: context.emit("testing", message),
     )
-    return environments, folder
+    return environments, directory
 
 
 def _move_target(
-    call: Call, onto: Target, tip: str, known: WorkSettings, *, run_hooks: bool = True
+    context: Context, onto: Target, tip: str, work_settings: WorkSettings, *, run_hooks: bool = True
 ) -> str:
-    environments, folder = _open_environments(call, known)
-    return call.run(
+    environments, directory = _open_hook_environments(context, work_settings)
+    return context.run_async(
         land_commits(
             environments.base_env,
             onto,
             tip,
-            call.environ,
-            folder,
+            context.environ,
+            directory,
             environments=environments,
             run_hooks=run_hooks,
         )
     )
 
 
-def land_result(call: Call, task: Task, entry: str) -> Landed:
+def land_race_candidate(context: Context, task: Task, candidate_id: str) -> Landed:
     """Land a race's candidate on the user's current branch, retesting it if that has moved."""
-    repository = call.repository
-    ref = Git(repository.git_dir).text("symbolic-ref", "--quiet", "HEAD", ok=(0, 1, 128))
+    repository = context.repository
+    ref = Git(repository.git_dir).run_text(
+        "symbolic-ref", "--quiet", "HEAD", ok_statuses=(0, 1, 128)
+    )
     if not ref:
         raise WaggleError(
             "environment",
-            "you stand on no branch, so there is none to land on",
-            "`waggle apply` puts the result into your files.",
+            "nothing landed: HEAD is not on a branch",
+            "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
         )
-    known = WorkSettings(tests=task.body.tests, setup=task.body.setup)
-    before, work = commits.head_commit(repository), read_work(call.space, known.tests)
-    tip = _laid(work, repository, before, [entry])
-    _check_accepted(work.results[entry])
-    if before != task.body.base and known.tests:
-        _run_tests(call, known, before, tip, [entry])
+    work_settings = WorkSettings(tests=task.body.tests, setup=task.body.setup)
+    before, work = (
+        commits.resolve_head_commit(repository),
+        load_queue_state(context.space, work_settings.tests),
+    )
+    tip = _merge_candidates_onto(work, repository, before, [candidate_id])
+    _check_accepted(work.candidates[candidate_id])
+    if before != task.body.base and work_settings.tests:
+        _run_tests(context, work_settings, before, tip, [candidate_id])
     name = ref.removeprefix("refs/heads/")
-    commit = _move_target(call, Target(name=name, remote=None, ref=ref, commit=before), tip, known)
-    with_result(call, entry)
-    return Landed(branch=name, commit=commit, before=before, results=[entry], text="", pushed=False)
+    commit = _move_target(
+        context, Target(name=name, remote=None, ref=ref, commit=before), tip, work_settings
+    )
+    apply_shared_edits(context, candidate_id)
+    return Landed(
+        branch=name, commit=commit, before=before, results=[candidate_id], text="", pushed=False
+    )
 
 
-# --- on a branch of its own ----------------------------------------------------------------------
+# --- landing on a separate branch ----------------------------------------------------------------
 
 
-def _push_branch(call: Call, name: str, what: str | None, *, run_hooks: bool) -> Landed:
-    """Put the candidate `what` with its dependencies, or else all of them, on the branch `name`."""
-    repository = call.repository
-    if what is None:
-        picture = _take_tested_picture(call, "")
-        planned = _report_branch(call, picture)
+def _push_branch(context: Context, name: str, candidate: str | None, *, run_hooks: bool) -> Landed:
+    """Push `candidate` and its dependencies, or else all candidates, to the branch `name`."""
+    repository = context.repository
+    if candidate is None:
+        snapshot = _get_tested_snapshot(context, "")
+        planned = _build_branch_report(context, snapshot)
     else:
-        picture = picture_of(call)
-        planned = _select_candidate(call, picture, call.candidate(what))
-    if planned.commit == picture.target.commit:
-        return replace(_report_nothing(picture), pushed=False)
-    branch = find_own_branch(repository, picture.target, name, planned.commit, call.environ)
-    environments, folder = _open_environments(call, settings(call))
-    commit = call.run(
+        snapshot = refresh_queue_snapshot(context)
+        planned = _prepare_single_candidate(context, snapshot, context.resolve_candidate(candidate))
+    if planned.commit == snapshot.target.commit:
+        return replace(_build_empty_report(snapshot), pushed=False)
+    branch = find_own_branch(repository, snapshot.target, name, planned.commit, context.environ)
+    environments, directory = _open_hook_environments(context, load_work_settings(context))
+    commit = context.run_async(
         apply_git_policy(
             environments.base_env,
-            picture.target.commit,
+            snapshot.target.commit,
             planned.commit,
-            call.environ,
-            folder,
+            context.environ,
+            directory,
             environments=environments,
             run_hooks=run_hooks,
             previous_tip=branch.commit,
         )
     )
     summary = summarize_tests(planned.already_failing, tested=planned.tested)
-    text = build_pull_request_text(call, picture.work, planned.results, planned.taken_back, summary)
-    update_branch(repository, branch, commit, call.environ)
+    text = build_pull_request_text(
+        context, snapshot.queue, planned.results, planned.taken_back, summary
+    )
+    update_branch(repository, branch, commit, context.environ)
     return replace(planned, branch=name, commit=commit, before=branch.commit, text=text)
 
 
-def _select_candidate(call: Call, picture: Picture, candidate: str) -> Landed:
+def _prepare_single_candidate(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
     """Merge `candidate` and its dependencies onto the target, and test that tree if necessary."""
-    if candidate in picture.branch.landed:
-        return _report_nothing(picture)
-    repository, base, known = call.repository, picture.target.commit, settings(call)
-    candidates = [*_needed(picture.with_review(), candidate), candidate]
-    tip = _laid(picture.work, repository, base, candidates)
-    tree = commits.tree_of(repository, tip)
-    if known.tests and tree not in picture.work.passing:
-        _run_tests(call, known, base, tip, candidates)
-    work = read_work(call.space, known.tests)
-    if shortfall := find_shortfall(work, picture.trees[0], tree, candidates):
+    if candidate in snapshot.branch.landed:
+        return _build_empty_report(snapshot)
+    repository, base, work_settings = (
+        context.repository,
+        snapshot.target.commit,
+        load_work_settings(context),
+    )
+    candidates = [*_list_unlanded_dependencies(snapshot.with_review(), candidate), candidate]
+    tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
+    tree = commits.get_tree_id(repository, tip)
+    if work_settings.tests and tree not in snapshot.queue.passing:
+        _run_tests(context, work_settings, base, tip, candidates)
+    work = load_queue_state(context.space, work_settings.tests)
+    if shortfall := find_shortfall(work, snapshot.trees[0], tree, candidates):
         raise WaggleError(
             "failed",
-            f"nothing was pushed: {shortfall} with {short(candidate)} on {picture.target.name}",
-            "A test may shadow another of the same name. `waggle work` lets an agent rebase it.",
+            f"nothing was pushed: {shortfall} with {shorten_id(candidate)} on "
+            f"{snapshot.target.name}",
+            "A test may shadow another of the same name. Run `waggle work` to have an agent "
+            "rebase it.",
         )
-    db = call.space.fresh()
-    checks = tree_checks(db, tests_digest(known.tests), believed(db, call.space.replica))
+    db = context.space.refresh_view()
+    checks = tree_checks(
+        db,
+        compute_tests_digest(work_settings.tests),
+        get_trusted_replicas(db, context.space.replica),
+    )
     passed = [check for check in checks if check.tree == tree and not check.exit]
     return replace(
-        _report_branch(call, picture),
+        _build_branch_report(context, snapshot),
         commit=tip,
         results=candidates,
         taken_back=(),
         already_failing=tuple(dict.fromkeys(name for check in passed for name in check.failing)),
-        awaiting_review=_count_awaiting_review(picture, candidates),
+        awaiting_review=_count_awaiting_review(snapshot, candidates),
     )
 
 
-def _needed(picture: Picture, entry: str) -> list[str]:
-    """Results that one stands on and that the target does not have, in their order."""
-    work, branch = picture.work, picture.branch
-    need, todo = set[str](), [work.results[entry].task] if entry in work.results else []
-    while todo:
-        task = work.tasks.get(todo.pop())
-        for one in task.depends if task else ():
-            if one not in need:
-                need.add(one)
-                todo.append(one)
-    return [one for one in branch.results if work.results[one].task in need]
+def _list_unlanded_dependencies(snapshot: Snapshot, candidate_id: str) -> list[str]:
+    """Return the candidates that a candidate depends on and the target lacks, in branch order."""
+    work, branch = snapshot.queue, snapshot.branch
+    required, pending = (
+        set[str](),
+        [work.candidates[candidate_id].task] if candidate_id in work.candidates else [],
+    )
+    while pending:
+        task = work.tasks.get(pending.pop())
+        for item in task.depends if task else ():
+            if item not in required:
+                required.add(item)
+                pending.append(item)
+    return [item for item in branch.candidates if work.candidates[item].task in required]
 
 
-def _laid(work: Work, repository: Repository, onto: str, results: Sequence[str]) -> str:
-    """The commit with these results on another one."""
-    laid = Layer(repository).onto(onto)
-    steps: list[NewCommit] = []
-    for entry in results:
-        step = _step(work, entry, laid)
-        if step is not None:
-            steps.append(step)
-    written = write(repository, onto, steps)
+def _merge_candidates_onto(
+    work: QueueState, repository: Repository, onto: str, candidates: Sequence[str]
+) -> str:
+    """Merge `candidates` onto a commit and return the new tip."""
+    tree = MergeCache(repository).open_tree(onto)
+    new_commits: list[NewCommit] = []
+    for candidate_id in candidates:
+        new_commit = _build_merge_commit(work, candidate_id, tree)
+        if new_commit is not None:
+            new_commits.append(new_commit)
+    written = write_commits(repository, onto, new_commits)
     return written[-1].commit if written else onto
 
 
-def _step(work: Work, entry: str, laid: MemoryTree) -> NewCommit | None:
-    one = work.results.get(entry)
-    if one is None:
+def _build_merge_commit(work: QueueState, candidate_id: str, tree: MemoryTree) -> NewCommit | None:
+    candidate = work.candidates.get(candidate_id)
+    if candidate is None:
         raise WaggleError(
             "not_found",
-            f"{short(entry)} is no change of files, or comes from a device that you do not trust",
-            "See `waggle show`; `waggle members trust` lets a device's results count.",
+            f"{shorten_id(candidate_id)} is not a commit, or comes from a device that you do not "
+            "trust",
+            "Inspect it with `waggle show`. To accept a device's candidates, run `waggle members "
+            "trust`.",
         )
-    changes = laid.lay(one.base, one.commit)
-    if isinstance(changes, Collision):
+    changes = tree.merge(candidate.base, candidate.commit)
+    if isinstance(changes, MergeConflict):
         raise WaggleError(
             "failed",
-            f"{short(entry)} does not fit onto the target any more: {few(changes.paths, 5)}",
-            "Nothing was made. `waggle work` lets an agent fit it in.",
+            f"{shorten_id(candidate_id)} now conflicts with the target: "
+            f"{format_truncated_list(changes.paths, 5)}",
+            "Nothing was changed. Run `waggle work` to have an agent rebase it.",
         )
-    return step_of(work.tasks[one.task], one, changes) if changes else None
+    return (
+        build_candidate_commit(work.tasks[candidate.task], candidate, changes) if changes else None
+    )

@@ -1,1 +1,1 @@
-"""Results: published, tested, voted on, chosen, ruled on and applied."""
+"""Commands that publish, test, vote on, rank, approve and apply candidates."""

@@ -1,4 +1,4 @@
-"""`diff` and `apply`: what a candidate changes, and that very change in the user's files."""
+"""The `diff` and `apply` commands, which show a candidate's changes and copy them to the user."""
 
 from __future__ import annotations
 
@@ -8,357 +8,417 @@ from typing import Annotated, Literal
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, quoted, short, spelled
+from waggle.base.shape import Model
+from waggle.base.words import (
+    escape_invisible,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.choice import candidates
-from waggle.choice.ballot import Standing
+from waggle.choice.ballot import BallotCandidate
 from waggle.git.program import EMPTY_TREE
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.choice import last_shown, ranking
-from waggle.ops.choice.ranking import standing
-from waggle.ops.choice.shapes import show_obeyed
-from waggle.ops.files.with_result import with_result
+from waggle.ops.choice.ranking import load_candidate
+from waggle.ops.choice.shapes import format_sensitive_files
+from waggle.ops.files.with_result import apply_shared_edits
 from waggle.ops.operation import CANDIDATE, Arg, Tool, arg, operation, opt
 from waggle.ops.task.tasks import EditRequest, task_done, task_edit
-from waggle.sharing.offered import difference
+from waggle.sharing.offered import format_edits_diff
 from waggle.state import tasks
-from waggle.state.runs import runs
+from waggle.state.runs import list_runs
 from waggle.state.tasks import Task
 from waggle.work import last_look
 from waggle.worktree import applied
 from waggle.worktree.applied import AppliedRecord
-from waggle.worktree.apply import apply as put
-from waggle.worktree.change import Obeyed, obeyed_in, patch, summary
+from waggle.worktree.apply import apply_change as put
+from waggle.worktree.change import (
+    Obeyed,
+    build_diffstat,
+    build_patch,
+    find_sensitive_files_in_commit,
+)
 
 
-class Difference(Shape, frozen=True, kw_only=True):
+class Difference(Model, frozen=True, kw_only=True):
     """A change as a unified diff."""
 
     candidate: str
     against: str
     diff: str
-    """To the byte: its characters in `encoding` are the bytes of the diff."""
+    """Encoding this text with `encoding` gives the exact bytes of the diff."""
     encoding: Literal["utf-8", "latin-1"] = "utf-8"
     obeyed: list[Obeyed] = msgspec.field(default_factory=list)
-    """What the user's own tools would obey or run."""
+    """Changed files that the user's own tools would load or run."""
     shared: str = ""
-    """What its author wrote in shared files: that comes in with it."""
+    """The author's edits to shared files, which are applied with the candidate."""
 
 
-def leading(call: Call, task: Task) -> Standing:
-    """Candidate that leads; raise `not_found` where there is none, or not here."""
-    found = ranking.outcome_of(call.space, task.id)
-    if found.winner is not None:
-        ranking.need_here(call.space, found.winner)
-        return found.winner
-    seen = last_look.find_task(call.space.store_dir, task.id)
-    if seen is not None and seen.result is not None:  # The queue excuses tests that already fail.
-        queued = standing(call, seen.result)
+def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
+    """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
+    outcome = ranking.rank_candidates(context.space, task.id)
+    if outcome.winner is not None:
+        ranking.require_candidate_files(context.space, outcome.winner)
+        return outcome.winner
+    queue_task = last_look.find_task(context.space.store_dir, task.id)
+    if (
+        queue_task is not None and queue_task.result is not None
+    ):  # The queue excuses tests that already fail.
+        queued = load_candidate(context, queue_task.result)
         if queued.rejected is None:
-            ranking.need_here(call.space, queued)
+            ranking.require_candidate_files(context.space, queued)
             return queued
-    if not found.places:
+    if not outcome.places:
         raise WaggleError(
             "not_found",
-            f"there is no result yet for task {short(task.id)}, {quoted(task.body.title, 60)}",
-            "`waggle tasks` lists the others; name one of them.",
+            f"task {shorten_id(task.id)} {quote_untrusted(task.body.title, 60)} has no candidates "
+            "yet",
+            "Run `waggle tasks` and specify another task.",
         )
-    nearest = short(found.places[0].candidate.id)
+    best_id = shorten_id(outcome.places[0].candidate.id)
     raise WaggleError(
         "not_found",
-        printable(found.said, 300),
-        f"`waggle diff {nearest}` shows the nearest one's change, `waggle apply {nearest}` takes it"
-        " all the same.",
+        sanitize_line(outcome.said, 300),
+        f"`waggle diff {best_id}` shows the best candidate's changes, and `waggle apply "
+        f"{best_id}` applies them anyway.",
     )
 
 
-def _show_diff(result: Difference) -> Iterator[str]:
-    yield from show_obeyed(result.obeyed)
+def _format_diff(result: Difference) -> Iterator[str]:
+    yield from format_sensitive_files(result.obeyed)
     if result.shared:
-        yield "! what comes to shared files stands at the end"
+        yield "! changes to shared files are shown at the end"
     if not result.diff:
-        yield "no difference"
+        yield "no changes"
         return
     text = result.diff.encode(result.encoding).decode(errors="surrogateescape") + result.shared
-    rows = text.removesuffix("\n").split("\n")
-    spelt = [spelled(row) for row in rows]
-    # Line ends of Windows are seen, too, but mean nothing.
-    if any(new != old and new != f"{old[:-1]}\\r" for new, old in zip(spelt, rows, strict=True)):
-        yield "! characters that are not seen are spelled out, as in \\x1b and \\u202e"
-    yield from spelt
+    lines = text.removesuffix("\n").split("\n")
+    escaped = [escape_invisible(line) for line in lines]
+    # Windows line endings are escaped too, but do not deserve a warning.
+    if any(new != old and new != f"{old[:-1]}\\r" for new, old in zip(escaped, lines, strict=True)):
+        yield "! invisible characters are shown as escapes, such as \\x1b and \\u202e"
+    yield from escaped
 
 
 @operation(
     "diff",
     example="waggle diff claude codex",
-    show=_show_diff,
+    show=_format_diff,
     reads=True,
-    prints="diff",
+    output_style="diff",
     tool=Tool(
-        "Read what a candidate changes.",
-        takes=(CANDIDATE, Arg("other", "to compare with")),
+        "Show a candidate's changes.",
+        arguments=(CANDIDATE, Arg("other", "to compare with")),
     ),
     in_race="results",
 )
 def diff(
-    call: Call,
+    context: Context,
     candidate: Annotated[
         str | None,
         arg(
             "[TASK|CANDIDATE]",
-            "its agent's name, or an id; a task's or by default: the one that leads",
+            "an agent name or id (default, or for a task: the top candidate)",
         ),
     ] = None,
     other: Annotated[str | None, arg("[CANDIDATE]", "another candidate to compare with")] = None,
     *,
-    stat: Annotated[bool, opt("only how much changes in which file")] = False,
-    text: Annotated[bool, opt("show pictures and archives as text, too")] = False,
+    stat: Annotated[bool, opt("show only the number of changed lines per file")] = False,
+    text: Annotated[bool, opt("treat binary files, such as images and archives, as text")] = False,
 ) -> Difference:
-    """Show what a candidate changes, against its base or another candidate."""
-    wanted, named = call.task_or_candidate(candidate, newest=True)
-    one = standing(call, named) if named else leading(call, wanted)
-    task = candidates.task_of(call.space.fresh(), one.id)
-    if not named:
-        last_shown.note(call, task, one.id)
-    rival = standing(call, other, task) if other else None
-    ranking.need_here(call.space, one, rival)
-    made = files_of(call, one)
-    against = files_of(call, rival) if rival else one.base
-    if made is None:
-        words = msgspec.json.decode(one.content)
-        return Difference(candidate=one.id, against="nothing", diff=str(words or ""))
+    """Show a candidate's changes.
+
+    The candidate is compared with its base commit, or with another candidate if you name one.
+    """
+    requested_task, candidate_id = context.resolve_task_or_candidate(candidate, newest=True)
+    selected = (
+        load_candidate(context, candidate_id)
+        if candidate_id
+        else find_leading_candidate(context, requested_task)
+    )
+    task = candidates.get_task_id(context.space.refresh_view(), selected.id)
+    if not candidate_id:
+        last_shown.record_leader(context, task, selected.id)
+    other_candidate = load_candidate(context, other, task) if other else None
+    ranking.require_candidate_files(context.space, selected, other_candidate)
+    revision = resolve_candidate_revision(context, selected)
+    against = (
+        resolve_candidate_revision(context, other_candidate) if other_candidate else selected.base
+    )
+    if revision is None:
+        content = msgspec.json.decode(selected.content)
+        return Difference(candidate=selected.id, against="nothing", diff=str(content or ""))
     raw = (
-        summary(call.repository, against, made)
+        build_diffstat(context.repository, against, revision)
         if stat
-        else patch(call.repository, against, made, text=text)
+        else build_patch(context.repository, against, revision, text=text)
     )
     encoding: Literal["utf-8", "latin-1"] = "utf-8"
     try:
-        words = raw.decode()
+        content = raw.decode()
     except UnicodeDecodeError:
-        words, encoding = raw.decode("latin-1"), "latin-1"
+        content, encoding = raw.decode("latin-1"), "latin-1"
     return Difference(
-        candidate=one.id,
+        candidate=selected.id,
         against=against or "nothing",
-        diff=words,
+        diff=content,
         encoding=encoding,
-        obeyed=obeyed_in(call.repository, against, made),
-        shared="" if rival else difference(call.space, one.id),
+        obeyed=find_sensitive_files_in_commit(context.repository, against, revision),
+        shared="" if other_candidate else format_edits_diff(context.space, selected.id),
     )
 
 
-def files_of(call: Call, one: Standing) -> str | None:
-    """The commit or the tree that a candidate's files are in; None for a text.
+def resolve_candidate_revision(context: Context, candidate: BallotCandidate) -> str | None:
+    """Return the commit or tree with a candidate's files, or None for a text candidate.
 
-    Raises `not_found` where the files are not here yet.
+    Raises `not_found` if the files have not been synced yet.
     """
-    if one.commit or not isinstance(msgspec.json.decode(one.content), list):
-        return one.commit
-    folder = call.space.folding.reading.carried(one.author.partition("/")[0], one.at)
-    if folder is None:
+    if candidate.commit or not isinstance(msgspec.json.decode(candidate.content), list):
+        return candidate.commit
+    directory = context.space.updater.reader.find_content_tree(
+        candidate.author.partition("/")[0], candidate.at
+    )
+    if directory is None:
         raise WaggleError(
-            "not_found", f"the files of {one.name}'s result are not here yet", "Run `waggle sync`."
+            "not_found",
+            f"the files of {candidate.name}'s candidate have not been synced yet",
+            "Run `waggle sync`.",
         )
-    return call.space.objects.git.text("rev-parse", folder)
+    return context.space.objects.git.run_text("rev-parse", directory)
 
 
 # --- apply ---------------------------------------------------------------------------------------
 
-NAMED_MAX = 20
-"""How many files are named on the screen; `--json` has them all."""
+MAX_FILES_SHOWN = 20
+"""The number of file names that are printed; `--json` lists all of them."""
 
 
-class AppliedShape(Shape, frozen=True, kw_only=True):
-    """What was put into the work tree, or taken back."""
+class AppliedShape(Model, frozen=True, kw_only=True):
+    """The changes that were applied to the working tree, or undone."""
 
     task: str
     candidate: str
     author: str
     paths: list[str]
-    """What was changed; empty where everything was as asked already."""
+    """The changed files; empty if the working tree was already in the requested state."""
     undone: bool = False
     submodules: list[str] = msgspec.field(default_factory=list)
-    """Submodules that the candidate has at another commit; they were left alone."""
+    """Submodules that the candidate moves to another commit. They were not changed."""
     flags: tuple[str, ...] = ()
     obeyed: list[Obeyed] = msgspec.field(default_factory=list)
     closed: bool = False
-    """Whether the task was called done for it, or open again."""
+    """Whether the task was marked as done, or reopened by an undo."""
     conflicts: list[str] = msgspec.field(default_factory=list)
-    """Files in which both versions of some lines stand, between marks."""
+    """Files that now contain conflict markers."""
     shared: list[str] = msgspec.field(default_factory=list)
-    """Shared files that its author changed, too: these changes come and go with it."""
+    """Shared files that the author also changed. These edits are applied and undone with it."""
 
 
-def _show(result: AppliedShape) -> Iterator[str]:
-    work = f"{printable(result.author, 60)}'s work"
+def _format_applied(result: AppliedShape) -> Iterator[str]:
+    description = f"{sanitize_line(result.author, 60)}'s changes"
     if result.undone:
-        yield f"took {work} back: {few(result.paths, NAMED_MAX) or 'no file'}"
+        yield (
+            f"reverted {description}: "
+            f"{format_truncated_list(result.paths, MAX_FILES_SHOWN) or 'no files'}"
+        )
         if result.shared:
-            yield f"and what it wrote in {few(result.shared, NAMED_MAX)}"
+            yield (
+                "also reverted its edits to shared files: "
+                f"{format_truncated_list(result.shared, MAX_FILES_SHOWN)}"
+            )
         if result.closed:
-            yield "its task is open again"
+            yield "reopened the task"
         return
     if result.paths:
-        yield f"applied {work}: {few(result.paths, NAMED_MAX)}"
+        yield f"applied {description}: {format_truncated_list(result.paths, MAX_FILES_SHOWN)}"
     elif not result.submodules:
-        yield f"{work} is applied already: nothing was changed"
+        yield f"{description} are already applied; nothing was changed"
         return
     if result.shared:
-        yield f"and what it wrote in shared files: {few(result.shared, NAMED_MAX)}"
-    yield from (f"! {printable(flag)}" for flag in result.flags)
-    yield from show_obeyed(result.obeyed)
+        yield (
+            "also applied its edits to shared files: "
+            f"{format_truncated_list(result.shared, MAX_FILES_SHOWN)}"
+        )
+    yield from (f"! {sanitize_line(flag)}" for flag in result.flags)
+    yield from format_sensitive_files(result.obeyed)
     if result.conflicts:
-        yield f"! both versions stand, marked, in {few(result.conflicts, NAMED_MAX)}: choose there"
+        yield (
+            "! resolve the conflict markers in "
+            f"{format_truncated_list(result.conflicts, MAX_FILES_SHOWN)}"
+        )
     for path in result.submodules:
-        yield f"! submodule {printable(path)} stays as it is: the candidate has another commit"
-    yield f"this is candidate {short(result.candidate)} of task {short(result.task)}"
-    yield "nothing was committed: `git status` shows it, `waggle apply --undo` takes it back"
+        yield (
+            f"! submodule {sanitize_line(path)} was not updated: the candidate uses another commit"
+        )
+    yield f"candidate {shorten_id(result.candidate)} of task {shorten_id(result.task)}"
+    yield "nothing was committed: review with `git status`, or revert with `waggle apply --undo`"
 
 
 @operation(
     "apply",
     example="waggle apply --candidate claude",
-    show=_show,
-    not_in_race="your work tree is your own result",
+    show=_format_applied,
+    race_refusal="your working tree is your own candidate",
 )
 def apply(
-    call: Call,
+    context: Context,
     task: Annotated[
         str | None,
         arg(
             "[TASK|CANDIDATE]",
-            "a task, a candidate, or an agent's name; default WAGGLE_TASK, your newest",
+            "a task, candidate or agent name (default: WAGGLE_TASK or your newest task)",
         ),
     ] = None,
     *,
     candidate: Annotated[
-        str | None, opt("this one instead of the winner: its agent's name, or an id", "CANDIDATE")
+        str | None,
+        opt("apply this candidate instead of the winner (agent name or id)", "CANDIDATE"),
     ] = None,
-    undo: Annotated[bool, opt("take back exactly what was applied last")] = False,
-    yes: Annotated[bool, opt("agree to files that your own tools obey or run")] = False,
-    merge: Annotated[
-        bool, opt("where you changed the same lines, put both there, marked as git marks them")
+    undo: Annotated[bool, opt("revert the most recent apply")] = False,
+    yes: Annotated[
+        bool, opt("do not ask before applying files that your tools load or run")
     ] = False,
+    merge: Annotated[bool, opt("write conflict markers where you changed the same lines")] = False,
 ) -> AppliedShape:
-    """Put the winner into your work tree, uncommitted.
+    """Copy a candidate's changes into your working tree.
 
-    All of it goes in, or nothing where that would lose changes of yours. The race's task is
-    done with it. Where another leads than you were shown, you are asked first, or told.
+    Applies the winner by default and commits nothing. If your own changes would be lost, nothing is
+    applied. The race's task is marked as done. If the top candidate has changed since it was last
+    shown to you, waggle asks first, or warns you when there is no terminal.
     """
     if undo:
-        return _undo(call, task)
-    one, notes = _wanted(call, task, candidate)
-    if one.commit is None:
+        return _undo_apply(context, task)
+    selected, notes = _select_candidate(context, task, candidate)
+    if selected.commit is None:
         raise WaggleError(
             "invalid",
-            "only a change of files can be applied, and this is a text",
-            f"Read it: `waggle diff {short(one.id)}`.",
+            "cannot apply this candidate: it is text, not a change to files",
+            f"Read it with `waggle diff {shorten_id(selected.id)}`.",
         )
-    ranking.need_here(call.space, one)
-    task = candidates.task_of(call.space.fresh(), one.id)
-    base = one.base or EMPTY_TREE  # the task was added before the first commit
-    found = obeyed_in(call.repository, base, one.commit)
+    ranking.require_candidate_files(context.space, selected)
+    task = candidates.get_task_id(context.space.refresh_view(), selected.id)
+    base = selected.base or EMPTY_TREE  # The task was added before the first commit.
+    sensitive_files = find_sensitive_files_in_commit(context.repository, base, selected.commit)
 
-    def agree(paths: list[str]) -> None:
-        asked = [file for file in found if file.asks and file.path in paths]
-        if asked and not yes:
-            _ask(call, asked, one)
+    def confirm_paths(paths: list[str]) -> None:
+        to_confirm = [file for file in sensitive_files if file.asks and file.path in paths]
+        if to_confirm and not yes:
+            _confirm_sensitive_files(context, to_confirm, selected)
 
-    record = AppliedRecord(task=task, candidate=one.id, author=one.name)
-    done = put(call.repository, base, one.commit, record, agree, marking=merge)
-    closed = None if done.record is None else _close(call, task, one.id)
-    if closed is not None and done.record is not None:
-        applied.close(done.record, closed)
+    record = AppliedRecord(task=task, candidate=selected.id, author=selected.name)
+    outcome = put(
+        context.repository, base, selected.commit, record, confirm_paths, mark_conflicts=merge
+    )
+    closing_entry = None if outcome.record is None else _close_race_task(context, task, selected.id)
+    if closing_entry is not None and outcome.record is not None:
+        applied.record_closing_entry(outcome.record, closing_entry)
     return AppliedShape(
         task=task,
-        candidate=one.id,
-        author=one.name,
-        paths=done.paths,
-        submodules=done.submodules,
-        flags=(*notes, *one.flags),
-        obeyed=[file for file in found if file.path in done.paths],
-        closed=closed is not None,
-        conflicts=done.met,
-        shared=with_result(call, one.id) if done.record else [],
+        candidate=selected.id,
+        author=selected.name,
+        paths=outcome.paths,
+        submodules=outcome.submodules,
+        flags=(*notes, *selected.flags),
+        obeyed=[file for file in sensitive_files if file.path in outcome.paths],
+        closed=closing_entry is not None,
+        conflicts=outcome.conflicts,
+        shared=apply_shared_edits(context, selected.id) if outcome.record else [],
     )
 
 
-def _wanted(
-    call: Call, task: str | None, candidate: str | None
-) -> tuple[Standing, tuple[str, ...]]:
-    """Candidate to apply, and what the caller should know of it."""
+def _select_candidate(
+    context: Context, task: str | None, candidate: str | None
+) -> tuple[BallotCandidate, tuple[str, ...]]:
+    """Return the candidate to apply, and any warnings for the caller."""
     if candidate:
-        chosen = call.candidate(candidate, task and call.task(task).id, newest_race=True)
-        return standing(call, chosen), ()
-    found, named = call.task_or_candidate(task)
-    if named:
-        return standing(call, named), ()
-    leader = leading(call, found)
-    shown = last_shown.before(call, ranking.ballot_of(call.space, found.id), leader)
+        chosen = context.resolve_candidate(
+            candidate, task and context.resolve_task(task).id, newest_race=True
+        )
+        return load_candidate(context, chosen), ()
+    resolved_task, candidate_id = context.resolve_task_or_candidate(task)
+    if candidate_id:
+        return load_candidate(context, candidate_id), ()
+    leader = find_leading_candidate(context, resolved_task)
+    shown = last_shown.find_previous_leader(
+        context, ranking.load_ballot(context.space, resolved_task.id), leader
+    )
     if shown is None:
         return leader, ()
-    words = f"{leader.name}'s result leads now, and you were shown {shown.name}'s"
-    other = f"`waggle apply {short(shown.id)}` takes {shown.name}'s"
-    if call.attended and not call.agree(f"{words}. Apply {leader.name}'s?"):
+    message = f"{leader.name}'s candidate now ranks first, but you were last shown {shown.name}'s"
+    alternative = f"`waggle apply {shorten_id(shown.id)}` applies {shown.name}'s"
+    if context.interactive and not context.confirm(f"{message}. Apply {leader.name}'s?"):
         raise WaggleError(
-            "ambiguous", words, f"Nothing was changed. {other}, `waggle choose` tells why."
+            "ambiguous",
+            message,
+            f"Nothing was changed. {alternative}, and `waggle choose` explains the ranking.",
         )
-    return leader, (f"{words}: {other}",)
+    return leader, (f"{message}: {alternative}",)
 
 
-def _ask(call: Call, found: list[Obeyed], one: Standing) -> None:
-    """Raise `not_allowed` unless the person at the terminal agrees to these files."""
-    rows = "\n".join(f"  {file.path}: {file.why}" for file in found)
-    if not call.agree(
-        f"{one.name} changes files that act by being there:\n{rows}\nApply them, too?"
+def _confirm_sensitive_files(
+    context: Context, files: list[Obeyed], candidate: BallotCandidate
+) -> None:
+    """Raise `not_allowed` unless the user confirms that `files` may be applied."""
+    listing = "\n".join(f"  {file.path}: {file.why}" for file in files)
+    if not context.confirm(
+        f"{candidate.name} changed files that your tools load or run automatically:\n{listing}\n"
+        "Apply them too?"
     ):
-        named = "; ".join(f"{file.path}: {file.why}" for file in found)
+        description = "; ".join(f"{file.path}: {file.why}" for file in files)
         raise WaggleError(
             "not_allowed",
-            f"it changes files that act by being there: {named}",
-            f"Nothing was changed. Read them in `waggle diff {short(one.id)}`; "
-            f"`waggle apply {short(one.id)} --yes` applies them, too.",
+            f"the candidate changes files that your tools load or run automatically: {description}",
+            f"Nothing was changed. Review them with `waggle diff {shorten_id(candidate.id)}`, "
+            f"then apply with `waggle apply {shorten_id(candidate.id)} --yes`.",
         )
 
 
-def _close(call: Call, task: str, candidate: str) -> str | None:
-    """Call a race of this device done; give the entry. Others' tasks are theirs to close."""
-    db, replica = call.space.fresh(), call.space.replica
-    found = tasks.find_task(db, task)
-    own = call.owns(found) and runs(db, task, replica)
-    if not own or found.state != "open":
+def _close_race_task(context: Context, task: str, candidate: str) -> str | None:
+    """Mark a local race's task as done and return the entry id. Skip other devices' tasks."""
+    db, replica = context.space.refresh_view(), context.space.replica
+    race_task = tasks.find_task(db, task)
+    is_local_race = context.owns_task(race_task) and list_runs(db, task, replica)
+    if not is_local_race or race_task.state != "open":
         return None
-    task_done(call, task, result=candidate)
-    return tasks.fields_of(call.space.fresh(), task)["state"].shown.id
+    task_done(context, task, result=candidate)
+    return tasks.read_task_fields(context.space.refresh_view(), task)["state"].latest_head.id
 
 
-def _undo(call: Call, task: str | None) -> AppliedShape:
-    found, named = call.task_or_candidate(task, newest=True) if task else (None, None)
-    with applied.records(call.repository) as folder:
-        last = applied.latest(folder, found.id if found else None, named)
-        if last is None:
+def _undo_apply(context: Context, task: str | None) -> AppliedShape:
+    resolved_task, candidate_id = (
+        context.resolve_task_or_candidate(task, newest=True) if task else (None, None)
+    )
+    with applied.lock_undo_log(context.repository) as directory:
+        record_path = applied.find_latest_record(
+            directory, resolved_task.id if resolved_task else None, candidate_id
+        )
+        if record_path is None:
             raise WaggleError(
-                "not_found", "nothing that was applied here is left to take back", "See `git diff`."
+                "not_found",
+                "there is no apply to undo",
+                "Run `git diff` to see your uncommitted changes.",
             )
-        record = applied.read(last)
-        paths = applied.undo(call.repository, last)
+        record = applied.read_record(record_path)
+        paths = applied.undo_apply(context.repository, record_path)
     return AppliedShape(
         task=record.task,
         candidate=record.candidate,
         author=record.author,
         paths=paths,
         undone=True,
-        closed=_reopen(call, record),
-        shared=with_result(call, record.candidate, back=True),
+        closed=_reopen_task(context, record),
+        shared=apply_shared_edits(context, record.candidate, revert=True),
     )
 
 
-def _reopen(call: Call, record: AppliedRecord) -> bool:
-    """Open a task again that was done by this; whatever was said of it since stands."""
-    db = call.space.fresh()
-    if record.closed is None or not tasks.some(db, [record.task]):  # of another space
+def _reopen_task(context: Context, record: AppliedRecord) -> bool:
+    """Reopen the task that `record` closed, unless its state has been changed since."""
+    db = context.space.refresh_view()
+    if record.closed is None or not tasks.list_tasks_by_id(db, [record.task]):  # in another space
         return False
-    if tasks.fields_of(db, record.task)["state"].shown.id != record.closed:
+    if tasks.read_task_fields(db, record.task)["state"].latest_head.id != record.closed:
         return False
-    task_edit(call, EditRequest(task=record.task, state="open"))
+    task_edit(context, EditRequest(task=record.task, state="open"))
     return True

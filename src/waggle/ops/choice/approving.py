@@ -1,4 +1,4 @@
-"""`approve` and `reject`: the operator's decisions on candidates."""
+"""The `approve` and `reject` commands, which record the operator's decisions on candidates."""
 
 from __future__ import annotations
 
@@ -9,32 +9,38 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import counted, few, printable, quoted, short
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_count,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.choice import candidates, rulings
 from waggle.choice.rulings import Rejection
 from waggle.choice.verdicts import Verdict
 from waggle.log import statements
-from waggle.ops.call import Call, Durable
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import last_shown, ranking
-from waggle.ops.choice.applying import leading
+from waggle.ops.choice.applying import find_leading_candidate
 from waggle.ops.choice.choosing import Ruled, find_landed_rival, format_landed_rival, sign_ruling
 from waggle.ops.operation import ReasonOpt, arg, operation
 from waggle.ops.refreshing import refresh_snapshot, take_snapshot
 from waggle.ops.verdict_text import format_with_reason
-from waggle.state.fields import result
+from waggle.state.fields import get_result_candidate
 from waggle.state.task_kinds import TaskEdit
-from waggle.state.tasks import fields_of
+from waggle.state.tasks import read_task_fields
 from waggle.work import last_look
 
 if TYPE_CHECKING:
-    from waggle.work.picture import Picture
+    from waggle.work.picture import Snapshot
 
 TITLE_BYTES_MAX = 120
 
 
-class Decision(Shape, frozen=True, kw_only=True):
-    """A candidate that was approved or rejected, and what that means for its task."""
+class Decision(Model, frozen=True, kw_only=True):
+    """A candidate that was approved or rejected, and the effect on its task."""
 
     candidate: str
     task: str
@@ -42,83 +48,88 @@ class Decision(Shape, frozen=True, kw_only=True):
     agent: str
     verdict: Verdict | None
     state: str | None = None
-    """The task's state in the queue now; None if the queue did not make the candidate."""
+    """The task's current queue state; None if the candidate did not come from the queue."""
     why: str = ""
     waits_for: tuple[str, ...] = ()
     landed: str | None = None
-    """Another candidate of the task, which has landed and stays until it is rejected."""
+    """Another candidate of the task that has landed, and stays until it is rejected."""
 
 
-def _describe_decision(call: Call, candidate: str, picture: Picture | None) -> Decision:
-    standing = ranking.standing(call, candidate)
-    task = call.task(candidates.task_of(call.space.fresh(), candidate))
-    queued = picture.tasks.get(task.id) if picture and _is_queued(call, candidate) else None
+def _describe_decision(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
+    summary = ranking.load_candidate(context, candidate)
+    task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate))
+    queued = snapshot.tasks.get(task.id) if snapshot and _is_queued(context, candidate) else None
     return Decision(
         candidate=candidate,
         task=task.id,
         title=task.body.title,
-        agent=standing.name,
-        verdict=standing.verdict,
+        agent=summary.name,
+        verdict=summary.verdict,
         state=queued.state if queued else None,
-        why=queued.why if queued else "",
+        why=queued.reason if queued else "",
         waits_for=queued.waits_for if queued else (),
-        landed=find_landed_rival(call, task.id, candidate),
+        landed=find_landed_rival(context, task.id, candidate),
     )
 
 
 def _format_decision(verb: str, decision: Decision) -> str:
-    task = f"task {short(decision.task)} {quoted(decision.title, TITLE_BYTES_MAX)}"
-    return f"{verb} {short(decision.candidate)} by {printable(decision.agent, 40)} for {task}"
+    task = f"task {shorten_id(decision.task)} {quote_untrusted(decision.title, TITLE_BYTES_MAX)}"
+    return (
+        f"{verb} {shorten_id(decision.candidate)} by {sanitize_line(decision.agent, 40)} for {task}"
+    )
 
 
-def _is_queued(call: Call, candidate: str) -> bool:
-    """Return whether a worker made `candidate`."""
-    return bool(candidates.origin(call.space.fresh(), candidate).worked)
+def _is_queued(context: Context, candidate: str) -> bool:
+    """Return whether a queue worker produced `candidate`."""
+    return bool(candidates.get_origin(context.space.refresh_view(), candidate).worked)
 
 
 # --- approve -------------------------------------------------------------------------------------
 
 
 class Approvals(Ruled, frozen=True, kw_only=True):
-    """The candidates that were approved; the fields of a ruling describe the first one."""
+    """The approved candidates. The inherited fields describe the first one."""
 
     approved: list[Decision]
     released: list[str]
-    """Tasks that were finished and held, and are on `waggle/next` now."""
+    """Finished tasks that were held for this approval and are now on `waggle/next`."""
     in_review: int = 0
-    """How many candidates still wait for approval."""
+    """The number of candidates that still need approval."""
     to_land: int = 0
-    """How many candidates `waggle land` would land now."""
+    """The number of candidates that `waggle land` would land now."""
 
 
-def _show_approvals(result: Approvals) -> Iterator[str]:
+def _format_approvals(result: Approvals) -> Iterator[str]:
     for decision in result.approved:
         yield _format_decision("approved", decision)
         if decision.landed:
             yield f"  {format_landed_rival(decision.landed)}"
         if decision.state == "waiting" and decision.waits_for:
-            yield f"  it waits for task {few([short(task) for task in decision.waits_for], 5)}"
+            yield (
+                "  waiting for task "
+                f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
+            )
         elif decision.state not in {None, "done"}:
-            heading = f"  it is not on waggle/next; its task is {decision.state}"
+            heading = f"  not on waggle/next; its task is {decision.state}"
             yield from format_with_reason(heading, decision.why)
     if all(decision.state is None for decision in result.approved):
         return
-    yield f"released {counted(len(result.released), 'held dependent')}"
+    yield f"released {format_count(len(result.released), 'held dependent')}"
     if result.in_review:
-        yield f"{counted(result.in_review, 'candidate')} still in review: `waggle next`"
+        yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next`"
     if result.to_land:
-        yield f"next: `waggle land` lands {counted(result.to_land, 'candidate')}"
+        yield f"next: `waggle land` lands {format_count(result.to_land, 'candidate')}"
 
 
 @operation(
     "approve",
     example='waggle approve 8c1d22aa 3fa2b1c0 --reason "the new expectations are right"',
-    show=_show_approvals,
+    show=_format_approvals,
     writes=True,
-    not_in_race="only the operator approves",
+    race_refusal="only the operator can approve candidates",
 )
 def approve(
-    call: Call,
+    context: Context,
     result: Annotated[
         tuple[str, ...],
         arg("RESULT...", "candidate ids or agent names; a task id means its candidate in review"),
@@ -126,21 +137,28 @@ def approve(
     *,
     reason: ReasonOpt = "",
 ) -> Approvals:
-    """Approve candidates as the operator, all or none, and release the tasks held behind them.
+    """Approve candidates that are waiting for review.
 
-    This runs no agent and no test. It also undoes a rejection.
+    Only the operator can approve. Either all of the candidates are approved or none, and tasks that
+    were held for them are released. No agents or tests are run. Approving also undoes a rejection.
     """
     if not result:
-        raise WaggleError("usage", "no candidate is named", "Name one: `waggle next` lists them.")
-    key = call.operator_key()
-    chosen, before = _resolve_approvals(call, result)
-    bodies = [sign_ruling(call, key, task, candidate, reason) for task, candidate in chosen.items()]
-    written, _ = call.append(*bodies)
-    call.space.seal()
+        raise WaggleError(
+            "usage",
+            "no candidate was specified",
+            "Run `waggle next` to see the candidates in review.",
+        )
+    key = context.load_operator_key()
+    chosen, before = _resolve_approvals(context, result)
+    bodies = [
+        sign_ruling(context, key, task, candidate, reason) for task, candidate in chosen.items()
+    ]
+    written, _ = context.append(*bodies)
+    context.space.commit_journal()
     for task, candidate in chosen.items():
-        last_shown.note(call, task, candidate)
-    after = refresh_snapshot(call)
-    decisions = [_describe_decision(call, candidate, after) for candidate in chosen.values()]
+        last_shown.record_leader(context, task, candidate)
+    after = refresh_snapshot(context)
+    decisions = [_describe_decision(context, candidate, after) for candidate in chosen.values()]
     return Approvals(
         ruling=written.id,
         task=decisions[0].task,
@@ -149,53 +167,57 @@ def approve(
         landed=decisions[0].landed,
         durable=Durable(frame=True),
         approved=decisions,
-        released=_list_released(before, after, chosen) if before and after else [],
+        released=_list_released_tasks(before, after, chosen) if before and after else [],
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
-        to_land=len(after.branch.results) if after else 0,
+        to_land=len(after.branch.candidates) if after else 0,
     )
 
 
-def _resolve_approvals(call: Call, names: Sequence[str]) -> tuple[dict[str, str], Picture | None]:
+def _resolve_approvals(
+    context: Context, names: Sequence[str]
+) -> tuple[dict[str, str], Snapshot | None]:
     """Return the candidate to approve for each task, and a snapshot if the queue is involved."""
     chosen: dict[str, str] = {}
-    picture = None
+    snapshot = None
     for name in names:
-        task, candidate = call.task_or_candidate(name)
-        ballot = ranking.ballot_of(call.space, task.id)
-        if picture is None and any(_is_queued(call, rival.id) for rival in ballot.standings):
-            picture = take_snapshot(call)
-        candidate = candidate or _find_in_review(call, task.id, picture)
-        if picture is not None:
-            _refuse_outdated(picture, candidate)
+        task, candidate = context.resolve_task_or_candidate(name)
+        ballot = ranking.load_ballot(context.space, task.id)
+        if snapshot is None and any(_is_queued(context, entry.id) for entry in ballot.candidates):
+            snapshot = take_snapshot(context)
+        candidate = candidate or _find_in_review(context, task.id, snapshot)
+        if snapshot is not None:
+            _refuse_outdated(snapshot, candidate)
         if chosen.setdefault(task.id, candidate) != candidate:
             raise WaggleError(
                 "invalid",
-                f"{short(chosen[task.id])} and {short(candidate)} are both candidates of task"
-                f" {short(task.id)}, which can accept only one",
+                f"{shorten_id(chosen[task.id])} and {shorten_id(candidate)} are both candidates "
+                f"of task {shorten_id(task.id)}, which can accept only one",
                 "Nothing was approved. Repeat the command with one of them.",
             )
-    return chosen, picture
+    return chosen, snapshot
 
 
-def _find_in_review(call: Call, task: str, picture: Picture | None) -> str:
+def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> str:
     """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
-    ballot = ranking.ballot_of(call.space, task)
-    if picture is not None and task in picture.tasks:
-        results = picture.work.results
-        current = results.get(picture.tasks[task].result or "")
+    ballot = ranking.load_ballot(context.space, task)
+    if snapshot is not None and task in snapshot.tasks:
+        results = snapshot.queue.candidates
+        current = results.get(snapshot.tasks[task].candidate or "")
         if current is not None and current.awaits_review:
             return current.id
         if current is None:  # It may conflict, which `_refuse_outdated` explains.
             waiting = [
-                made for made in results.values() if made.task == task and made.awaits_review
+                result
+                for result in results.values()
+                if result.task == task and result.awaits_review
             ]
             if waiting:
-                return max(waiting, key=lambda made: made.at).id
+                return max(waiting, key=lambda result: result.at).id
     in_review = [
-        rival.id
-        for rival in ballot.current
-        if rival.verdict and rival.verdict.awaits_review and rival.rejected is None
-        if not rival.ruled and not _is_queued(call, rival.id)
+        candidate.id
+        for candidate in ballot.current
+        if candidate.verdict and candidate.verdict.awaits_review and candidate.rejected is None
+        if not candidate.ruled and not _is_queued(context, candidate.id)
     ]
     if len(in_review) == 1:
         return in_review[0]
@@ -203,50 +225,52 @@ def _find_in_review(call: Call, task: str, picture: Picture | None) -> str:
         return ballot.rulings[0].candidate  # Repeating an approval changes nothing.
     raise WaggleError(
         "ambiguous" if in_review else "not_found",
-        f"task {short(task)} has several candidates in review: {few([*map(short, in_review)], 10)}"
+        f"task {shorten_id(task)} has several candidates in review: "
+        f"{format_truncated_list([*map(shorten_id, in_review)], 10)}"
         if in_review
-        else f"task {short(task)} has no candidate in review",
-        f"Nothing was approved. Name a candidate's id: `waggle show {short(task)}` lists them.",
+        else f"task {shorten_id(task)} has no candidate in review",
+        f"Nothing was approved. Name a candidate's id: `waggle show {shorten_id(task)}` lists "
+        "them.",
     )
 
 
-def _refuse_outdated(picture: Picture, candidate: str) -> None:
+def _refuse_outdated(snapshot: Snapshot, candidate: str) -> None:
     """Raise `invalid` if `candidate` conflicts with accepted work or has been rebased."""
-    work = picture.work
-    old = work.results.get(candidate)
-    if old is None or old.breaks or old.task not in picture.tasks:
+    work = snapshot.queue
+    result = work.candidates.get(candidate)
+    if result is None or result.breaks or result.task not in snapshot.tasks:
         return  # Approval is how the operator clears the blame for failing branch tests.
-    scheduled = picture.tasks[old.task]
-    conflict = picture.review_branch.unfit.get(candidate)
-    was_rebased = any(attempt.refits == candidate for attempt in work.attempts)
-    if conflict is None and (not was_rebased or scheduled.result == candidate):
+    scheduled = snapshot.tasks[result.task]
+    conflict = snapshot.review_branch.excluded.get(candidate)
+    was_rebased = any(attempt.rebases == candidate for attempt in work.attempts)
+    if conflict is None and (not was_rebased or scheduled.candidate == candidate):
         return
-    name, task = short(candidate), short(old.task)
-    replacement = work.results.get(scheduled.result or "")
+    name, task = shorten_id(candidate), shorten_id(result.task)
+    replacement = work.candidates.get(scheduled.candidate or "")
     if replacement is not None and replacement.id != candidate:
-        new = short(replacement.id)
-        step = (
+        new = shorten_id(replacement.id)
+        hint = (
             f"Read `waggle show {new}`, then run `waggle approve {new}`."
             if replacement.awaits_review
             else f"{new} needs no approval: see `waggle show {new}`."
         )
         message = f"{name} is outdated: candidate {new} replaces it for task {task}"
-        raise WaggleError("invalid", message, f"Nothing was approved. {step}")
+        raise WaggleError("invalid", message, f"Nothing was approved. {hint}")
     if conflict is None:
         return
-    step = "The rebase is still to come: `waggle work` has an agent do it. Approve its candidate."
+    hint = "Run `waggle work` to have an agent rebase it, then approve the new candidate."
     if scheduled.state == "failed":
-        step = (
+        hint = (
             f"No agent could rebase it: `waggle task edit {task} --note TEXT` allows new attempts."
         )
     raise WaggleError(
         "invalid",
-        f"{name} of task {task} conflicts with other work and needs a rebase: {conflict}",
-        f"Nothing was approved. {step}",
+        f"{name} of task {task} conflicts with other changes and needs a rebase: {conflict}",
+        f"Nothing was approved. {hint}",
     )
 
 
-def _list_released(before: Picture, after: Picture, approved: Collection[str]) -> list[str]:
+def _list_released_tasks(before: Snapshot, after: Snapshot, approved: Collection[str]) -> list[str]:
     """Return the tasks that were held in `before` and are done in `after`."""
     return [
         task
@@ -259,101 +283,112 @@ def _list_released(before: Picture, after: Picture, approved: Collection[str]) -
 # --- reject --------------------------------------------------------------------------------------
 
 
-class Rejected(Shape, frozen=True, kw_only=True):
-    """The results that do not count any more."""
+class Rejected(Model, frozen=True, kw_only=True):
+    """The rejected candidates."""
 
     results: list[str]
     instead: dict[str, str | None]
-    """By task, the result that leads now; None where none is left."""
+    """The new top candidate of each task; None if no candidate is left."""
     landed: list[str] = msgspec.field(default_factory=list)
-    """Those that have landed: the next landing takes them back."""
+    """Rejected candidates that have already landed. The next landing reverts them."""
     durable: Durable = Durable()
     rejected: list[Decision] = msgspec.field(default_factory=list)
 
 
-def _show_rejected(result: Rejected) -> Iterator[str]:
+def _format_rejections(result: Rejected) -> Iterator[str]:
     for decision in result.rejected:
         yield _format_decision("rejected", decision)
         yield f"  {_format_consequence(decision, result.instead)}"
     if result.landed:
-        names = few(list(map(short, result.landed)), 3)
-        yield f"`waggle land` takes {names} out of the target again"
-    yield f"to undo this: `waggle approve {short(result.results[0])}`"
+        names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
+        yield f"`waggle land` will revert {names} on the target branch"
+    yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
 
 
 def _format_consequence(decision: Decision, instead: Mapping[str, str | None]) -> str:
-    """Say what becomes of the task of a rejected candidate."""
+    """Describe what happens to the task of a rejected candidate."""
     if decision.state == "failed":
-        edit = f"waggle task edit {short(decision.task)} --note TEXT"
+        edit = f"waggle task edit {shorten_id(decision.task)} --note TEXT"
         return f"the task has no attempts left: `{edit}` allows new ones"
     leader = instead[decision.task]
     if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
         return "`waggle work` will retry the task, and its agent will be given your reason"
-    return f"{short(leader)} leads now" if leader else "no passing candidate is left"
+    return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"
 
 
 @operation(
     "reject",
     example='waggle reject 8c1d22aa --reason "ids must be text"',
-    show=_show_rejected,
+    show=_format_rejections,
     writes=True,
-    not_in_race="only the operator rejects",
+    race_refusal="only the operator can reject candidates",
 )
 def reject(
-    call: Call,
+    context: Context,
     results: Annotated[
         tuple[str, ...],
-        arg(
-            "RESULT...", "candidate ids; a task id means the one that the queue uses, or its leader"
-        ),
+        arg("RESULT...", "candidate ids; a task id means its queued or top-ranked candidate"),
     ],
     *,
     reason: ReasonOpt,
 ) -> Rejected:
-    """Reject candidates as the operator: the next best one takes over, or the task is retried."""
-    space = call.space
-    key = call.operator_key()
+    """Reject candidates.
+
+    Only the operator can reject. The next best candidate takes over, or the task is retried.
+    """
+    space = context.space
+    key = context.load_operator_key()
     if not results:
-        raise WaggleError("usage", "no result is named", "Name one: `waggle choose` lists them.")
-    bodies = []
-    for one in dict.fromkeys(_resolve_rejection(call, words) for words in results):
-        task = candidates.task_of(space.fresh(), one)
-        made = space.next_operator_time(rulings.latest_on(space.fresh(), task))
-        bare = Rejection(
-            task=task, candidate=one, reason=reason, made=made, operator="", signature=""
+        raise WaggleError(
+            "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
         )
-        bodies.append(statements.sign(key, bare, bare.said(space.name)))
-    rejected, named = {body.candidate for body in bodies}, {body.task for body in bodies}
-    reopened = [_reopened(space.fresh(), task, rejected) for task in sorted(named)]
-    there = {last_look.result_of(space.store_dir, task, landed=True) for task in named}
-    call.append(*bodies, *filter(None, reopened))
-    space.seal()
-    picture = refresh_snapshot(call)
-    instead = {}
+    bodies = []
+    for candidate in dict.fromkeys(_resolve_rejection(context, name) for name in results):
+        task = candidates.get_task_id(space.refresh_view(), candidate)
+        timestamp = space.next_decision_time(
+            rulings.get_latest_decision_time(space.refresh_view(), task)
+        )
+        unsigned = Rejection(
+            task=task, candidate=candidate, reason=reason, made=timestamp, operator="", signature=""
+        )
+        bodies.append(statements.sign_statement(key, unsigned, unsigned.said(space.name)))
+    rejected, task_ids = {body.candidate for body in bodies}, {body.task for body in bodies}
+    reopened = [
+        _build_reopen_edit(space.refresh_view(), task, rejected) for task in sorted(task_ids)
+    ]
+    landed = {
+        last_look.find_accepted_candidate(space.store_dir, task, landed=True) for task in task_ids
+    }
+    context.append(*bodies, *filter(None, reopened))
+    space.commit_journal()
+    snapshot = refresh_snapshot(context)
+    new_leaders = {}
     for task in dict.fromkeys(body.task for body in bodies):
-        winner = ranking.outcome_of(space, task).winner
-        instead[task] = winner.id if winner else None
+        winner = ranking.rank_candidates(space, task).winner
+        new_leaders[task] = winner.id if winner else None
     return Rejected(
         results=[body.candidate for body in bodies],
-        instead=instead,
-        landed=sorted(rejected & there),
+        instead=new_leaders,
+        landed=sorted(rejected & landed),
         durable=Durable(frame=True),
-        rejected=[_describe_decision(call, body.candidate, picture) for body in bodies],
+        rejected=[_describe_decision(context, body.candidate, snapshot) for body in bodies],
     )
 
 
-def _reopened(db: sqlite3.Connection, task: str, rejected: Collection[str]) -> TaskEdit | None:
-    """Edit that opens a task again that was done by one of these results."""
-    said = fields_of(db, task)
-    if result(said) not in rejected:
+def _build_reopen_edit(
+    db: sqlite3.Connection, task: str, rejected: Collection[str]
+) -> TaskEdit | None:
+    """Return an edit that reopens `task` if one of the `rejected` candidates completed it."""
+    fields = read_task_fields(db, task)
+    if get_result_candidate(fields) not in rejected:
         return None
-    return TaskEdit(task=task, over=tuple(one.id for one in said["state"].heads), state="open")
+    return TaskEdit(task=task, over=tuple(head.id for head in fields["state"].heads), state="open")
 
 
-def _resolve_rejection(call: Call, name: str) -> str:
+def _resolve_rejection(context: Context, name: str) -> str:
     """Return the candidate that `name` means; for a task, the one that `status` shows."""
-    task, candidate = call.task_or_candidate(name)
+    task, candidate = context.resolve_task_or_candidate(name)
     if candidate is not None:
         return candidate
-    seen = last_look.find_task(call.space.store_dir, task.id)
-    return (seen.result if seen else None) or leading(call, task).id
+    queue_task = last_look.find_task(context.space.store_dir, task.id)
+    return (queue_task.result if queue_task else None) or find_leading_candidate(context, task).id

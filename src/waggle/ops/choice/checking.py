@@ -1,4 +1,4 @@
-"""`check`: a task's tests on a result, in a worktree of its own."""
+"""The `check` command, which runs a task's tests on a candidate in a separate worktree."""
 
 from __future__ import annotations
 
@@ -11,62 +11,68 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.task_verdicts import HIDDEN_TESTS_FAIL, TaskJudge
-from waggle.base.errors import FAILED, WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.shape import Model
+from waggle.base.words import sanitize_line, shorten_id
 from waggle.choice import candidates
-from waggle.choice.ballot import Standing
+from waggle.choice.ballot import BallotCandidate
 from waggle.choice.checks import Check
 from waggle.choice.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.exam import asking, exam
 from waggle.exam.ecosystems.project import Project
-from waggle.exam.exam import TEST_S, TestPlan, TestRun
+from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestPlan, TestRun
 from waggle.exam.gate import record_verdict
-from waggle.exam.project import after, build_options, find_tests_near
-from waggle.exam.typed import run_in
+from waggle.exam.project import adapt_to_setup, find_nearest_test_command, suggest_build_options
+from waggle.exam.typed import prepend_cd
 from waggle.ops import boxes
-from waggle.ops.call import Call, Durable
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import ranking
 from waggle.ops.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
-from waggle.state.tasks import Task, bounds_of, find_task
+from waggle.state.tasks import Task, find_task, read_work_paths
 from waggle.worktree import folders
 
 
-def own_tests(call: Call, near: str = "", setup: str | None = None) -> tuple[str, ...]:
-    """Use the project's own test command, and say so.
+def detect_test_commands(
+    context: Context, near: str = "", setup: str | None = None
+) -> tuple[str, ...]:
+    """Detect the project's test command, report it and return it.
 
-    `near` is a folder whose tests come first, `setup` the command that prepares them.
+    Tests in the directory `near` are preferred. `setup` is the command that prepares them.
     """
-    top = call.repository.work_tree
-    folder, found = find_tests_near(top, near, call.environ) if top else ("", None)
-    if top is None or found is None:
-        what = "no tests were found here, so no result will be tested; name some with --test"
-        call.tell("warning", what)
+    root = context.repository.work_tree
+    directory, detected = (
+        find_nearest_test_command(root, near, context.environ) if root else ("", None)
+    )
+    if root is None or detected is None:
+        message = (
+            "no tests were found, so candidates will not be tested; specify a command with --test"
+        )
+        context.emit("warning", message)
         return ()
-    command = run_in(folder, after(setup, found.command))
-    call.tell("tests", found.why, command=command)
-    project = Project(os.path.join(top, folder), call.environ)
-    if build := build_options(project, found.command):
-        what = "compiled parts are tested as they are built now; where agents change them, name"
-        call.tell("warning", f"{what} {build}")
-    return (call.shared(command),)
+    command = prepend_cd(directory, adapt_to_setup(setup, detected.command))
+    context.emit("tests", detected.reason, command=command)
+    project = Project(os.path.join(root, directory), context.environ)
+    if build := suggest_build_options(project, detected.command):
+        message = "compiled code is tested as it is built now; if agents may change it, pass"
+        context.emit("warning", f"{message} {build}")
+    return (context.make_command_portable(command),)
 
 
-class Checked(Shape, frozen=True, kw_only=True):
-    """What the tests said."""
+class Checked(Model, frozen=True, kw_only=True):
+    """The results of the test commands."""
 
     candidate: str
     own: bool
-    """Whether the caller made the candidate: its own checks count for nothing in a choice."""
+    """Whether the caller wrote the candidate. An author's checks do not affect the ranking."""
     checks: list[CheckShape]
     counts: bool = True
-    """Whether it decides: the task's own tests do, any other command is an opinion."""
+    """Whether the check affects the ranking. Only the task's own tests do; others are advisory."""
     verdict: Verdict | None = None
     """The candidate's verdict. It is decided again when the check runs all of the task's tests."""
     durable: Durable = Durable()
 
 
-class CheckShape(Shape, frozen=True, kw_only=True):
+class CheckShape(Model, frozen=True, kw_only=True):
     """One recorded check."""
 
     id: str
@@ -76,183 +82,215 @@ class CheckShape(Shape, frozen=True, kw_only=True):
     log: str
 
 
-def _show_checked(result: Checked) -> Iterator[str]:
+def _format_checks(result: Checked) -> Iterator[str]:
     for check in result.checks:
-        word = "passed" if check.exit == 0 else f"failed (exit {check.exit})"
-        yield f"{word} in {check.duration_ms} ms: {check.command}"
+        status = "passed" if check.exit == 0 else f"failed (exit {check.exit})"
+        yield f"{status} in {check.duration_ms} ms: {check.command}"
         if check.exit:
-            yield f"  its output: {check.log}"
+            yield f"  output: {check.log}"
     if result.verdict is not None:
-        yield printable(format_verdict(result.verdict), REASON_CHARS_MAX)
+        yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
     if result.own:
-        yield "this candidate is your own, so the check counts for nothing; another agent's does"
+        yield (
+            "this is your own candidate, so the check does not affect its rank; another agent's "
+            "would"
+        )
     elif not result.counts:
-        yield "an opinion: it decides nothing, as the task's own tests do; without --test they run"
+        yield "advisory only: the ranking uses the task's own tests; omit --test to run them"
 
 
 def _find_exit_status(result: Checked) -> int:
     was_judged_failed = result.counts and result.verdict and result.verdict.kind == "failed"
-    return FAILED if was_judged_failed or any(check.exit for check in result.checks) else 0
+    return EXIT_FAILED if was_judged_failed or any(check.exit for check in result.checks) else 0
 
 
 @operation(
     "check",
     example='waggle check 8c1d22aa --test "python -m pytest -q"',
-    show=_show_checked,
-    tells="progress",
+    show=_format_checks,
+    progress_style="progress",
     writes=True,
     status=_find_exit_status,
     tool=Tool(
-        "Run tests on a candidate in a clean worktree and record the outcome. Takes a while.",
-        takes=(
+        "Run tests on a candidate in a clean worktree and record the result. Can be slow.",
+        arguments=(
             CANDIDATE,
-            Arg("test", "some of the task's tests; default all", name="tests"),
-            Arg("timeout", "seconds for each"),
+            Arg("test", "a subset of the task's tests; default all", name="tests"),
+            Arg("timeout", "seconds per command"),
         ),
     ),
-    not_in_race="the race tests every result itself, yours too when you have ended",
+    race_refusal="the race tests every candidate, including yours after you exit",
 )
 def check(
-    call: Call,
+    context: Context,
     candidate: CandidateArg,
     *,
-    test: Annotated[tuple[str, ...], opt("the command; default: the task's own tests", "CMD")] = (),
+    test: Annotated[
+        tuple[str, ...], opt("the test command (default: the task's tests)", "CMD")
+    ] = (),
     results: Annotated[
         tuple[str, ...],
-        opt("a glob of reports that tests write, JUnit XML or TAP; default: the task's", "GLOB"),
+        opt(
+            "glob of the JUnit XML or TAP reports that the tests write (default: the task's)",
+            "GLOB",
+        ),
     ] = (),
     setup: Annotated[
         str | None,
-        opt("a command that prepares tests, run once, with network; default: the task's", "CMD"),
+        opt(
+            "command to run once before the tests, with network access (default: the task's)", "CMD"
+        ),
     ] = None,
-    timeout: Annotated[float | None, opt("seconds for each command", "S", least=0.001)] = None,
+    timeout: Annotated[
+        float | None, opt("timeout in seconds for each command", "S", minimum=0.001)
+    ] = None,
 ) -> Checked:
-    """Run tests on a candidate in a clean worktree and record the outcome.
+    """Test a candidate and record the result.
 
-    On your own candidate it counts for nothing.
+    The tests run in a clean worktree. Checking your own candidate does not affect its rank.
     """
-    space = call.space
-    candidate = call.candidate(candidate, newest=True)
-    task = find_task(space.fresh(), candidates.task_of(space.fresh(), candidate))
-    standing = ranking.standing(call, candidate)
-    tests = _select_commands(call, task, candidate, tuple(map(call.typed, test)))
-    if standing.commit is None or standing.base is None:
-        raise WaggleError("invalid", "only a commit can be checked by a command", "Vote instead.")
-    ranking.need_here(space, standing)
-    test_plan = TestPlan(
-        base=task.body.base or standing.base,  # what a candidate states may be anything
-        commit=standing.commit,
-        tests=tests,
-        bounds=bounds_of(space.fresh(), task),
-        results=call.globs(results) or task.body.results,
-        timeout_s=timeout or task.body.timeout_s or TEST_S,
+    space = context.space
+    candidate = context.resolve_candidate(candidate, newest=True)
+    task = find_task(space.refresh_view(), candidates.get_task_id(space.refresh_view(), candidate))
+    selected = ranking.load_candidate(context, candidate)
+    tests = _select_commands(
+        context, task, candidate, tuple(map(context.resolve_typed_command, test))
     )
-    mine = standing.author == call.writer
+    if selected.commit is None or selected.base is None:
+        raise WaggleError(
+            "invalid",
+            "cannot test this candidate: it is not a commit",
+            "Use `waggle vote` instead.",
+        )
+    ranking.require_candidate_files(space, selected)
+    test_plan = TestPlan(
+        base=task.body.base or selected.base,  # The base that a candidate declares is untrusted.
+        commit=selected.commit,
+        tests=tests,
+        work_paths=read_work_paths(space.refresh_view(), task),
+        report_globs=context.resolve_globs(results) or task.body.results,
+        timeout_s=timeout or task.body.timeout_s or DEFAULT_TEST_TIMEOUT_S,
+    )
+    is_own = selected.author == context.writer
     # A worker has judged its candidate by the queue's tests, and that verdict stands.
-    is_worked = candidates.origin(space.fresh(), candidate).worked
-    decides = not mine and not is_worked and timeout is None and {*tests} == {*task.body.tests}
+    is_from_queue = candidates.get_origin(space.refresh_view(), candidate).worked
+    decides = (
+        not is_own and not is_from_queue and timeout is None and {*tests} == {*task.body.tests}
+    )
     request = _CheckRequest(
         task=task,
-        candidate=standing,
+        candidate=selected,
         plan=test_plan,
-        setup=setup and call.typed(setup),
-        asks=call.owns(task) and not test,
+        setup=setup and context.resolve_typed_command(setup),
+        checks_answers=context.owns_task(task) and not test,
         decides=decides,
     )
-    folder = tempfile.mkdtemp(prefix="check-", dir=call.worktrees)
+    directory = tempfile.mkdtemp(prefix="check-", dir=context.worktrees_dir)
     try:
-        test_runs, verdict = call.run(_run_tests(call, request, folder))
+        test_runs, verdict = context.run_async(_run_tests(context, request, directory))
     finally:
-        folders.remove(folder)
+        folders.remove_run_dir(directory)
     if verdict is not None:
         record_verdict(space, candidate, verdict)
-    # Under a limit of the caller's own anything fails: that is no exam.
-    exams = task.body.tests if timeout is None else ()
+    # Any test can be made to fail with a custom timeout, so such a run is only advisory.
+    task_tests = task.body.tests if timeout is None else ()
     checks = [
-        _recorded(call, task.id, candidate, test_run, n, exams)
-        for n, test_run in enumerate(test_runs)
+        _record_check(context, task.id, candidate, test_run, index, task_tests)
+        for index, test_run in enumerate(test_runs)
     ]
-    counts = not mine and any(one.command in exams for one in checks)
-    verdict = verdict or standing.verdict
-    return Checked(candidate=candidate, own=mine, checks=checks, counts=counts, verdict=verdict)
+    counts = not is_own and any(recorded.command in task_tests for recorded in checks)
+    verdict = verdict or selected.verdict
+    return Checked(candidate=candidate, own=is_own, checks=checks, counts=counts, verdict=verdict)
 
 
 def _select_commands(
-    call: Call, task: Task, candidate: str, test: tuple[str, ...]
+    context: Context, task: Task, candidate: str, test: tuple[str, ...]
 ) -> tuple[str, ...]:
     """Return the commands to run: `test`, or else the task's. Raise if they may not run here."""
-    given = task.body.tests if call.owns(task) else ()
-    if not call.may_command and not set(test) <= set(given):
+    task_tests = task.body.tests if context.owns_task(task) else ()
+    if not context.may_run_commands and not set(test) <= set(task_tests):
         raise WaggleError(
             "not_allowed",
-            "over MCP `check` runs a task's own tests alone, and those of this device's tasks",
-            "Leave `tests` out. The operator allows other commands: `mcp_commands = true` in"
-            " .git/waggle/config.toml.",
+            "over MCP, `check` can only run a task's own tests, and only for this device's tasks",
+            "Omit `tests`. The operator can allow other commands with `mcp_commands = true` in "
+            ".git/waggle/config.toml.",
         )
-    tests = test or given
+    tests = test or task_tests
     if not tests:
         raise WaggleError(
             "usage",
-            "no command to check with: the task has no tests, or another device's, which are not "
-            "run by themselves",
-            f"Give one: `waggle check {short(candidate)} --test 'CMD'`."
-            if call.may_command
-            else f"Read it with `waggle diff {short(candidate)}`, and vote.",
+            "there is no test command: the task has none, or it comes from another device, whose "
+            "commands are not run automatically",
+            f"Specify one with `waggle check {shorten_id(candidate)} --test 'CMD'`."
+            if context.may_run_commands
+            else f"Review it with `waggle diff {shorten_id(candidate)}` and vote instead.",
         )
     return tests
 
 
 class _CheckRequest(Struct, frozen=True, kw_only=True):
     task: Task
-    candidate: Standing
+    candidate: BallotCandidate
     plan: TestPlan
     setup: str | None
-    asks: bool
-    """Whether the candidate is also held to the answered questions of its task."""
+    checks_answers: bool
+    """Whether the candidate is also checked against the task's answered questions."""
     decides: bool
     """Whether this check gives the candidate a new verdict."""
 
 
 async def _run_tests(
-    call: Call, request: _CheckRequest, folder: str
+    context: Context, request: _CheckRequest, directory: str
 ) -> tuple[list[TestRun], Verdict | None]:
-    """Run the tests in the sandbox, and judge the candidate if the request decides."""
+    """Run the tests in the sandbox, and compute a verdict if the request calls for one."""
     task, plan, candidate = request.task, request.plan, request.candidate
 
-    def begins(command: str) -> None:
-        call.tell("checking", f"running {command}", task.id)
+    def report_start(command: str) -> None:
+        context.emit("checking", f"running {command}", task.id)
 
-    environments = boxes.build_environments(call, task, folder, request.setup)
-    judge = TaskJudge(call.space, task.id, environments, plan, folder)
+    environments = boxes.build_environments(context, task, directory, request.setup)
+    judge = TaskJudge(context.space, task.id, environments, plan, directory)
     test_env = await judge.find_environment(plan.commit, await environments.prepare(plan.base))
-    place, known = os.path.join(folder, "candidate"), exam.known_of(call.space, task.id)
-    logs = call.space.notes(task.id, candidate.id[:12])
+    worktree, baseline_cache = (
+        os.path.join(directory, "candidate"),
+        exam.load_baseline(context.space, task.id),
+    )
+    logs = context.space.get_run_path(task.id, candidate.id[:12])
     os.makedirs(os.path.dirname(logs), exist_ok=True)
-    test_runs = await exam.examine(known, test_env, plan, place, logs, begins)
-    if request.asks:
-        await asking.ask_again(test_env, call.space, task, candidate.author, f"{place}-asked")
+    test_runs = await exam.run_against_baseline(
+        baseline_cache, test_env, plan, worktree, logs, report_start
+    )
+    if request.checks_answers:
+        await asking.probe_answered_questions(
+            test_env, context.space, task, candidate.author, f"{worktree}-asked"
+        )
     if not request.decides:
         return test_runs, None
     outcome = judge.read_agent_outcome(candidate.id, candidate.author)
     if candidate.verdict and candidate.verdict.reason == HIDDEN_TESTS_FAIL:  # not rerun here
         outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
-    return test_runs, await judge.judge(plan.commit, test_runs, outcome)
+    return test_runs, await judge.judge_commit(plan.commit, test_runs, outcome)
 
 
-def _recorded(
-    call: Call, task: str, candidate: str, test_run: TestRun, number: int, exams: Sequence[str]
+def _record_check(
+    context: Context,
+    task: str,
+    candidate: str,
+    test_run: TestRun,
+    number: int,
+    task_tests: Sequence[str],
 ) -> CheckShape:
-    """Record what came of one command; it is evidence where it is one of the task's own `exams`."""
-    written = exam.record(
-        call.space,
+    """Record one test run. It affects the ranking only if its command is in `task_tests`."""
+    written = exam.record_check(
+        context.space,
         task,
         candidate,
         test_run,
-        by=call.by,
-        key=call.own_key(str(number)),
-        own=test_run.command in exams,
+        by=context.agent,
+        key=context.get_journal_key(str(number)),
+        is_task_test=test_run.command in task_tests,
     )
-    body = call.recorded(written, Check)
+    body = context.read_recorded_body(written, Check)
     return CheckShape(
         id=written.id,
         command=body.command,

@@ -1,4 +1,4 @@
-"""`choose`, `ruling` and `show`: what serves the person who decides."""
+"""The `choose`, `ruling` and `show` commands, for comparing and deciding between candidates."""
 
 from __future__ import annotations
 
@@ -9,208 +9,234 @@ from typing import TYPE_CHECKING, Annotated, TypedDict
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import printable, quoted, short, when
+from waggle.base.shape import Model
+from waggle.base.words import format_timestamp, quote_untrusted, sanitize_line, shorten_id
 from waggle.choice import candidates, rulings, votes
-from waggle.choice.ballot import Standing
+from waggle.choice.ballot import BallotCandidate
 from waggle.choice.outcome import Outcome
 from waggle.choice.rulings import Ruling
 from waggle.log import statements
-from waggle.log.entry import called
-from waggle.ops.call import Call, Durable
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import last_shown, ranking, shapes
 from waggle.ops.choice.review_diff import ReviewDiff, format_review_diff, list_review_diffs
-from waggle.ops.operation import TASK, Arg, RacedTaskArg, ReasonOpt, Tool, arg, operation, opt
+from waggle.ops.operation import (
+    TASK,
+    Arg,
+    ReasonOpt,
+    TaskWithCandidatesArg,
+    Tool,
+    arg,
+    operation,
+    opt,
+)
 from waggle.ops.refreshing import refresh_snapshot
-from waggle.state.remarks import place_of, remarks
-from waggle.state.runs import Run, RunStatus, checkpoints, runs
+from waggle.state.remarks import format_location, list_review_comments
+from waggle.state.runs import Run, RunStatus, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task
 from waggle.work import last_look
-from waggle.worktree.change import Obeyed, obeyed_in
+from waggle.worktree.change import Obeyed, find_sensitive_files_in_commit
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 
-def choice_of(
-    call: Call, task: Task, found: Outcome, *, what_if: bool = False, top: int | None = None
+def build_choice(
+    context: Context, task: Task, outcome: Outcome, *, what_if: bool = False, top: int | None = None
 ) -> shapes.Choice:
-    """Outcome, cut to the first `top` places, with all that there is to say of it."""
-    winner = found.winner
+    """Return the result model for `outcome`, limited to the first `top` ranks."""
+    winner = outcome.winner
     places = [
         shapes.PlaceShape(
             rank=place.rank,
-            candidate=shapes.candidate_shape(place.candidate),
+            candidate=shapes.build_candidate_model(place.candidate),
             by=place.by,
-            why=place.why,
+            why=place.reason,
         )
-        for place in found.places[: top or None]
+        for place in outcome.places[: top or None]
     ]
-    against = votes.against(call.space.fresh(), winner.id) if winner else ()
+    downvotes = votes.list_rejections(context.space.refresh_view(), winner.id) if winner else ()
     return shapes.Choice(
         task=task.id,
         title=task.body.title,
-        status=found.status,
-        rule=found.rule,
+        status=outcome.status,
+        rule=outcome.rule,
         what_if=what_if,
-        winner=shapes.candidate_shape(winner) if winner else None,
+        winner=shapes.build_candidate_model(winner) if winner else None,
         rivals=[
             place.candidate for place in places if winner is None or place.candidate.id != winner.id
         ],
         places=places,
         why=[f"{place.by}: {place.why}" for place in places if place.why],
-        said=found.said,
+        said=outcome.said,
         disagreed=[
-            called(voter, call.space.replica) + (f": {printable(reason)}" if reason else "")
-            for voter, reason in against
+            format_writer(voter, context.space.replica)
+            + (f": {sanitize_line(reason)}" if reason else "")
+            for voter, reason in downvotes
         ],
-        obeyed=obeyed_of(call, winner),
+        obeyed=find_sensitive_files(context, winner),
     )
 
 
-def obeyed_of(call: Call, one: Standing | None) -> list[Obeyed]:
-    """What the user's own tools would obey or run of a candidate."""
-    if one is None or one.commit is None:
+def find_sensitive_files(context: Context, candidate: BallotCandidate | None) -> list[Obeyed]:
+    """Return the files that `candidate` changes and that the user's tools would load or run."""
+    if candidate is None or candidate.commit is None:
         return []
     try:
-        return obeyed_in(call.repository, one.base, one.commit)
+        return find_sensitive_files_in_commit(context.repository, candidate.base, candidate.commit)
     except WaggleError:
-        return []  # its commit is not here, or has no end: `apply` and `diff` say so
+        return []  # The commit is missing or too large; `apply` and `diff` report that.
 
 
 @operation(
     "choose",
     example="waggle choose 3f2a91c4 --top 3",
-    show=shapes.show_choice,
+    show=shapes.format_choice,
     reads=True,
     tool=Tool(
-        "See which candidate wins, why, its rivals and who disagreed.",
-        takes=(TASK, Arg("rule", "try another rule"), Arg("top", "first places only")),
+        "Show the ranking: the winner, why it won, and who disagreed.",
+        arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "only the top N")),
     ),
     in_race="results",
 )
 def choose(
-    call: Call,
-    task: RacedTaskArg = None,
+    context: Context,
+    task: TaskWithCandidatesArg = None,
     *,
-    rule: Annotated[str | None, opt("another rule than the task's (what if)", "RULE")] = None,
-    top: Annotated[int | None, opt("only the first K places", "K", least=1)] = None,
+    rule: Annotated[str | None, opt("preview the ranking under a different rule", "RULE")] = None,
+    top: Annotated[int | None, opt("show only the top K candidates", "K", minimum=1)] = None,
     final: Annotated[
-        bool, opt("settle it for all devices, as the operator: whoever is first; needs the ledger")
+        bool,
+        opt(
+            "make the winner final on all devices (operator only; needs a ledger; the first call "
+            "wins)"
+        ),
     ] = False,
 ) -> shapes.Choice:
-    """Show which candidate is chosen, why, its rivals, and who disagreed."""
-    wanted = call.task(task, results=True)
-    found = ranking.outcome_of(call.space, wanted.id, rule)
+    """Show the ranking of a task's candidates.
+
+    Explains why each candidate ranks where it does, and lists votes against the winner.
+    """
+    resolved_task = context.resolve_task(task, with_candidates=True)
+    outcome = ranking.rank_candidates(context.space, resolved_task.id, rule)
     if final:
-        _settle(call, wanted, found.winner)
-        found = ranking.outcome_of(call.space, wanted.id)
-    choice = choice_of(call, wanted, found, what_if=rule is not None, top=top)
+        _finalize_winner(context, resolved_task, outcome.winner)
+        outcome = ranking.rank_candidates(context.space, resolved_task.id)
+    choice = build_choice(context, resolved_task, outcome, what_if=rule is not None, top=top)
     notes = []
-    if not wanted.visible and task is None:
-        remove = call.command(f"task remove {short(wanted.id)}")
-        notes.append(f"a device that you do not trust removed this task; `{remove}` does it here")
-    if found.winner is not None and rule is None:
-        last_shown.note(call, wanted.id, found.winner.id)
-    if found.winner is not None and found.winner.exams.doubted:
-        resume = call.spell(f"waggle race --resume --task {short(wanted.id)}")
-        notes.append(f"`{resume}` checks whoever leads for memorised answers")
+    if not resolved_task.visible and task is None:
+        remove = context.format_command(f"task remove {shorten_id(resolved_task.id)}")
+        notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")
+    if outcome.winner is not None and rule is None:
+        last_shown.record_leader(context, resolved_task.id, outcome.winner.id)
+    if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
+        resume = context.render_command(
+            f"waggle race --resume --task {shorten_id(resolved_task.id)}"
+        )
+        notes.append(f"run `{resume}` to check the top candidate for hard-coded test answers")
     return msgspec.structs.replace(choice, notes=notes)
 
 
-def _settle(call: Call, task: Task, winner: Standing | None) -> None:
-    """Rule for a task's winner, or for the one that another device settled on before."""
+def _finalize_winner(context: Context, task: Task, winner: BallotCandidate | None) -> None:
+    """Record a ruling for `winner`, or for the candidate that another device finalized first."""
     from waggle.ledger import opening
-    from waggle.ledger.ledger import BeatenError
+    from waggle.ledger.ledger import WriteConflictError
 
     if winner is None:
         raise WaggleError(
-            "not_found", "no candidate leads, so there is nothing to settle", "See `waggle choose`."
+            "not_found", "there is no winner to finalize", "Run `waggle choose` to see why."
         )
-    key = call.operator_key()
+    key = context.load_operator_key()
     chosen = winner.id
     try:
-        opening.find(call.space).put(f"final/{task.id}", chosen.encode(), None)
-    except BeatenError as beaten:
-        chosen = (beaten.now or b"").decode()
+        opening.open_ledger(context.space).put(f"final/{task.id}", chosen.encode(), None)
+    except WriteConflictError as conflict:
+        chosen = (conflict.current or b"").decode()
         try:
-            call.candidate(chosen)
+            context.resolve_candidate(chosen)
         except WaggleError as error:
             raise WaggleError(
                 "behind",
-                f"another device settled on candidate {short(chosen)}, which is not here yet",
+                f"another device finalized candidate {shorten_id(chosen)}, which has not been "
+                "synced yet",
                 "Run `waggle sync`, then repeat the command.",
             ) from error
-    rule(call, key, task.id, chosen, "settled for all devices")
+    record_ruling(context, key, task.id, chosen, "finalized for all devices")
 
 
-class Ruled(Shape, frozen=True, kw_only=True):
-    """The ruling that was made."""
+class Ruled(Model, frozen=True, kw_only=True):
+    """The recorded ruling."""
 
     ruling: str
     task: str
     candidate: str | None
     landed: str | None = None
-    """Another result of the task, which has landed and stays until it is rejected."""
+    """Another candidate of the task that has landed, and stays until it is rejected."""
     durable: Durable = Durable()
     title: str = ""
     """The task's title."""
 
 
-def show_ruled(result: Ruled) -> Iterator[str]:
-    what = short(result.candidate) if result.candidate else "none of the candidates"
-    yield f"ruled for {what}; it beats every rule"
-    yield f"this decides task {short(result.task)} {quoted(result.title, 120)}"
+def format_ruling(result: Ruled) -> Iterator[str]:
+    winner = shorten_id(result.candidate) if result.candidate else "none of the candidates"
+    yield f"ruled for {winner}; this overrides the ranking"
+    yield f"this decides task {shorten_id(result.task)} {quote_untrusted(result.title, 120)}"
     if result.landed:
         yield format_landed_rival(result.landed)
 
 
 def format_landed_rival(candidate: str) -> str:
-    """Say that a ruling does not remove a `candidate` that has landed."""
-    name = short(candidate)
-    return f"{name} has landed and stays until you `waggle reject {name} --reason TEXT`"
+    """Explain that a ruling does not remove a `candidate` that has already landed."""
+    name = shorten_id(candidate)
+    return f"{name} has already landed; to revert it, run `waggle reject {name} --reason TEXT`"
 
 
 @operation(
     "ruling",
     example='waggle ruling 3f2a91c4 8c1d22aa --reason "the only one that keeps the API"',
-    show=show_ruled,
+    show=format_ruling,
     writes=True,
-    not_in_race="only the operator rules",
+    race_refusal="only the operator can make rulings",
 )
 def ruling(
-    call: Call,
-    task: Annotated[str, arg("TASK", "the task")],
-    candidate: Annotated[str, arg("CANDIDATE", "the candidate, or `none`")],
+    context: Context,
+    task: Annotated[str, arg("TASK", "the task id")],
+    candidate: Annotated[str, arg("CANDIDATE", "the winning candidate, or `none`")],
     *,
     reason: ReasonOpt = "",
 ) -> Ruled:
-    """Decide as the operator, signed with your key. Beats every rule."""
-    key = call.operator_key()
-    wanted = call.task(task)
-    chosen = None if candidate == "none" else call.candidate(candidate, wanted.id)
-    if chosen is not None and candidates.task_of(call.space.fresh(), chosen) != wanted.id:
+    """Pick a task's winner, overriding the ranking.
+
+    Only the operator can do this. The ruling is signed with your key.
+    """
+    key = context.load_operator_key()
+    resolved_task = context.resolve_task(task)
+    chosen = None if candidate == "none" else context.resolve_candidate(candidate, resolved_task.id)
+    if (
+        chosen is not None
+        and candidates.get_task_id(context.space.refresh_view(), chosen) != resolved_task.id
+    ):
         raise WaggleError(
             "invalid", "that candidate is not one of this task's", "See `waggle show TASK`."
         )
-    ruled = rule(call, key, wanted.id, chosen, reason)
+    ruled = record_ruling(context, key, resolved_task.id, chosen, reason)
     if ruled.candidate is not None:
-        last_shown.note(call, ruled.task, ruled.candidate)
+        last_shown.record_leader(context, ruled.task, ruled.candidate)
     return ruled
 
 
-def rule(
-    call: Call, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
+def record_ruling(
+    context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruled:
-    """Sign a ruling for a candidate, or for none, and append it."""
-    written, body = call.append(sign_ruling(call, key, task, candidate, reason))
-    call.space.seal()
-    landed = find_landed_rival(call, task, body.candidate)
-    refresh_snapshot(call)
+    """Sign and append a ruling for `candidate`, or for none if it is None."""
+    written, body = context.append(sign_ruling(context, key, task, candidate, reason))
+    context.space.commit_journal()
+    landed = find_landed_rival(context, task, body.candidate)
+    refresh_snapshot(context)
     return Ruled(
         ruling=written.id,
         task=body.task,
-        title=call.task(body.task).body.title,
+        title=context.resolve_task(body.task).body.title,
         candidate=body.candidate,
         landed=landed,
         durable=Durable(frame=True),
@@ -218,34 +244,34 @@ def rule(
 
 
 def sign_ruling(
-    call: Call, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
+    context: Context, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
 ) -> Ruling:
     """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
-    space = call.space
+    space = context.space
     unsigned = Ruling(
         task=task,
         candidate=candidate,
         reason=reason,
-        made=space.next_operator_time(rulings.latest_on(space.fresh(), task)),
+        made=space.next_decision_time(rulings.get_latest_decision_time(space.refresh_view(), task)),
         operator="",
         signature="",
     )
-    return statements.sign(key, unsigned, unsigned.said(space.name))
+    return statements.sign_statement(key, unsigned, unsigned.said(space.name))
 
 
-def find_landed_rival(call: Call, task: str, candidate: str | None) -> str | None:
+def find_landed_rival(context: Context, task: str, candidate: str | None) -> str | None:
     """Return the candidate of `task` that has landed, unless that is `candidate`."""
-    landed = last_look.result_of(call.space.store_dir, task, landed=True)
+    landed = last_look.find_accepted_candidate(context.space.store_dir, task, landed=True)
     return landed if landed != candidate else None
 
 
 # --- show ----------------------------------------------------------------------------------------
 
-NAMED_MAX = 20
-"""Of how many candidates it is told what the user's tools would obey: each takes a look in git."""
+MAX_CANDIDATES_SCANNED = 20
+"""How many candidates are scanned for sensitive files. Each scan runs git."""
 
 
-class CheckpointShape(Shape, frozen=True, kw_only=True):
+class CheckpointShape(Model, frozen=True, kw_only=True):
     """The latest checkpoint of a run."""
 
     run: str
@@ -255,7 +281,7 @@ class CheckpointShape(Shape, frozen=True, kw_only=True):
 
 
 class ShownRun(TypedDict):
-    """How one run ended, as a plain dictionary."""
+    """The outcome of one run, as a plain dictionary."""
 
     slot: int
     agent: str
@@ -267,20 +293,20 @@ class ShownRun(TypedDict):
     log: str | None
 
 
-class MadeRemark(Shape, frozen=True, kw_only=True):
-    """What somebody wanted changed of a result, with which it went back to its agent."""
+class MadeRemark(Model, frozen=True, kw_only=True):
+    """A review comment that sent a candidate back to its agent."""
 
     id: str
     candidate: str
     by: str
     text: str
     path: str | None
-    """The file that it is about; None: all of the result."""
+    """The file that the comment refers to; None for the whole candidate."""
     line: int | None
     at: str
 
 
-class Shown(Shape, frozen=True, kw_only=True):
+class Shown(Model, frozen=True, kw_only=True):
     """A task with its candidates and runs."""
 
     task: str
@@ -291,63 +317,80 @@ class Shown(Shape, frozen=True, kw_only=True):
     runs: list[ShownRun]
     checkpoints: list[CheckpointShape]
     failures: list[shapes.FailedCheck] = msgspec.field(default_factory=list)
-    """What tests that failed have said."""
+    """The output of failed tests."""
     obeyed: dict[str, list[Obeyed]] = msgspec.field(default_factory=dict)
-    """What the user's own tools would obey or run, by candidate."""
+    """For each candidate, the changed files that the user's tools would load or run."""
     remarks: list[MadeRemark] = msgspec.field(default_factory=list)
-    """With what its results went back to their agents, the earliest first."""
+    """Review comments on the task's candidates, oldest first."""
     in_review: list[ReviewDiff] = msgspec.field(default_factory=list)
     """The candidates that wait for approval, with their changes to test files."""
     review_reason: str = ""
     """Why the queue holds a candidate of this task in review."""
 
 
-def _show_candidate(result: Shown, one: shapes.CandidateShape) -> Iterator[str]:
-    author = printable(one.author or "(hidden)", 40)
-    yield f"  {short(one.id)}  {author:<20} {one.tested}"
-    yield from (f"      {row}" for row in shapes.show_verdict(one, brief=False))
-    if one.summary:
-        yield f"      {quoted(one.summary, shapes.SAID_MAX)}"
-    for said in (said for said in result.remarks if said.candidate == one.id):
-        place = f" at {printable(place_of(said.path, said.line))}" if said.path else ""
-        yield f"      {said.by} remarked{place}: {quoted(said.text, shapes.SAID_MAX)}"
-    yield from (f"      ! {printable(flag)}" for flag in one.flags)
-    yield from (f"      {row}" for row in shapes.show_taken_back(one))
-    yield from (f"      {row}" for row in shapes.show_obeyed(result.obeyed.get(one.id, ())))
-    failed = [failure for failure in result.failures if failure.candidate == one.id]
-    if one.verdict and one.verdict.already_failing and one.verdict.kind != "failed":
-        failed = []  # The verdict has named these tests, which do not count against it.
-    yield from shapes.show_failures(failed, "      ")
-    for diff in (diff for diff in result.in_review if diff.candidate == one.id):
-        yield from (f"      {row}" for row in format_review_diff(diff))
+def _format_candidate(result: Shown, candidate: shapes.CandidateShape) -> Iterator[str]:
+    author = sanitize_line(candidate.author or "(hidden)", 40)
+    yield f"  {shorten_id(candidate.id)}  {author:<20} {candidate.tested}"
+    yield from (f"      {line}" for line in shapes.format_candidate_verdict(candidate, brief=False))
+    if candidate.summary:
+        yield f"      {quote_untrusted(candidate.summary, shapes.QUOTE_BYTES_MAX)}"
+    for comment in (comment for comment in result.remarks if comment.candidate == candidate.id):
+        place = (
+            f" at {sanitize_line(format_location(comment.path, comment.line))}"
+            if comment.path
+            else ""
+        )
+        yield (
+            f"      {comment.by} commented{place}: "
+            f"{quote_untrusted(comment.text, shapes.QUOTE_BYTES_MAX)}"
+        )
+    yield from (f"      ! {sanitize_line(flag)}" for flag in candidate.flags)
+    yield from (f"      {line}" for line in shapes.format_reverted_files(candidate))
+    yield from (
+        f"      {line}"
+        for line in shapes.format_sensitive_files(result.obeyed.get(candidate.id, ()))
+    )
+    failed = [failure for failure in result.failures if failure.candidate == candidate.id]
+    if (
+        candidate.verdict
+        and candidate.verdict.already_failing
+        and candidate.verdict.kind != "failed"
+    ):
+        failed = []  # The verdict already names these tests, and they do not count against it.
+    yield from shapes.format_failed_checks(failed, "      ")
+    for diff in (diff for diff in result.in_review if diff.candidate == candidate.id):
+        yield from (f"      {line}" for line in format_review_diff(diff))
 
 
-def _show_shown(result: Shown) -> Iterator[str]:
-    yield f"task {short(result.task)}  {printable(result.title)}"
+def _format_task_details(result: Shown) -> Iterator[str]:
+    yield f"task {shorten_id(result.task)}  {sanitize_line(result.title)}"
     if result.prompt != result.title:
-        yield from (f"  {printable(row)}" for row in result.prompt.splitlines()[:20])
-    reasons = {one.verdict.reason for one in result.candidates if one.verdict}
+        yield from (f"  {sanitize_line(line)}" for line in result.prompt.splitlines()[:20])
+    reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
     if result.review_reason and result.review_reason not in reasons:
-        yield f"in review: {printable(result.review_reason, 2000)}"
-    for one in result.candidates:
-        yield from _show_candidate(result, one)
+        yield f"in review: {sanitize_line(result.review_reason, 2000)}"
+    for candidate in result.candidates:
+        yield from _format_candidate(result, candidate)
     for run in result.runs:
-        note = f": {printable(str(run['note']), 120)}" if run["note"] else ""
+        note = f": {sanitize_line(str(run['note']), 120)}" if run["note"] else ""
         yield f"  run {run['slot']}  {run['agent']:<20} {run['status']}{note}"
         if run["log"]:
-            yield f"      what it printed: {run['log']}"
-    for saved in result.checkpoints:
-        yield f"  checkpoint {saved.n} of {saved.run}: {saved.size} bytes, {saved.commit[:12]}"
+            yield f"      output: {run['log']}"
+    for checkpoint in result.checkpoints:
+        yield (
+            f"  checkpoint {checkpoint.n} of {checkpoint.run}: {checkpoint.size} bytes, "
+            f"{checkpoint.commit[:12]}"
+        )
 
 
 @operation(
     "show",
     example="waggle show 3f2a91c4 --blind",
-    show=_show_shown,
+    show=_format_task_details,
     reads=True,
     tool=Tool(
-        "See a task's candidates blindly: no authors, models or votes.",
-        takes=(Arg("id", "task or candidate id; default your newest with results"),),
+        "List a task's candidates without authors, models or votes.",
+        arguments=(Arg("id", "task or candidate id; default your newest with candidates"),),
         name="candidates",
         fixed=(("blind", True),),
         hidden=("runs", "checkpoints", "failures", "remarks", "in_review", "review_reason"),
@@ -356,64 +399,90 @@ def _show_shown(result: Shown) -> Iterator[str]:
     in_race="results",
 )
 def show(
-    call: Call,
+    context: Context,
     id_: Annotated[
         str | None,
         arg(
             "[TASK|CANDIDATE]",
-            "a task or candidate, or an agent's name; default your newest task with results",
+            "a task, candidate or agent name (default: your newest task with candidates)",
         ),
     ] = None,
     *,
-    blind: Annotated[bool, opt("hide authors, claims and votes, to judge the work alone")] = False,
+    blind: Annotated[
+        bool, opt("hide authors, their summaries and votes, for an unbiased review")
+    ] = False,
 ) -> Shown:
-    """Show a task with its candidates, runs and checkpoints, or one candidate."""
-    db, (task, wanted) = call.space.fresh(), call.task_or_candidate(id_, newest=True)
-    every = ranking.ballot_of(call.space, task.id).standings
-    standings = [one for one in every if wanted in (None, one.id)]
-    # Runs and checkpoints bear the names of agents.
-    listed, saved = ([], []) if blind else (runs(db, task.id), checkpoints(db, task.id))
-    own = runs(db, task.id, call.space.replica)
-    logs = {run.slot: call.space.notes(task.id, f"{run.label}.log") for run in own}
-    seen = last_look.find_task(call.space.store_dir, task.id)
-    in_review = [] if blind else list_review_diffs(call, standings, seen)
+    """Show details of a task or candidate.
+
+    For a task, lists its candidates, runs and checkpoints.
+    """
+    db, (task, candidate_id) = (
+        context.space.refresh_view(),
+        context.resolve_task_or_candidate(id_, newest=True),
+    )
+    all_candidates = ranking.load_ballot(context.space, task.id).candidates
+    selected = [entry for entry in all_candidates if candidate_id in (None, entry.id)]
+    # Runs and checkpoints would reveal agent names.
+    task_runs, task_checkpoints = (
+        ([], []) if blind else (list_runs(db, task.id), list_latest_checkpoints(db, task.id))
+    )
+    local_runs = list_runs(db, task.id, context.space.replica)
+    logs = {run.slot: context.space.get_run_path(task.id, f"{run.label}.log") for run in local_runs}
+    queue_task = last_look.find_task(context.space.store_dir, task.id)
+    in_review = [] if blind else list_review_diffs(context, selected, queue_task)
     return Shown(
         task=task.id,
         title=task.body.title,
         prompt=task.prompt,
         base=task.body.base,
-        candidates=[shapes.candidate_shape(one, blind=blind) for one in standings],
-        runs=[_run_shape(run, logs.get(run.slot) if run in own else None) for run in listed],
+        candidates=[shapes.build_candidate_model(entry, blind=blind) for entry in selected],
+        runs=[
+            _build_run_details(run, logs.get(run.slot) if run in local_runs else None)
+            for run in task_runs
+        ],
         checkpoints=[
-            CheckpointShape(run=one.run, commit=one.commit, n=one.n, size=one.size) for one in saved
+            CheckpointShape(run=entry.run, commit=entry.commit, n=entry.n, size=entry.size)
+            for entry in task_checkpoints
         ],
         failures=[]
         if blind
-        else shapes.failures(call, task.id, [one.id for one in standings if one.exams.failed]),
-        obeyed={one.id: found for one in standings[:NAMED_MAX] if (found := obeyed_of(call, one))},
-        remarks=[] if blind else _remarks(call, task, {one.id for one in standings}),
+        else shapes.list_failed_checks(
+            context, task.id, [entry.id for entry in selected if entry.checks.failed]
+        ),
+        obeyed={
+            entry.id: sensitive_files
+            for entry in selected[:MAX_CANDIDATES_SCANNED]
+            if (sensitive_files := find_sensitive_files(context, entry))
+        },
+        remarks=[]
+        if blind
+        else _list_review_comments(context, task, {entry.id for entry in selected}),
         in_review=in_review,
-        review_reason=seen.why if in_review and seen and seen.state == "review" else "",
+        review_reason=queue_task.why
+        if in_review and queue_task and queue_task.state == "review"
+        else "",
     )
 
 
-def _remarks(call: Call, task: Task, on: Collection[str]) -> list[MadeRemark]:
+def _list_review_comments(
+    context: Context, task: Task, candidate_ids: Collection[str]
+) -> list[MadeRemark]:
     return [
         MadeRemark(
-            id=one.id,
-            candidate=one.candidate,
-            by=called(one.by, call.space.replica),
-            text=one.text,
-            path=one.path,
-            line=one.line,
-            at=when(one.at),
+            id=comment.id,
+            candidate=comment.candidate,
+            by=format_writer(comment.by, context.space.replica),
+            text=comment.text,
+            path=comment.path,
+            line=comment.line,
+            at=format_timestamp(comment.at),
         )
-        for one in remarks(call.space.fresh(), task.id)
-        if one.candidate in on
+        for comment in list_review_comments(context.space.refresh_view(), task.id)
+        if comment.candidate in candidate_ids
     ]
 
 
-def _run_shape(run: Run, log: str | None) -> ShownRun:
+def _build_run_details(run: Run, log: str | None) -> ShownRun:
     return {
         "slot": run.slot,
         "agent": run.name,

@@ -1,7 +1,7 @@
-"""Who was last shown to lead, by reader and task: `apply` tells where another leads by now.
+"""Remembers which top candidate each reader last saw, so that `apply` can warn of a change.
 
-A choice is a reading of the log. A vote, a result that was synced, or what became known of an agent
-elsewhere may put another first between looking and applying.
+The ranking is derived from the log. A vote, a newly synced candidate or a change in an agent's
+track record can reorder it between viewing and applying.
 """
 
 from __future__ import annotations
@@ -10,40 +10,48 @@ import os
 
 import msgspec
 
-from waggle.base.files import read_note, write_note
+from waggle.base.files import read_cache_file, write_cache_file
 from waggle.choice import votes
-from waggle.choice.ballot import Ballot, Standing
-from waggle.ops.call import Call
+from waggle.choice.ballot import Ballot, BallotCandidate
+from waggle.ops.call import Context
 
-KEPT_MAX = 200
-"""Of so many it is known; what was shown longest ago is forgotten."""
-
-
-def note(call: Call, task: str, candidate: str) -> None:
-    """Note that the caller is shown now that a candidate leads, or says so itself."""
-    path, who, noted = _path(call), _reader(call, task), _noted(call)
-    if noted.pop(who, None) != candidate:
-        kept = [*noted.items(), (who, candidate)][-KEPT_MAX:]
-        write_note(path, msgspec.json.encode(dict(kept)))
+MAX_RECORDS = 200
+"""The number of records kept. The oldest are dropped first."""
 
 
-def before(call: Call, ballot: Ballot, leader: Standing) -> Standing | None:
-    """Whom the caller was shown, where another leads now that it has not voted for."""
-    last = _noted(call).get(_reader(call, ballot.task))
-    shown = next((one for one in ballot.standings if one.id == last), leader)
-    if shown.result == leader.result or votes.approves(call.space.fresh(), call.writer, leader.id):
+def record_leader(context: Context, task: str, candidate: str) -> None:
+    """Record that the caller has seen, or chosen, `candidate` as the top one."""
+    path, reader_key, records = (
+        _get_records_path(context),
+        _build_reader_key(context, task),
+        _read_records(context),
+    )
+    if records.pop(reader_key, None) != candidate:
+        newest = [*records.items(), (reader_key, candidate)][-MAX_RECORDS:]
+        write_cache_file(path, msgspec.json.encode(dict(newest)))
+
+
+def find_previous_leader(
+    context: Context, ballot: Ballot, leader: BallotCandidate
+) -> BallotCandidate | None:
+    """Return the last shown leader if `leader` differs and the caller did not vote for it."""
+    last_id = _read_records(context).get(_build_reader_key(context, ballot.task))
+    shown = next((candidate for candidate in ballot.candidates if candidate.id == last_id), leader)
+    if shown.result == leader.result or votes.has_approved(
+        context.space.refresh_view(), context.writer, leader.id
+    ):
         return None
     return shown
 
 
-def _path(call: Call) -> str:
-    return os.path.join(call.space.store_dir, "shown.json")
+def _get_records_path(context: Context) -> str:
+    return os.path.join(context.space.store_dir, "shown.json")
 
 
-def _noted(call: Call) -> dict[str, str]:
-    return read_note(_path(call), dict[str, str]) or {}
+def _read_records(context: Context) -> dict[str, str]:
+    return read_cache_file(_get_records_path(context), dict[str, str]) or {}
 
 
-def _reader(call: Call, task: str) -> str:
-    """Agents that look on their own behalf tell the user nothing."""
-    return f"{task} {call.by.name}"
+def _build_reader_key(context: Context, task: str) -> str:
+    """Return a key per task and agent: what an agent saw says nothing about the user."""
+    return f"{task} {context.agent.name}"

@@ -1,4 +1,4 @@
-"""`publish` and `checkpoint`: results and work in progress, as git has them."""
+"""The `publish` and `checkpoint` commands, which store candidates and work in progress in git."""
 
 from __future__ import annotations
 
@@ -9,185 +9,211 @@ from typing import Annotated
 import msgspec
 
 from waggle.agents import publish as publishing
-from waggle.agents.own_part import own_part
+from waggle.agents.own_part import isolate_task_changes
 from waggle.agents.publish import Claims
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import few, short
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list, shorten_id
 from waggle.choice.candidates import Candidate
 from waggle.git.program import EMPTY_TREE
-from waggle.log.line import key_used
-from waggle.ops.call import Call, Durable
+from waggle.log.line import make_key_reused_error
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import ranking
-from waggle.ops.choice.shapes import CandidateShape, candidate_shape
+from waggle.ops.choice.shapes import CandidateShape, build_candidate_model
 from waggle.ops.operation import Arg, Tool, arg, operation, opt
-from waggle.ops.task.shapes import own_claims
-from waggle.state.runs import Checkpoint, checkpoints, ref_of
+from waggle.ops.task.shapes import list_own_claims
+from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
 from waggle.state.tasks import Task
 from waggle.store.journal import Written
 from waggle.worktree import commits
 
 OwnTaskArg = Annotated[
     str | None,
-    arg("[TASK]", "the task's id; default WAGGLE_TASK, else the one you took, else the newest"),
+    arg("[TASK]", "the task id (default: WAGGLE_TASK, the task you claimed, or the newest)"),
 ]
-OWN_TASK = Arg("task", "task id; default the one you took")
+OWN_TASK = Arg("task", "task id; default the one you claimed")
 
 
-def _at_work(call: Call, prefix: str | None) -> Task:
-    """The task that is named; by default the one that the caller took, though it lapsed."""
-    named = prefix or call.environ.get("WAGGLE_TASK")
-    if not named:
-        own = own_claims(call)
-        named = own[0].task if own else None
-    return call.task(named)
+def _resolve_current_task(context: Context, prefix: str | None) -> Task:
+    """Return the specified task, or else the caller's claimed task, even if the claim expired."""
+    task_id = prefix or context.environ.get("WAGGLE_TASK")
+    if not task_id:
+        claims = list_own_claims(context)
+        task_id = claims[0].task if claims else None
+    return context.resolve_task(task_id)
 
 
-class Published(Shape, frozen=True, kw_only=True):
-    """The candidate that was published."""
+class Published(Model, frozen=True, kw_only=True):
+    """The published candidate."""
 
     candidate: CandidateShape
     task: str
     left_out: list[str] = msgspec.field(default_factory=list)
-    """Files with changes that were published for other tasks, which are not in it."""
+    """Files whose changes were omitted because they were published for other tasks."""
     durable: Durable = Durable()
     next: str
-    """What to do now."""
+    """The suggested next step."""
 
 
-def _show_published(result: Published) -> Iterator[str]:
-    yield f"candidate {short(result.candidate.id)} for task {short(result.task)}"
+def _format_published(result: Published) -> Iterator[str]:
+    yield (
+        f"published candidate {shorten_id(result.candidate.id)} for task {shorten_id(result.task)}"
+    )
     if result.left_out:
-        yield f"without what was published for other tasks, in {few(result.left_out, 5)}"
-        yield "  `--path .` takes that in, too"
+        yield (
+            "omitted changes already published for other tasks: "
+            f"{format_truncated_list(result.left_out, 5)}"
+        )
+        yield "  use `--path .` to include them"
     yield f"next: {result.next}"
 
 
 @operation(
     "publish",
     example='waggle publish 3f2a91c4 --confidence 80 --summary "handles comments"',
-    show=_show_published,
+    show=_format_published,
     writes=True,
     tool=Tool(
-        "Propose a result for a task: the work tree as it is, a commit, or a text.",
-        takes=(
+        "Publish a candidate for a task: the working tree, a commit or text.",
+        arguments=(
             OWN_TASK,
-            Arg("commit", "instead of the work tree"),
+            Arg("commit", "instead of the working tree"),
             Arg("text", "instead of code"),
-            Arg("confidence", "how sure you are, 0 to 100"),
-            Arg("summary", "what was done, one line"),
+            Arg("confidence", "0 to 100"),
+            Arg("summary", "one line on what you did"),
         ),
     ),
     in_race="its task",
 )
 def publish(
-    call: Call,
+    context: Context,
     task: OwnTaskArg = None,
     *,
     commit: Annotated[
-        str | None, opt("a commit; default: the work tree as it is", "COMMIT")
+        str | None, opt("publish this commit (default: the working tree)", "COMMIT")
     ] = None,
-    path: Annotated[
-        str | None, opt("only what differs from the task's base below this path", "PATH")
-    ] = None,
-    text: Annotated[str | None, opt("a text instead of code", "TEXT")] = None,
-    file: Annotated[tuple[str, ...], opt("a file instead of code; may be repeated", "PATH")] = (),
+    path: Annotated[str | None, opt("publish only the changes under this path", "PATH")] = None,
+    text: Annotated[str | None, opt("publish text instead of code", "TEXT")] = None,
+    file: Annotated[
+        tuple[str, ...], opt("publish a file instead of code (repeatable)", "PATH")
+    ] = (),
     confidence: Annotated[
-        int | None, opt("how sure you are, 0 to 100", "PERCENT", least=0, most=100)
+        int | None, opt("your confidence, from 0 to 100", "PERCENT", minimum=0, maximum=100)
     ] = None,
-    summary: Annotated[str | None, opt("a line on what was done", "TEXT")] = None,
+    summary: Annotated[str | None, opt("a one-line summary of the change", "TEXT")] = None,
 ) -> Published:
-    """Publish a candidate: the work tree as it is, a commit, a text or files.
+    """Publish a candidate for a task.
 
-    What was published here for other tasks is left out of the work tree's, but for what this task
-    depends on; `--path .` takes all.
+    A candidate is the working tree (the default), a commit, text or files. Changes in the working
+    tree that were already published for other tasks are omitted, unless this task depends on them.
+    Use `--path .` to include everything.
     """
     if sum((commit is not None, path is not None, text is not None or bool(file))) > 1:
         raise WaggleError(
             "usage",
-            "a candidate is one of these: a commit, what differs below a path, or a text and files",
-            "Nothing was published; say which.",
+            "--commit, --path and --text/--file cannot be combined",
+            "Nothing was published. Repeat the command with only one of them.",
         )
-    space, wanted = call.space, _at_work(call, task)
+    space, resolved_task = context.space, _resolve_current_task(context, task)
     written: Written | None
     claims = Claims(confidence=confidence, summary=summary)
-    left_out: list[str] = []
+    omitted: list[str] = []
     if text is not None or file:
-        files = {os.path.basename(path): call.read(path) for path in file}
+        files = {os.path.basename(path): context.read_file(path) for path in file}
         written = publishing.publish_content(
             space,
-            wanted,
-            call.by,
+            resolved_task,
+            context.agent,
             text=text,
             files=files,
             claims=claims,
-            key=call.own_key(),
-            raced=call.vouched,
+            key=context.get_journal_key(),
+            raced=context.is_authenticated,
         )
-        entry, result = written.id, publishing.result_of(text, files)
+        entry, result = written.id, publishing.hash_content(text, files)
     else:
-        ranking.need_base(space, wanted)
-        commit, left_out = _proposed(call, wanted, commit, path)
-        made: publishing.Made = "race" if call.vouched else "freely"
-        done = publishing.publish_commit(
-            space, wanted, commit, call.by, claims=claims, key=call.own_key(), made=made
+        ranking.require_base_commit(space, resolved_task)
+        commit, omitted = _prepare_commit(context, resolved_task, commit, path)
+        origin: publishing.CandidateOrigin = "race" if context.is_authenticated else "freely"
+        published = publishing.publish_commit(
+            space,
+            resolved_task,
+            commit,
+            context.agent,
+            claims=claims,
+            key=context.get_journal_key(),
+            origin=origin,
         )
-        entry = done.id if done else _latest(call, wanted.id)
-        written, result = done, commits.tree_of(space.repository, commit)
+        entry = published.id if published else _find_latest_own_candidate(context, resolved_task.id)
+        written, result = published, commits.get_tree_id(space.repository, commit)
     if written is not None and not written.fresh:
-        first = call.recorded(written, Candidate)
-        if first.result != result:  # the same words, and other work
-            raise key_used(call.key or "", written.id)
-        wanted = call.task(first.task)
+        recorded = context.read_recorded_body(written, Candidate)
+        if recorded.result != result:  # same arguments, different content
+            raise make_key_reused_error(context.key or "", written.id)
+        resolved_task = context.resolve_task(recorded.task)
     return Published(
-        candidate=candidate_shape(ranking.standing(call, entry)),
-        task=wanted.id,
-        left_out=list(map(commits.readable, left_out)),
+        candidate=build_candidate_model(ranking.load_candidate(context, entry)),
+        task=resolved_task.id,
+        left_out=list(map(commits.to_display_path, omitted)),
         durable=Durable(frame=True),
-        next=_next_step(call, wanted.id),
+        next=_suggest_next_step(context, resolved_task.id),
     )
 
 
-def _next_step(call: Call, task: str) -> str:
-    if call.racing:
-        return "end, or go on and publish again; once you look at the others' results, yours stands"
-    look, end = call.spell(f"waggle choose {short(task)}"), call.command(f"task done {short(task)}")
-    return f"`{look}` tells which leads; `{end}` ends the task"
-
-
-def _latest(call: Call, task: str) -> str:
-    standings = ranking.ballot_of(call.space, task).standings
-    mine = (one for one in standings if one.author == call.writer and one.raced == call.vouched)
-    return max(mine, key=lambda one: one.at).id
-
-
-def _proposed(
-    call: Call, task: Task, commit: str | None, path: str | None
-) -> tuple[str, list[str]]:
-    """The commit to be published, and where other tasks' changes were left out of it."""
-    if commit:
-        return commits.bring(call.repository, call.here, commit), []
-    tree, left_out = _work_tree(call, task.body.base, path), list[str]()
-    if path is None and not call.racing:  # who races has a work tree for one task alone
-        tree, left_out = own_part(call.space, task, tree)
-    return commits.commit_tree(call.repository, tree, task.body.base, "candidate"), left_out
-
-
-def _work_tree(call: Call, base: str | None, path: str | None = None) -> str:
-    """Capture the work tree where the caller stands, or a part, without touching its index."""
-    if call.repository.work_tree is None:
-        raise WaggleError(
-            "invalid", "a bare repository has no work tree", "Name a commit with --commit."
+def _suggest_next_step(context: Context, task: str) -> str:
+    if context.in_race:
+        return (
+            "exit, or keep working and publish again; once you view other candidates, yours is "
+            "final"
         )
-    tree = call.capture(base or EMPTY_TREE)
+    choose_command, done_command = (
+        context.render_command(f"waggle choose {shorten_id(task)}"),
+        context.format_command(f"task done {shorten_id(task)}"),
+    )
+    return f"`{choose_command}` shows the ranking; `{done_command}` closes the task"
+
+
+def _find_latest_own_candidate(context: Context, task: str) -> str:
+    candidates = ranking.load_ballot(context.space, task).candidates
+    own_candidates = (
+        candidate
+        for candidate in candidates
+        if candidate.author == context.writer and candidate.raced == context.is_authenticated
+    )
+    return max(own_candidates, key=lambda candidate: candidate.at).id
+
+
+def _prepare_commit(
+    context: Context, task: Task, commit: str | None, path: str | None
+) -> tuple[str, list[str]]:
+    """Return the commit to publish, and the files whose changes for other tasks were omitted."""
+    if commit:
+        return commits.import_revision(context.repository, context.current_repository, commit), []
+    tree, omitted = _capture_work_tree(context, task.body.base, path), list[str]()
+    if path is None and not context.in_race:  # A race worktree has only one task's changes.
+        tree, omitted = isolate_task_changes(context.space, task, tree)
+    return commits.commit_tree(context.repository, tree, task.body.base, "candidate"), omitted
+
+
+def _capture_work_tree(context: Context, base: str | None, path: str | None = None) -> str:
+    """Return a tree of the caller's working tree, or of `path`, without touching the index."""
+    if context.repository.work_tree is None:
+        raise WaggleError(
+            "invalid", "a bare repository has no working tree", "Specify a commit with --commit."
+        )
+    tree = context.snapshot_work_tree(base or EMPTY_TREE)
     if path is not None:
-        inside = os.path.relpath(os.path.join(call.cwd, path), call.repository.work_tree)
-        tree = commits.with_part(call.repository, base or EMPTY_TREE, tree, inside)
+        relative_path = os.path.relpath(
+            os.path.join(context.cwd, path), context.repository.work_tree
+        )
+        tree = commits.restrict_changes_to_path(
+            context.repository, base or EMPTY_TREE, tree, relative_path
+        )
     return tree
 
 
-class CheckpointSaved(Shape, frozen=True, kw_only=True):
-    """The checkpoint that was saved."""
+class CheckpointSaved(Model, frozen=True, kw_only=True):
+    """The saved checkpoint."""
 
     checkpoint: str
     commit: str
@@ -196,48 +222,57 @@ class CheckpointSaved(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _show_checkpoint(result: CheckpointSaved) -> Iterator[str]:
-    yield f"checkpoint {result.n}: {result.size} bytes, kept here as {result.commit[:12]}"
+def _format_checkpoint(result: CheckpointSaved) -> Iterator[str]:
+    yield f"saved checkpoint {result.n} locally as {result.commit[:12]} ({result.size} bytes)"
 
 
 @operation(
     "checkpoint",
     example='waggle checkpoint --note "parser done, tests still red"',
-    show=_show_checkpoint,
+    show=_format_checkpoint,
     writes=True,
     tool=Tool(
-        "Save the work tree as progress on a task, for whoever goes on.",
-        takes=(OWN_TASK, Arg("note", "where you are, what is next")),
+        "Save the working tree so that another agent can resume the task.",
+        arguments=(OWN_TASK, Arg("note", "progress and next steps")),
     ),
     in_race="its task",
 )
 def checkpoint(
-    call: Call,
+    context: Context,
     task: OwnTaskArg = None,
     *,
-    note: Annotated[str | None, opt("where you are, for whoever goes on", "TEXT")] = None,
+    note: Annotated[
+        str | None, opt("a note on your progress, for the agent that resumes the task", "TEXT")
+    ] = None,
 ) -> CheckpointSaved:
-    """Save the work tree as progress on a task; it stays on this machine."""
-    space, wanted = call.space, _at_work(call, task)
-    allowed = "".join(char if char.isalnum() and char.isascii() else "-" for char in call.by.name)
-    run = call.environ.get("WAGGLE_RUN") or allowed.lower().strip("-")[:64] or "agent"
-    ranking.need_base(space, wanted)
-    tree = _work_tree(call, wanted.body.base)
-    commit = commits.commit_tree(call.repository, tree, wanted.body.base, "candidate")
-    first = call.first_write
-    if first is not None:  # the same work makes another commit each second
-        saved = call.recorded(first, Checkpoint).commit
-        commit = saved if commits.tree_of(call.repository, saved) == tree else commit
-    size = commits.size_of_change(call.repository, wanted.body.base, commit)
-    before = [
-        one.n
-        for one in checkpoints(space.fresh(), wanted.id)
-        if one.run == run and one.writer == call.writer
+    """Save work in progress on a task.
+
+    The checkpoint holds your working tree and stays on this device.
+    """
+    space, resolved_task = context.space, _resolve_current_task(context, task)
+    safe_name = "".join(
+        char if char.isalnum() and char.isascii() else "-" for char in context.agent.name
+    )
+    run = context.environ.get("WAGGLE_RUN") or safe_name.lower().strip("-")[:64] or "agent"
+    ranking.require_base_commit(space, resolved_task)
+    tree = _capture_work_tree(context, resolved_task.body.base)
+    commit = commits.commit_tree(context.repository, tree, resolved_task.body.base, "candidate")
+    previous_write = context.previous_write
+    if previous_write is not None:  # The same tree gets a different commit id every second.
+        saved = context.read_recorded_body(previous_write, Checkpoint).commit
+        commit = saved if commits.get_tree_id(context.repository, saved) == tree else commit
+    size = commits.measure_change_size(context.repository, resolved_task.body.base, commit)
+    earlier_numbers = [
+        earlier.n
+        for earlier in list_latest_checkpoints(space.refresh_view(), resolved_task.id)
+        if earlier.run == run and earlier.writer == context.writer
     ]
-    n = max(before, default=0) + 1
-    body = Checkpoint(task=wanted.id, run=run, commit=commit, n=n, size=size, note=note)
-    ref = ref_of(space.name, wanted.id, run)
-    if first is None:  # first: an entry never tells of content that is not kept
-        space.objects.refs.point(ref, commit)
-    written, body = call.append(body)
+    number = max(earlier_numbers, default=0) + 1
+    body = Checkpoint(task=resolved_task.id, run=run, commit=commit, n=number, size=size, note=note)
+    ref = get_checkpoint_ref(space.name, resolved_task.id, run)
+    if (
+        previous_write is None
+    ):  # Set the ref first, so that an entry never refers to missing content.
+        space.objects.refs.set_ref(ref, commit)
+    written, body = context.append(body)
     return CheckpointSaved(checkpoint=written.id, commit=body.commit, n=body.n, size=body.size)

@@ -1,4 +1,4 @@
-"""`question`: the one question that decides between results which pass the same tests."""
+"""The `question` command, which separates candidates that pass the same tests."""
 
 from __future__ import annotations
 
@@ -12,297 +12,351 @@ from typing import Annotated
 import msgspec
 
 from waggle.agents import joining, judging, prompts
-from waggle.agents.task_verdicts import ENVIRONMENTS
+from waggle.agents.task_verdicts import ENVIRONMENTS_DIR
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note, write_note
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short
-from waggle.choice.question import Answer, Question, latest_on
+from waggle.base.files import read_cache_file, write_cache_file
+from waggle.base.shape import Model
+from waggle.base.words import sanitize_line, shorten_id
+from waggle.choice.question import Answer, Question, get_latest_answer_time
 from waggle.exam import asking
-from waggle.exam.asking import ComparedAnswers, OpenQuestion
+from waggle.exam.asking import CallComparison, OpenQuestion
 from waggle.exam.exam import TestEnvironment
 from waggle.log import statements
 from waggle.log.entry import Agent
 from waggle.ops import boxes
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.choice import last_shown, ranking
-from waggle.ops.operation import RacedTaskArg, operation, opt
+from waggle.ops.operation import TaskWithCandidatesArg, operation, opt
 from waggle.space import Draft
 from waggle.state.tasks import Task
 from waggle.worktree import folders
 
-SHOWN_MAX = 9
-"""As many as there are keys."""
+MAX_VALUES_SHOWN = 9
+"""One for each digit key."""
 QUESTIONS_MAX = 3
-"""So many are asked one after the other, while results still differ."""
-ASKED = "question.json"
-"""The note of a task's last question."""
+"""The most questions that are asked in a row while candidates still differ."""
+QUESTION_FILE = "question.json"
+"""The file that stores a task's most recent question."""
 JudgeOption = Annotated[
-    str | None, opt("an agent that answers in your place: a client or a command line", "CMD")
+    str | None, opt("let an agent answer for you (a client name or a command line)", "CMD")
 ]
 
 
-class SideShape(Shape, frozen=True, kw_only=True):
-    """A value, and whose results give it."""
+class SideShape(Model, frozen=True, kw_only=True):
+    """A value, and the agents whose candidates return it."""
 
     value: str
     agents: list[str]
 
 
-class QuestionShape(Shape, frozen=True, kw_only=True):
-    """A question, and what was answered."""
+class QuestionShape(Model, frozen=True, kw_only=True):
+    """A question and its answer."""
 
     call: str
     answers: list[SideShape]
     answer: str | None
-    """The value that is right."""
+    """The correct value."""
     judge: str | None = None
     """The agent that answered."""
     said: str = ""
-    """Its words."""
+    """The judge's explanation."""
 
 
-class Asked(Shape, frozen=True, kw_only=True):
-    """The questions, the last one perhaps open."""
+class Asked(Model, frozen=True, kw_only=True):
+    """The questions that were asked. The last one may be unanswered."""
 
     task: str
     questions: list[QuestionShape]
     leads: str | None
-    """Who leads now."""
+    """The author of the top candidate."""
 
 
-def _show(result: Asked) -> Iterator[str]:
-    yield from show_questions(result.task, result.questions)
-    if any(one.answer is not None for one in result.questions):
-        yield f"{result.leads} leads" if result.leads else "no result passes all tests now"
+def _format_asked(result: Asked) -> Iterator[str]:
+    yield from format_questions(result.task, result.questions)
+    if any(asked.answer is not None for asked in result.questions):
+        yield f"{result.leads} ranks first" if result.leads else "no candidate passes all tests now"
 
 
 @operation(
     "question",
     example="waggle question",
-    show=_show,
-    tells="progress",
+    show=_format_asked,
+    progress_style="progress",
     writes=True,
-    not_in_race="the question is for the person who wants the work",
+    race_refusal="only the user who requested the work can answer",
 )
 def question(
-    call: Call,
-    task: RacedTaskArg = None,
+    context: Context,
+    task: TaskWithCandidatesArg = None,
     *,
     answer: Annotated[
-        int | None, opt("which value is right, by the number that is shown", "N", least=1, most=9)
+        int | None, opt("the number of the correct value", "N", minimum=1, maximum=9)
     ] = None,
     value: Annotated[
-        str | None, opt("what is right where none of them is, written as they are", "TEXT")
+        str | None,
+        opt("the correct value, if none of those shown is (use the same notation)", "TEXT"),
     ] = None,
     judge: JudgeOption = None,
 ) -> Asked:
-    """Ask what is right where results differ that pass the same tests.
+    """Break a tie by answering one question.
 
-    The input on which they differ most is found; your answer decides, and stays as a test.
+    For candidates that pass the same tests, waggle finds the input on which they disagree most and
+    asks which output is correct. Your answer decides the ranking and is kept as a test.
     """
-    if call.racing:
+    if context.in_race:
         raise WaggleError(
             "not_allowed",
-            "an agent of a race does not answer what decides it",
-            "Vote instead: `waggle vote CANDIDATE --up`; the operator answers.",
+            "an agent in a race cannot answer the question that decides it",
+            "The operator answers. Vote instead with `waggle vote CANDIDATE --up`.",
         )
-    wanted = call.task(task, results=True)
+    resolved_task = context.resolve_task(task, with_candidates=True)
     if answer is None and value is None:
-        questions = list(open_questions(call, wanted, _test_env(call, wanted), judge))
+        questions = list(
+            ask_questions(
+                context, resolved_task, _prepare_test_environment(context, resolved_task), judge
+            )
+        )
     else:
-        questions = [_answered(call, wanted, answer, value)]
-    winner = ranking.outcome_of(call.space, wanted.id).winner
+        questions = [_answer_last_question(context, resolved_task, answer, value)]
+    winner = ranking.rank_candidates(context.space, resolved_task.id).winner
     if winner is not None:
-        last_shown.note(call, wanted.id, winner.id)
+        last_shown.record_leader(context, resolved_task.id, winner.id)
     return Asked(
-        task=wanted.id, questions=questions, leads=_author(call, winner.id) if winner else None
+        task=resolved_task.id,
+        questions=questions,
+        leads=_get_author_name(context, winner.id) if winner else None,
     )
 
 
-def _test_env(call: Call, task: Task) -> TestEnvironment:
-    """Box with what the task's set-up makes: its race's, where that is still here."""
-    folder = os.path.join(call.worktrees, call.space.replica[:12], task.id[:16], ENVIRONMENTS)
-    return asyncio.run(boxes.build_environments(call, task, folder).prepare(task.body.base or ""))
+def _prepare_test_environment(context: Context, task: Task) -> TestEnvironment:
+    """Return the task's prepared test environment, reusing the race's if it still exists."""
+    directory = os.path.join(
+        context.worktrees_dir, context.space.replica[:12], task.id[:16], ENVIRONMENTS_DIR
+    )
+    return asyncio.run(
+        boxes.build_environments(context, task, directory).prepare(task.body.base or "")
+    )
 
 
-def open_questions(
-    call: Call, task: Task, test_env: TestEnvironment, judge: str | None
+def ask_questions(
+    context: Context, task: Task, test_env: TestEnvironment, judge: str | None
 ) -> Iterator[QuestionShape]:
-    """Ask the person at the terminal, or a judge, until results differ no more or nobody answers.
+    """Ask the user or a judge until the candidates agree or a question goes unanswered.
 
-    Raises `not_found`, with the reason, where there is no question.
+    Raises `not_found`, with the reason, if there is nothing to ask.
     """
-    tried = _tried(call, task, test_env)
+    comparison = _compare_candidates(context, task, test_env)
     for _ in range(QUESTIONS_MAX):
-        found = tried.question(_equals(call, task))
-        if found is None:
+        pending = comparison.find_question(_find_tied_candidates(context, task))
+        if pending is None:
             return
-        write_note(call.space.notes(task.id, ASKED), msgspec.json.encode(found))
-        asked = _judged(call, task, test_env, found, judge) if judge else _picked(call, task, found)
+        write_cache_file(
+            context.space.get_run_path(task.id, QUESTION_FILE), msgspec.json.encode(pending)
+        )
+        asked = (
+            _ask_judge(context, task, test_env, pending, judge)
+            if judge
+            else _ask_user(context, task, pending)
+        )
         yield asked
         if asked.answer is None:
             return
 
 
-def _equals(call: Call, task: Task) -> Mapping[str, str]:
-    """Different results that lead together, with their commits."""
-    equals = ranking.outcome_of(call.space, task.id).equals
-    return {one.id: one.commit for one in equals if one.commit}
+def _find_tied_candidates(context: Context, task: Task) -> Mapping[str, str]:
+    """Return the commits of the distinct candidates that are tied for first place, by id."""
+    tied = ranking.rank_candidates(context.space, task.id).equals
+    return {candidate.id: candidate.commit for candidate in tied if candidate.commit}
 
 
-def _tried(call: Call, task: Task, test_env: TestEnvironment) -> ComparedAnswers:
-    results = _equals(call, task)
-    if len(results) <= 1 or not task.body.base:
+def _compare_candidates(context: Context, task: Task, test_env: TestEnvironment) -> CallComparison:
+    tied = _find_tied_candidates(context, task)
+    if len(tied) <= 1 or not task.body.base:
         raise WaggleError(
             "not_found",
-            "there is nothing to ask: no two different results pass their tests equally well",
-            "See `waggle choose`.",
+            "there is nothing to ask: no two different candidates are tied on the tests",
+            "Run `waggle choose` to see the ranking.",
         )
 
-    def tell(words: str) -> None:
-        call.tell("asking", words, task.id)
+    def report_progress(message: str) -> None:
+        context.emit("asking", message, task.id)
 
-    folder = tempfile.mkdtemp(prefix="ask-", dir=call.worktrees)
-    logs = call.space.notes(task.id)
+    directory = tempfile.mkdtemp(prefix="ask-", dir=context.worktrees_dir)
+    logs = context.space.get_run_path(task.id)
     os.makedirs(logs, exist_ok=True)
     try:
-        return asyncio.run(asking.compare(test_env, task, results, f"{folder}/result", logs, tell))
+        return asyncio.run(
+            asking.compare_candidates(
+                test_env, task, tied, f"{directory}/result", logs, report_progress
+            )
+        )
     finally:
-        folders.remove(folder)
+        folders.remove_run_dir(directory)
 
 
-def _asked(call: Call, task: Task) -> OpenQuestion:
-    found = read_note(call.space.notes(task.id, ASKED), OpenQuestion)
-    if found is None:
+def _load_last_question(context: Context, task: Task) -> OpenQuestion:
+    pending = read_cache_file(context.space.get_run_path(task.id, QUESTION_FILE), OpenQuestion)
+    if pending is None:
         raise WaggleError(
             "usage",
-            "no question was asked yet",
-            "Run `waggle question` first; it shows the numbers.",
+            "no question has been asked yet",
+            "Run `waggle question` first to see the numbered values.",
         )
-    return found
+    return pending
 
 
-# --- who answers -------------------------------------------------------------------------------
+# --- --- answering -----------------------------------------------------------------------------------
 
 
-def _picked(call: Call, task: Task, found: OpenQuestion) -> QuestionShape:
-    shown = _shape(call, found, None)
-    rows = [*_question(shown), "Press its number; any other key leaves it open."]
-    number = call.pick("\n".join(rows), len(shown.answers))
+def _ask_user(context: Context, task: Task, pending: OpenQuestion) -> QuestionShape:
+    shown = _build_question_model(context, pending, None)
+    lines = [
+        *_format_question(shown),
+        "Press the number of the correct value, or any other key to skip.",
+    ]
+    number = context.prompt_choice("\n".join(lines), len(shown.answers))
     if number is None:
         return shown
-    right = _numbered(found, number)
-    _take(call, task, found, right, None)
-    return msgspec.structs.replace(shown, answer=right)
+    correct_value = _get_value_by_number(pending, number)
+    _record_answer(context, task, pending, correct_value, None)
+    return msgspec.structs.replace(shown, answer=correct_value)
 
 
-def _judged(
-    call: Call, task: Task, test_env: TestEnvironment, found: OpenQuestion, judge: str
+def _ask_judge(
+    context: Context, task: Task, test_env: TestEnvironment, pending: OpenQuestion, judge: str
 ) -> QuestionShape:
     base = task.body.base or ""
-    drawn = call.outside.entropy(16)
+    shuffle_key = context.runtime.entropy(16)
     sides = sorted(
-        found.question.sides, key=lambda one: blake2b(one.value.encode(), key=drawn).digest()
+        pending.question.sides,
+        key=lambda side: blake2b(side.value.encode(), key=shuffle_key).digest(),
     )
-    spec = joining.anchored(judge, call.repository, base, call.cwd)
+    spec = joining.anchor_command_paths(judge, context.repository, base, context.cwd)
     verdict = asyncio.run(
-        judging.judge(
+        judging.ask_judge(
             test_env,
             base,
             spec,
-            prompts.whole(call.space, task),
-            Question(found.question.call, tuple(sides)),
-            tempfile.mkdtemp(prefix="judge-", dir=call.worktrees),
-            call.space.notes(task.id, "judge.log"),
-            lambda answer: call.space.append(Draft(body=answer.bill("judge", task.id)), call.by),
+            prompts.load_prompt_with_note(context.space, task),
+            Question(pending.question.call, tuple(sides)),
+            tempfile.mkdtemp(prefix="judge-", dir=context.worktrees_dir),
+            context.space.get_run_path(task.id, "judge.log"),
+            lambda answer: context.space.append(
+                Draft(body=answer.build_cost_entry("judge", task.id)), context.agent
+            ),
         )
     )
-    right = sides[verdict.number - 1].value
-    _take(call, task, found, right, verdict.by)
-    shown = _shape(call, found, right)
-    return msgspec.structs.replace(shown, judge=verdict.by.name, said=verdict.said)
+    correct_value = sides[verdict.number - 1].value
+    _record_answer(context, task, pending, correct_value, verdict.by)
+    shown = _build_question_model(context, pending, correct_value)
+    return msgspec.structs.replace(shown, judge=verdict.by.name, said=verdict.explanation)
 
 
-def _answered(call: Call, task: Task, answer: int | None, value: str | None) -> QuestionShape:
-    """Answer the question that was asked last; a repeated key gives what it answered."""
-    first = call.first_write
-    if first is not None:
-        before = call.recorded(first, Answer)
-        return QuestionShape(call=before.call, answers=[], answer=before.value)
-    found = _asked(call, task)
-    right = value if answer is None else _numbered(found, answer)
-    _take(call, task, found, right or "", None, call.own_key())
-    return _shape(call, found, right)
+def _answer_last_question(
+    context: Context, task: Task, answer: int | None, value: str | None
+) -> QuestionShape:
+    """Answer the most recent question. A repeated idempotency key returns the first answer."""
+    previous_write = context.previous_write
+    if previous_write is not None:
+        recorded = context.read_recorded_body(previous_write, Answer)
+        return QuestionShape(call=recorded.call, answers=[], answer=recorded.value)
+    pending = _load_last_question(context, task)
+    correct_value = value if answer is None else _get_value_by_number(pending, answer)
+    _record_answer(context, task, pending, correct_value or "", None, context.get_journal_key())
+    return _build_question_model(context, pending, correct_value)
 
 
-def _numbered(found: OpenQuestion, number: int) -> str:
-    sides = found.question.sides
+def _get_value_by_number(pending: OpenQuestion, number: int) -> str:
+    sides = pending.question.sides
     if number > len(sides):
         raise WaggleError(
-            "usage", f"there are {len(sides)} values", "Name one of them by its number."
+            "usage",
+            f"there are only {len(sides)} values",
+            "Repeat the command with one of the numbers shown.",
         )
     return sides[number - 1].value
 
 
-def _take(
-    call: Call,
+def _record_answer(
+    context: Context,
     task: Task,
-    found: OpenQuestion,
-    right: str,
+    pending: OpenQuestion,
+    correct_value: str,
     judge: Agent | None,
-    own_key: str | None = None,
+    journal_key: str | None = None,
 ) -> None:
-    """Let the right value be a test of the task: it decides now, and for what comes.
+    """Record the correct value as a test of the task, for current and future candidates.
 
-    A person's answer is signed, as a ruling; a judge's is its own.
+    A user's answer is signed, like a ruling. A judge's answer is recorded under the judge's name.
     """
-    made = call.space.next_operator_time(latest_on(call.space.fresh(), task.id))
-    body = Answer(task=task.id, call=found.call.written, value=right, made=made)
+    timestamp = context.space.next_decision_time(
+        get_latest_answer_time(context.space.refresh_view(), task.id)
+    )
+    body = Answer(task=task.id, call=pending.call.serialized, value=correct_value, made=timestamp)
     if judge is None:
-        key = call.operator_key()
-        body = statements.sign(key, body, body.said(call.space.name))
-    values = {who: one.value for one in found.question.sides for who in one.candidates}
-    standings = ranking.ballot_of(call.space, task.id).standings
-    # Of results that are the same, one was asked for all.
-    given = {one.result: values[one.id] for one in standings if one.id in values}
-    for one in standings:
-        if one.result in given:
-            asking.record(call.space, one.id, found.call, given[one.result])
-    call.space.append(Draft(body=body, key=own_key), judge or call.by)
-    call.space.seal()
+        key = context.load_operator_key()
+        body = statements.sign_statement(key, body, body.said(context.space.name))
+    values = {
+        candidate_id: entry.value
+        for entry in pending.question.sides
+        for candidate_id in entry.candidates
+    }
+    candidates = ranking.load_ballot(context.space, task.id).candidates
+    # Only one of each group of identical candidates was run.
+    value_by_result = {entry.result: values[entry.id] for entry in candidates if entry.id in values}
+    for entry in candidates:
+        if entry.result in value_by_result:
+            asking.record_call_value(
+                context.space, entry.id, pending.call, value_by_result[entry.result]
+            )
+    context.space.append(Draft(body=body, key=journal_key), judge or context.agent)
+    context.space.commit_journal()
 
 
-# --- what is shown -----------------------------------------------------------------------------
+# --- --- output --------------------------------------------------------------------------------------
 
 
-def _author(call: Call, candidate: str) -> str:
-    return ranking.standing(call, candidate).name
+def _get_author_name(context: Context, candidate: str) -> str:
+    return ranking.load_candidate(context, candidate).name
 
 
-def _shape(call: Call, found: OpenQuestion, answer: str | None) -> QuestionShape:
+def _build_question_model(
+    context: Context, pending: OpenQuestion, answer: str | None
+) -> QuestionShape:
     sides = [
-        SideShape(value=one.value, agents=[_author(call, who) for who in one.candidates])
-        for one in found.question.sides[:SHOWN_MAX]
+        SideShape(
+            value=side.value,
+            agents=[_get_author_name(context, candidate_id) for candidate_id in side.candidates],
+        )
+        for side in pending.question.sides[:MAX_VALUES_SHOWN]
     ]
-    return QuestionShape(call=found.question.call, answers=sides, answer=answer)
+    return QuestionShape(call=pending.question.call, answers=sides, answer=answer)
 
 
-def _question(asked: QuestionShape) -> Iterator[str]:
-    yield f"What is right for {printable(asked.call)}?"
-    for number, one in enumerate(asked.answers, 1):
-        say = "says" if len(one.agents) == 1 else "say"
-        yield f"  {number}  {printable(one.value)}   {say} {printable(', '.join(one.agents), 80)}"
+def _format_question(asked: QuestionShape) -> Iterator[str]:
+    yield f"What should {sanitize_line(asked.call)} return?"
+    for number, side in enumerate(asked.answers, 1):
+        verb = "says" if len(side.agents) == 1 else "say"
+        yield (
+            f"  {number}  {sanitize_line(side.value)}   {verb} "
+            f"{sanitize_line(', '.join(side.agents), 80)}"
+        )
 
 
-def show_questions(task: str, questions: list[QuestionShape]) -> Iterator[str]:
-    """Show questions, with what was answered, or how to."""
-    for one in questions:
-        yield from _question(one)
-        if one.answer is None:
-            yield f"`waggle question {short(task)} --answer N` decides, and stays as a test;"
-            yield "where none is right, `--value TEXT` says what is"
+def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str]:
+    """Yield each question with its answer, or with instructions for answering it."""
+    for asked in questions:
+        yield from _format_question(asked)
+        if asked.answer is None:
+            yield (
+                f"answer with `waggle question {shorten_id(task)} --answer N`; the answer is kept "
+                "as a test"
+            )
+            yield "if none of the values is correct, use `--value TEXT`"
             continue
-        if one.judge:
-            yield f"{printable(one.judge, 40)} answers: {printable(one.said, 300)}"
-        yield f"{printable(one.call)} gives {printable(one.answer)}: it is a test of the task now"
+        if asked.judge:
+            yield f"{sanitize_line(asked.judge, 40)} answered: {sanitize_line(asked.said, 300)}"
+        yield (
+            f"added a test to the task: {sanitize_line(asked.call)} returns "
+            f"{sanitize_line(asked.answer)}"
+        )

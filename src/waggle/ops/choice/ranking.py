@@ -1,6 +1,6 @@
-"""Who leads a task, by all that this device knows of its results.
+"""Looks up a task's candidates and their ranking from this device's data.
 
-`status` asks no more than this, so what else belongs to a choice stays out of here.
+`status` needs only this module, so the rest of the ranking commands stay out of it.
 """
 
 from __future__ import annotations
@@ -11,99 +11,115 @@ import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.choice import ballot, candidates, outcome
-from waggle.choice.ballot import Ballot, Standing
+from waggle.choice.ballot import Ballot, BallotCandidate
 from waggle.choice.outcome import Outcome
-from waggle.choice.rules import DEFAULT
-from waggle.ops.call import Call
+from waggle.choice.rules import DEFAULT_RULE
+from waggle.ops.call import Context
 from waggle.space import LocalSpace
-from waggle.state.tasks import Task, find_task, some
-from waggle.view.trust import believed
-from waggle.work.last_look import result_of
+from waggle.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.work.last_look import find_accepted_candidate
 
 
-def ballot_of(space: LocalSpace, task: str) -> Ballot:
-    """A task's candidates with all that this device knows of them."""
-    db = space.fresh()
-    for found in some(db, [task]):
-        return _ballot(space, db, task, found.body.base)
-    return ballot.read(db, task, believed(db, space.replica), space.replica)
+def load_ballot(space: LocalSpace, task: str) -> Ballot:
+    """Return a task's candidates with all the evidence that this device has about them."""
+    db = space.refresh_view()
+    for stored_task in list_tasks_by_id(db, [task]):
+        return _read_ballot(space, db, task, stored_task.body.base)
+    return ballot.read_ballot(db, task, get_trusted_replicas(db, space.replica), space.replica)
 
 
-def _ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str | None) -> Ballot:
-    """Read a ballot, each change of which is held against the base that the task names.
+def _read_ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str | None) -> Ballot:
+    """Read a ballot in which every candidate is compared with the task's base commit.
 
-    Whatever its author states: that is what was tested, is shown, and will be applied. A worker's
-    result stands on others: what a believed device says that it began from is the base then, else
-    the others' changes would be shown as its own.
+    The base that an author declares is ignored, because the change against the task's base is what
+    is tested, shown and applied. The exception is a queue candidate from a trusted device. It
+    builds on other candidates, whose changes would otherwise be shown as its own.
     """
-    trusted = believed(db, space.replica)
-    found = ballot.read(db, task, trusted, space.replica)
+    trusted = get_trusted_replicas(db, space.replica)
+    stored_ballot = ballot.read_ballot(db, task, trusted, space.replica)
 
-    def held(one: Standing) -> Standing:
-        if one.base in {base, None}:
-            return one
-        is_told = candidates.origin(db, one.id).worked and one.author.partition("/")[0] in trusted
-        if is_told and space.objects.readable(one.base or ""):
-            return one
-        return msgspec.structs.replace(one, base=base)
+    def correct_base(candidate: BallotCandidate) -> BallotCandidate:
+        if candidate.base in {base, None}:
+            return candidate
+        is_base_trusted = (
+            candidates.get_origin(db, candidate.id).worked
+            and candidate.author.partition("/")[0] in trusted
+        )
+        if is_base_trusted and space.objects.is_readable(candidate.base or ""):
+            return candidate
+        return msgspec.structs.replace(candidate, base=base)
 
-    return msgspec.structs.replace(found, standings=tuple(map(held, found.standings)))
+    return msgspec.structs.replace(
+        stored_ballot, candidates=tuple(map(correct_base, stored_ballot.candidates))
+    )
 
 
-def standing(call: Call, words: str, task: str | None = None) -> Standing:
-    """Candidate, named by an id or by its agent, with all that this device knows of it."""
-    entry = call.candidate(words, task, newest=True)
-    return ballot_of(call.space, candidates.task_of(call.space.fresh(), entry)).of(entry)
+def load_candidate(context: Context, name: str, task: str | None = None) -> BallotCandidate:
+    """Return a candidate and its evidence, given its id or its agent's name."""
+    candidate_id = context.resolve_candidate(name, task, newest=True)
+    return load_ballot(
+        context.space, candidates.get_task_id(context.space.refresh_view(), candidate_id)
+    ).get_candidate(candidate_id)
 
 
-def outcome_of(space: LocalSpace, task: str, rule: str | None = None) -> Outcome:
-    """Choose among a task's candidates, by another rule, the task's, or the default.
+def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Outcome:
+    """Rank a task's candidates by `rule`, or else by the task's rule or the default.
 
-    `task` is an id or an unambiguous beginning of one. Raises `not_found`, `ambiguous`, `invalid`.
+    `task` is an id or a unique prefix. Raises `not_found`, `ambiguous` or `invalid`.
     """
-    db = space.fresh()
-    found = find_task(db, task)
-    told = ""
+    db = space.refresh_view()
+    stored_task = find_task(db, task)
+    warning = ""
     try:
-        stages = outcome.parse(rule or found.body.rule or DEFAULT)
+        stages = outcome.parse_rule_expression(rule or stored_task.body.rule or DEFAULT_RULE)
     except WaggleError:
         if rule:
             raise
-        # Whoever added the task wrote what they liked, or has a newer waggle.
-        stages, told = outcome.parse(DEFAULT), "; this waggle does not know the task's own rule"
-    firsts = None
-    if found.body.electorate:
-        firsts = ballot.first_approvals(db, found.id, found.body.electorate)
-    chosen = outcome.choose(
-        _ballot(space, db, found.id, found.body.base),
+        # The task's rule may be invalid, or may come from a newer version of waggle.
+        stages, warning = (
+            outcome.parse_rule_expression(DEFAULT_RULE),
+            "; this version of waggle does not support the task's rule",
+        )
+    first_approvals = None
+    if stored_task.body.electorate:
+        first_approvals = ballot.count_first_approvals(
+            db, stored_task.id, stored_task.body.electorate
+        )
+    ranked = outcome.rank_candidates(
+        _read_ballot(space, db, stored_task.id, stored_task.body.base),
         stages,
-        first_approvals=firsts,
-        forked=space.folding.forked,
-        standing=None if rule else result_of(space.store_dir, found.id),
+        first_approvals=first_approvals,
+        forked=space.updater.forked,
+        on_branch=None if rule else find_accepted_candidate(space.store_dir, stored_task.id),
     )
-    return msgspec.structs.replace(chosen, said=f"{chosen.said}{told}")
+    return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
 
 
-def need_here(space: LocalSpace, *candidates: Standing | None) -> None:
-    """Raise `not_found` where the files of one of these candidates are on another device alone."""
-    for one in candidates:
-        if one is not None and one.commit and not space.objects.readable(one.commit):
+def require_candidate_files(space: LocalSpace, *candidates: BallotCandidate | None) -> None:
+    """Raise `not_found` if the files of one of `candidates` exist only on another device."""
+    for candidate in candidates:
+        if (
+            candidate is not None
+            and candidate.commit
+            and not space.objects.is_readable(candidate.commit)
+        ):
             raise WaggleError(
                 "not_found",
-                f"the files of {one.name}'s result are still on the device that made it: they stand"
-                " on commits which were never pushed",
-                "There run `waggle sync --unpushed`, or push those commits; then `waggle sync` in "
-                "both places.",
+                f"the files of {candidate.name}'s candidate are only on the device that created "
+                "it, because they are based on unpushed commits",
+                "On that device, push those commits or run `waggle sync --unpushed`. Then run "
+                "`waggle sync` on both devices.",
             )
 
 
-def need_base(space: LocalSpace, task: Task) -> None:
-    """Raise `not_found` where the commit that a task starts from is on other devices alone."""
+def require_base_commit(space: LocalSpace, task: Task) -> None:
+    """Raise `not_found` if the task's base commit exists only on other devices."""
     base = task.body.base
-    if base is not None and not space.objects.readable(base):
+    if base is not None and not space.objects.is_readable(base):
         raise WaggleError(
             "not_found",
-            f"this clone lacks commit {base[:12]}, from which the task starts",
-            f"Run `git fetch origin {base}`, then repeat. If no remote has it, whoever added the "
-            "task has to `git push` first.",
+            f"the task's base commit {base[:12]} is not in this clone",
+            f"Run `git fetch origin {base}` and try again. If no remote has it, the task's author "
+            "must `git push` first.",
         )

@@ -1,4 +1,4 @@
-"""Shapes of candidates and choices, and the words that people get for them."""
+"""Result types for candidates and rankings, and their text output."""
 
 from __future__ import annotations
 
@@ -11,33 +11,39 @@ from typing import Literal
 
 import msgspec
 
-from waggle.base.process import digest_of, last_lines
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, quoted, short, when
-from waggle.choice.ballot import Standing
-from waggle.choice.checks import failing
+from waggle.base.process import hash_file, read_last_lines
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_timestamp,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.choice.ballot import BallotCandidate
+from waggle.choice.checks import list_failures
 from waggle.choice.outcome import Status
-from waggle.choice.records import STRANGERS
+from waggle.choice.records import UNTRUSTED_GROUP
 from waggle.choice.rules import (
-    DEFAULT,
-    approvals,
-    effective_voters,
-    in_units,
-    rejections,
-    tested,
+    DEFAULT_RULE,
+    count_approvals,
+    count_effective_voters,
+    count_rejections,
+    format_fixed_point,
+    format_test_summary,
 )
 from waggle.choice.verdicts import Verdict
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.verdict_text import format_verdict_lines
 from waggle.worktree.change import Obeyed
 
-PATHS_SHOWN = 5
-SAID_MAX = 200
-"""So many bytes of others' words are shown, in quotes: they are not waggle's."""
+MAX_PATHS_SHOWN = 5
+QUOTE_BYTES_MAX = 200
+"""How much of an agent's text is shown. It is quoted, to set it apart from waggle's output."""
 
 
-class CandidateShape(Shape, frozen=True, kw_only=True):
-    """A candidate as results carry it."""
+class CandidateShape(Model, frozen=True, kw_only=True):
+    """A candidate as it appears in command results."""
 
     id: str
     author: str | None
@@ -45,82 +51,84 @@ class CandidateShape(Shape, frozen=True, kw_only=True):
     size: int
     confidence: int | None
     checks: dict[str, int]
-    """The task's own tests, as commands."""
+    """Counts of the task's test commands, by outcome."""
     tests: dict[str, int]
-    """Single tests, where the runner tells of them."""
+    """Counts of individual tests, if the test runner reports them."""
     tested: str = ""
-    """What tests said of it, in words."""
+    """A short summary of the test results."""
     breaks_edited: int
-    """How many single tests it breaks in files of tests that it edits itself."""
+    """The number of tests it breaks in test files that it also edits."""
     taken_back: tuple[str, ...]
-    """What it changed and its tests ran without, tests excepted."""
+    """Changed files, other than tests, that were reverted for the test run."""
     edited_tests: tuple[str, ...]
-    """Tests that it edited; the base's ran."""
+    """Test files that it edited. The base commit's versions were run."""
     answers: dict[str, int]
-    """How many answers to questions it agrees with, and how many not."""
+    """How many answered questions it gets right and wrong."""
     votes: dict[str, int | str]
     flags: tuple[str, ...]
     summary: str | None
     at: str
     verdict: Verdict | None = None
-    """Whether it does its task, with the evidence; None if no trusted device has judged it."""
+    """Whether it completes its task, with evidence; None if no trusted device has judged it."""
     decision: Literal["approved", "rejected"] | None = None
     """The operator's decision on it."""
 
 
-def candidate_shape(standing: Standing, *, blind: bool = False) -> CandidateShape:
-    """A candidate's shape; a blind one shows neither author nor votes nor claims."""
+def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) -> CandidateShape:
+    """Return the result model of a candidate. `blind` hides its author, votes and claims."""
     votes: dict[str, int | str] = {
-        "up": approvals(standing),
-        "down": rejections(standing),
-        "voters": standing.n_votes,
-        "effective": in_units(effective_voters(standing)),
+        "up": count_approvals(candidate),
+        "down": count_rejections(candidate),
+        "voters": candidate.vote_count,
+        "effective": format_fixed_point(count_effective_voters(candidate)),
     }
-    flags = standing.flags
-    if standing.voice.key == STRANGERS:  # else they are waggle's own words
-        flags = tuple(f"says of itself {quoted(flag, SAID_MAX)}" for flag in flags)
-    verdict = standing.verdict
+    flags = candidate.flags
+    if candidate.group.key == UNTRUSTED_GROUP:  # Trusted devices' flags are written by waggle.
+        flags = tuple(f"self-reported: {quote_untrusted(flag, QUOTE_BYTES_MAX)}" for flag in flags)
+    verdict = candidate.verdict
     if blind and verdict is not None:
-        verdict = msgspec.structs.replace(verdict, approved_by="")  # That is a vote.
+        verdict = msgspec.structs.replace(
+            verdict, approved_by=""
+        )  # An approval would reveal a vote.
     return CandidateShape(
-        id=standing.id,
-        author=None if blind else standing.name,
-        commit=standing.commit,
-        size=standing.size,
-        confidence=None if blind else standing.confidence,
+        id=candidate.id,
+        author=None if blind else candidate.name,
+        commit=candidate.commit,
+        size=candidate.size,
+        confidence=None if blind else candidate.confidence,
         checks={
-            "passed": standing.exams.passed,
-            "failed": standing.exams.failed,
-            "flaky": standing.exams.flaky,
+            "passed": candidate.checks.passed,
+            "failed": candidate.checks.failed,
+            "flaky": candidate.checks.flaky,
         },
         tests={
-            "ran": standing.exams.tests,
-            "failed": standing.exams.fails,
-            "mends": standing.exams.mends,
-            "breaks": standing.exams.breaks,
+            "ran": candidate.checks.tests,
+            "failed": candidate.checks.fails,
+            "mends": candidate.checks.fixes,
+            "breaks": candidate.checks.breaks,
         },
-        tested=tested(standing),
-        breaks_edited=standing.exams.breaks_edited,
-        taken_back=standing.exams.taken_back,
-        edited_tests=standing.exams.edited_tests,
-        answers={"right": standing.exams.right, "wrong": standing.exams.wrong},
+        tested=format_test_summary(candidate),
+        breaks_edited=candidate.checks.breaks_edited,
+        taken_back=candidate.checks.restored_paths,
+        edited_tests=candidate.checks.edited_tests,
+        answers={"right": candidate.checks.right_answers, "wrong": candidate.checks.wrong_answers},
         votes={} if blind else votes,
-        flags=(*flags, tested(standing)) if standing.exams.void else flags,
-        summary=None if blind else standing.summary,
-        at=when(standing.at),
+        flags=(*flags, format_test_summary(candidate)) if candidate.checks.cheated_test else flags,
+        summary=None if blind else candidate.summary,
+        at=format_timestamp(candidate.at),
         verdict=verdict,
-        decision=None if blind else find_decision(standing),
+        decision=None if blind else find_decision(candidate),
     )
 
 
-def find_decision(standing: Standing) -> Literal["approved", "rejected"] | None:
+def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"] | None:
     """Return the operator's decision on a candidate, if there is one."""
-    if standing.rejected is not None:
+    if candidate.rejected is not None:
         return "rejected"
-    return "approved" if standing.ruled > 0 else None
+    return "approved" if candidate.ruled > 0 else None
 
 
-def show_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[str]:
+def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[str]:
     """Yield the verdict of `candidate` and its evidence, in full unless `brief`."""
     approved = candidate.decision == "approved"
     lines = format_verdict_lines(candidate.verdict, accepted=approved, brief=brief)
@@ -129,8 +137,8 @@ def show_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[s
         yield f"rejected by the operator; it was {line}" if is_overruled else line
 
 
-class PlaceShape(Shape, frozen=True, kw_only=True):
-    """A place in an order: which candidate, what put it before the next, and how."""
+class PlaceShape(Model, frozen=True, kw_only=True):
+    """One rank: the candidate, the criterion that puts it ahead of the next, and why."""
 
     rank: int
     candidate: CandidateShape
@@ -138,132 +146,142 @@ class PlaceShape(Shape, frozen=True, kw_only=True):
     why: str
 
 
-class Choice(Shape, frozen=True, kw_only=True):
-    """The choice for a task."""
+class Choice(Model, frozen=True, kw_only=True):
+    """The ranking of a task's candidates."""
 
     task: str
     title: str
     status: Status
     rule: str
     what_if: bool
-    """Another rule than the task's was asked for."""
+    """Whether a rule other than the task's was requested."""
     winner: CandidateShape | None
     rivals: list[CandidateShape]
     places: list[PlaceShape]
     why: list[str]
     said: str
-    """Why the first place is first, in a sentence."""
+    """A sentence that explains why the top candidate ranks first."""
     disagreed: list[str]
     notes: list[str] = msgspec.field(default_factory=list)
     obeyed: list[Obeyed] = msgspec.field(default_factory=list)
-    """What the user's own tools would obey or run of the winner."""
+    """Files that the winner changes and that the user's tools would load or run."""
 
 
-def named(candidates: Iterable[CandidateShape]) -> dict[str, str]:
-    """What to call candidates, by id: the agent's name; with the id where that is not enough.
+def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
+    """Return a label for each candidate id: the agent's name, prefixed by the id if needed.
 
-    So the first word of each is what a command takes, in a shell, too.
+    The first word of each label is a valid command argument that needs no shell quoting.
     """
-    names = {one.id: printable(one.author or "(hidden)", 40) for one in candidates}
-    count = Counter(names.values())
+    names = {
+        candidate.id: sanitize_line(candidate.author or "(hidden)", 40) for candidate in candidates
+    }
+    name_counts = Counter(names.values())
     return {
-        entry: name if count[name] == 1 and _WORD.fullmatch(name) else f"{short(entry)}  {name}"
-        for entry, name in names.items()
+        candidate_id: name
+        if name_counts[name] == 1 and _SHELL_SAFE_WORD.fullmatch(name)
+        else f"{shorten_id(candidate_id)}  {name}"
+        for candidate_id, name in names.items()
     }
 
 
-_WORD = re.compile(r"[\w@%+=:,./-]+")
-"""What no shell reads as anything else."""
+_SHELL_SAFE_WORD = re.compile(r"[\w@%+=:,./-]+")
+"""Matches words that need no shell quoting."""
 
 
-def show_obeyed(found: Iterable[Obeyed]) -> Iterator[str]:
-    """Name the files that the user's own tools obey or run."""
-    for one in found:
-        yield f"! {printable(one.path)}: {printable(one.why)}"
+def format_sensitive_files(files: Iterable[Obeyed]) -> Iterator[str]:
+    """Yield a warning for each file that the user's tools load or run."""
+    for file in files:
+        yield f"! {sanitize_line(file.path)}: {sanitize_line(file.why)}"
 
 
-def show_taken_back(one: CandidateShape) -> Iterator[str]:
-    """Name what a candidate changed and its tests ran without."""
-    if one.taken_back:
-        yield f"! taken back for the tests: {few(one.taken_back, PATHS_SHOWN)}"
-    if one.edited_tests and not (one.verdict and one.verdict.edited_tests):
-        yield f"! edits tests, the base's ran: {few(one.edited_tests, PATHS_SHOWN)}"
+def format_reverted_files(candidate: CandidateShape) -> Iterator[str]:
+    """Yield warnings about changes that were reverted for the candidate's test run."""
+    if candidate.taken_back:
+        yield (
+            "! reverted for the test run: "
+            f"{format_truncated_list(candidate.taken_back, MAX_PATHS_SHOWN)}"
+        )
+    if candidate.edited_tests and not (candidate.verdict and candidate.verdict.edited_tests):
+        yield (
+            "! edits tests (the original versions were run): "
+            f"{format_truncated_list(candidate.edited_tests, MAX_PATHS_SHOWN)}"
+        )
 
 
-def show_choice(choice: Choice) -> Iterator[str]:
-    yield f"task {short(choice.task)}  {printable(choice.title, 60)}  [{choice.status}]"
-    if choice.what_if or choice.rule != DEFAULT:
-        yield f"rule {choice.rule}{'  (what if)' if choice.what_if else ''}"
-    yield printable(choice.said, 300) if choice.places else "no candidate yet"
-    names = named(place.candidate for place in choice.places)
+def format_choice(choice: Choice) -> Iterator[str]:
+    yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}  [{choice.status}]"
+    if choice.what_if or choice.rule != DEFAULT_RULE:
+        yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+    yield sanitize_line(choice.said, 300) if choice.places else "no candidates yet"
+    names = build_display_names(place.candidate for place in choice.places)
     for place in choice.places:
-        one = place.candidate
-        votes = one.votes
-        facts = [one.tested]
+        candidate = place.candidate
+        votes = candidate.votes
+        details = [candidate.tested]
         if votes.get("voters"):
-            facts.append(f"votes +{votes['up']} -{votes['down']} (worth {votes['effective']})")
-        if one.confidence is not None:
-            facts.append(f"says {one.confidence} %")
-        yield f"{place.rank:3}. {names[one.id]:<20} {', '.join(facts)}"
-        yield from (f"       {row}" for row in show_verdict(one))
-        for flag in one.flags:
-            yield f"       ! {printable(flag)}"
-        yield from (f"       {row}" for row in show_taken_back(one))
+            details.append(f"votes +{votes['up']} -{votes['down']} (weight {votes['effective']})")
+        if candidate.confidence is not None:
+            details.append(f"confidence {candidate.confidence}%")
+        yield f"{place.rank:3}. {names[candidate.id]:<20} {', '.join(details)}"
+        yield from (f"       {line}" for line in format_candidate_verdict(candidate))
+        for flag in candidate.flags:
+            yield f"       ! {sanitize_line(flag)}"
+        yield from (f"       {line}" for line in format_reverted_files(candidate))
         if place.rank == 1:
-            yield from (f"       {row}" for row in show_obeyed(choice.obeyed))
+            yield from (f"       {line}" for line in format_sensitive_files(choice.obeyed))
         if place.why:
             yield f"       {'' if place.by == 'lot' else f'{place.by}: '}{place.why}"
-    for row in choice.disagreed:
-        yield f"disagreed: {row}"
+    for line in choice.disagreed:
+        yield f"disagreed: {line}"
     yield from choice.notes
 
 
 # --- failures ------------------------------------------------------------------------------------
-# What tests that failed have said: the last lines, and where the whole output lies.
+# The output of failed tests: the last lines, and the path of the full log.
 
 
-class FailedCheck(Shape, frozen=True, kw_only=True):
-    """A test that a candidate failed, as it was run last."""
+class FailedCheck(Model, frozen=True, kw_only=True):
+    """A test command that failed in a candidate's most recent run."""
 
     candidate: str
     command: str
     exit: int
     failing: list[str]
-    """Single tests, where the runner names them."""
+    """The individual failing tests, if the test runner names them."""
     tail: str
-    """The end of its output, where it was run on this device."""
+    """The end of the output, if the command ran on this device."""
     log: str | None
-    """The whole output, the same."""
+    """The path of the full output, if the command ran on this device."""
 
 
-def failures(call: Call, task: str, candidates: Iterable[str]) -> list[FailedCheck]:
-    """Tests of a task that these candidates failed when they were run last."""
-    folder = call.space.notes(task)
-    found = []
+def list_failed_checks(context: Context, task: str, candidates: Iterable[str]) -> list[FailedCheck]:
+    """Return the test commands that failed in the most recent runs of `candidates`."""
+    directory = context.space.get_run_path(task)
+    failed_checks = []
     for candidate in candidates:
-        rows = failing(call.space.fresh(), candidate)
-        logs = glob.glob(os.path.join(glob.escape(folder), f"{candidate[:12]}-*.log"))
-        outputs = {digest_of(log): log for log in sorted(logs)}
-        for command, status, digest, names in rows:
+        failed_runs = list_failures(context.space.refresh_view(), candidate)
+        logs = glob.glob(os.path.join(glob.escape(directory), f"{candidate[:12]}-*.log"))
+        outputs = {hash_file(log): log for log in sorted(logs)}
+        for command, status, digest, names in failed_runs:
             log = outputs.get(digest)
-            found.append(
+            failed_checks.append(
                 FailedCheck(
                     candidate=candidate,
                     command=command,
                     exit=status,
                     failing=msgspec.json.decode(names, type=list[str]),
-                    tail=last_lines(log) if log else "",
+                    tail=read_last_lines(log) if log else "",
                     log=log,
                 )
             )
-    return found
+    return failed_checks
 
 
-def show_failures(found: Iterable[FailedCheck], inset: str = "") -> Iterator[str]:
-    """The last lines of each, and the path of the whole."""
-    for one in found:
-        yield f"{inset}failed (exit {one.exit}): {printable(one.command, 100)}"
-        rows = one.tail.splitlines() or one.failing
-        yield from (f"{inset}  | {printable(row)}" for row in rows)
-        if one.log:
-            yield f"{inset}  all of it: {one.log}"
+def format_failed_checks(checks: Iterable[FailedCheck], indent: str = "") -> Iterator[str]:
+    """Yield the last lines of output of each check, and the path of its full log."""
+    for check in checks:
+        yield f"{indent}failed (exit {check.exit}): {sanitize_line(check.command, 100)}"
+        lines = check.tail.splitlines() or check.failing
+        yield from (f"{indent}  | {sanitize_line(line)}" for line in lines)
+        if check.log:
+            yield f"{indent}  full output: {check.log}"

@@ -1,4 +1,4 @@
-"""`vote`: a score for a result, from somebody who looked at it."""
+"""The `vote` command, which records a reviewer's score for a candidate."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from typing import Annotated
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import short
+from waggle.base.shape import Model
+from waggle.base.words import shorten_id
 from waggle.choice.votes import Vote
-from waggle.ops.call import Call, Durable
+from waggle.ops.call import Context, Durable
 from waggle.ops.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 
 
-class Voted(Shape, frozen=True, kw_only=True):
-    """The vote that was cast."""
+class Voted(Model, frozen=True, kw_only=True):
+    """The recorded vote."""
 
     vote: str
     candidate: str
@@ -22,31 +22,36 @@ class Voted(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _score(score: int | None, *, up: bool | None, down: bool | None) -> int:
-    """One score that was asked for, where not up is down; raise `usage`."""
-    ups = {100 * said for said in (up, None if down is None else not down) if said is not None}
-    scores = ups if score is None else ups | {score}
+def _resolve_score(score: int | None, *, up: bool | None, down: bool | None) -> int:
+    """Return the one score that the options specify (`up=False` means down); raise `usage`."""
+    flag_scores = {
+        100 * is_up for is_up in (up, None if down is None else not down) if is_up is not None
+    }
+    scores = flag_scores if score is None else flag_scores | {score}
     if len(scores) != 1:
         raise WaggleError(
             "usage",
-            "a vote is exactly one of --up, --down and --score 0..100",
-            "Repeat with one of them, e.g. `waggle vote CANDIDATE --up`.",
+            "specify exactly one of --up, --down and --score 0..100",
+            "For example: `waggle vote CANDIDATE --up`.",
         )
     return scores.pop()
 
 
-def _show_voted(result: Voted) -> Iterator[str]:
-    yield f"vote {short(result.vote)}: {result.score} for candidate {short(result.candidate)}"
+def _format_vote(result: Voted) -> Iterator[str]:
+    yield (
+        f"vote {shorten_id(result.vote)}: {result.score} for candidate "
+        f"{shorten_id(result.candidate)}"
+    )
 
 
 @operation(
     "vote",
     example='waggle vote 8c1d22aa --up --reason "reads well, handles the empty file"',
-    show=_show_voted,
+    show=_format_vote,
     writes=True,
     tool=Tool(
-        "Vote on a candidate. Your last vote counts; on your own candidate none does.",
-        takes=(
+        "Vote on a candidate. Only your last vote counts, and never on your own.",
+        arguments=(
             CANDIDATE,
             Arg("score", "0 reject to 100 approve", required=True),
             Arg("reason", "why"),
@@ -56,22 +61,27 @@ def _show_voted(result: Voted) -> Iterator[str]:
     in_race="results",
 )
 def vote(
-    call: Call,
+    context: Context,
     candidate: CandidateArg,
     *,
-    up: Annotated[bool | None, opt("approve (a score of 100)")] = None,
-    down: Annotated[bool | None, opt("reject (a score of 0)")] = None,
-    score: Annotated[int | None, opt("anything between, 0 to 100", "N", least=0, most=100)] = None,
+    up: Annotated[bool | None, opt("vote for the candidate (a score of 100)")] = None,
+    down: Annotated[bool | None, opt("vote against the candidate (a score of 0)")] = None,
+    score: Annotated[int | None, opt("a score from 0 to 100", "N", minimum=0, maximum=100)] = None,
     reason: Annotated[str | None, opt("why", "TEXT")] = None,
-    blind: Annotated[bool, opt("you were not shown author, model and others' votes")] = False,
+    blind: Annotated[
+        bool, opt("declare that you have not seen the author, model or other votes")
+    ] = False,
 ) -> Voted:
-    """Vote on a candidate. Your last vote counts; votes on your own candidate do not."""
+    """Vote on a candidate.
+
+    Only your most recent vote counts. Votes on your own candidate are ignored.
+    """
     body = Vote(
-        score=_score(score, up=up, down=down),
-        candidate=call.candidate(candidate, newest=True),
+        score=_resolve_score(score, up=up, down=down),
+        candidate=context.resolve_candidate(candidate, newest=True),
         reason=reason,
         blind=blind,
-        raced=call.vouched,
+        raced=context.is_authenticated,
     )
-    written, body = call.append(body)
+    written, body = context.append(body)
     return Voted(vote=written.id, candidate=body.candidate, score=body.score)

@@ -1,1 +1,1 @@
-"""This device: set up, synced, and looked after."""
+"""Commands that set up, sync and diagnose this device."""

@@ -1,4 +1,4 @@
-"""`bug`: what a bug report needs to say of this device, without names, paths or secrets."""
+"""The `bug` command, which writes a bug report without names, paths or secrets."""
 
 from __future__ import annotations
 
@@ -12,76 +12,88 @@ from typing import Annotated
 
 from waggle import __version__
 from waggle.base.errors import WaggleError
-from waggle.base.files import writing
-from waggle.base.process import ask
-from waggle.base.shape import Shape
-from waggle.ops.call import Call
-from waggle.ops.device.doctor import examine
+from waggle.base.files import translate_write_errors
+from waggle.base.process import run_process
+from waggle.base.shape import Model
+from waggle.ops.call import Context
+from waggle.ops.device.doctor import run_checks
 from waggle.ops.operation import arg, operation
 from waggle.store.journal import JOURNAL_FILE
 from waggle.store.secrets import scan_text
 
-GIT_S = 10.0
-_OURS = frozenset({"cryptography", "eclipse-zenoh", "msgspec", "pygit2", "uvicorn", "waggledance"})
-"""Packages that a fault may lie in."""
+GIT_TIMEOUT_S = 10.0
+_RELEVANT_PACKAGES = frozenset(
+    {"cryptography", "eclipse-zenoh", "msgspec", "pygit2", "uvicorn", "waggledance"}
+)
+"""Packages whose versions may matter for a bug."""
 _TOOLS = ("bwrap", "etcd", "git-lfs", "node", "npm", "claude", "codex", "gemini", "opencode")
 
 
-class BugReport(Shape, frozen=True, kw_only=True):
-    """Where the report is."""
+class BugReport(Model, frozen=True, kw_only=True):
+    """The location of the report."""
 
     path: str
 
 
-def _show(result: BugReport) -> Iterator[str]:
-    yield f"wrote {result.path}: say there what you did and what came of it, and read it through"
-    yield "it names no files, people or remotes, and nothing was sent anywhere"
+def _format_bug_report(result: BugReport) -> Iterator[str]:
+    yield f"wrote {result.path}: add what you did and what happened, and review it before sharing"
+    yield "the report names no files, people or remotes, and nothing was sent anywhere"
 
 
-@operation("bug", example="waggle bug", show=_show)
+@operation("bug", example="waggle bug", show=_format_bug_report)
 def bug(
-    call: Call,
-    file: Annotated[str, arg("[FILE]", "where to write it")] = "waggle-bug.md",
+    context: Context,
+    file: Annotated[str, arg("[FILE]", "the output file")] = "waggle-bug.md",
 ) -> BugReport:
-    """Write down what whoever mends waggle needs: versions, sizes, what the doctor finds."""
-    path = os.path.join(call.cwd, file)
+    """Write a bug report template with diagnostics.
+
+    The report lists versions, log sizes and the findings of `waggle doctor`.
+    """
+    path = os.path.join(context.cwd, file)
     if os.path.exists(path):
-        raise WaggleError("would_lose", f"there is a {file} already", "Name another file.")
-    text = "".join(f"{row}\n" for row in _clean(call, _report(call)))
-    with writing(path), open(path, "w", encoding="utf-8") as out:
+        raise WaggleError(
+            "would_lose", f"{file} already exists", "Nothing was written. Specify another file."
+        )
+    text = "".join(f"{line}\n" for line in _redact_lines(context, _build_report(context)))
+    with translate_write_errors(path), open(path, "w", encoding="utf-8") as out:
         out.write(text)
     return BugReport(path=file)
 
 
-def _report(call: Call) -> Iterator[str]:
-    yield "# What happened\n\n(What did you do, what did you expect, what came of it?)\n"
+def _build_report(context: Context) -> Iterator[str]:
+    yield "# What happened\n\n(What did you do, what did you expect, and what happened instead?)\n"
     yield "# This device\n"
-    git = ask(["git", "--version"], cwd=call.cwd, environ=call.environ, timeout_s=GIT_S)
-    version = git.out.decode(errors="replace").strip()
+    git = run_process(
+        ["git", "--version"], cwd=context.cwd, environ=context.environ, timeout_s=GIT_TIMEOUT_S
+    )
+    version = git.stdout.decode(errors="replace").strip()
     yield f"- waggle {__version__}, Python {platform.python_version()}, {version}"
     yield f"- {platform.system()} {platform.release()}, {platform.machine()}"
-    packages = {one.metadata["Name"]: one.version for one in distributions()}
-    yield f"- {', '.join(f'{name} {packages[name]}' for name in sorted(_OURS & packages.keys()))}"
-    here = [name for name in _TOOLS if shutil.which(name, path=call.environ.get("PATH"))]
-    yield f"- installed besides: {', '.join(here) or 'none of those that waggle knows'}"
-    if os.path.exists(os.path.join(call.repository.store_dir, JOURNAL_FILE)):
+    packages = {item.metadata["Name"]: item.version for item in distributions()}
+    yield (
+        "- "
+        f"{', '.join(f'{name} {packages[name]}' for name in sorted(_RELEVANT_PACKAGES & packages.keys()))}"
+    )
+    installed = [name for name in _TOOLS if shutil.which(name, path=context.environ.get("PATH"))]
+    yield f"- other tools: {', '.join(installed) or 'none detected'}"
+    if os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)):
         kinds = Counter(
             link.envelope.kind
-            for replica in call.space.folding.ends()
-            for link in call.space.counted().newest(replica, 10_000)
+            for replica in context.space.updater.get_log_ends()
+            for link in context.space.get_accepted_entries().read_latest(replica, 10_000)
         )
-        yield f"- entries: {', '.join(f'{many} {kind}' for kind, many in kinds.most_common())}"
-    yield "\n# What `waggle doctor` finds\n"
-    for one in examine(call.repository, call.environ, call.outside):
-        yield f"- {one.severity}: {one.what}"
+        yield f"- entries: {', '.join(f'{count} {kind}' for kind, count in kinds.most_common())}"
+    yield "\n# Findings of `waggle doctor`\n"
+    for item in run_checks(context.repository, context.environ, context.runtime):
+        yield f"- {item.severity}: {item.what}"
 
 
-def _clean(call: Call, rows: Iterable[str]) -> Iterator[str]:
-    """Rows without this user's paths and name, and without any that looks like a secret."""
-    home = call.environ.get("HOME") or os.path.expanduser("~")
-    top = call.repository.work_tree or call.repository.git_dir
-    for row in rows:
-        if scan_text(row, place=""):
-            yield "- (left out: it looks like a secret)"
+def _redact_lines(context: Context, lines: Iterable[str]) -> Iterator[str]:
+    """Yield `lines` without the user's paths, replacing any line that may contain a secret."""
+    home = context.environ.get("HOME") or os.path.expanduser("~")
+    root = context.repository.work_tree or context.repository.git_dir
+    for line in lines:
+        if scan_text(line, location=""):
+            yield "- (omitted: this line may contain a secret)"
             continue
-        yield row.replace(top, "REPOSITORY").replace(home, "~")
+        yield line.replace(root, "REPOSITORY").replace(home, "~")

@@ -1,6 +1,6 @@
-"""What the doctor looks at.
+"""The checks that `waggle doctor` runs.
 
-Each check is called after its findings' code, and its docstring is what is told where all is well.
+A check's name is the code of its findings, and its docstring is printed when it finds no problem.
 """
 
 from __future__ import annotations
@@ -18,34 +18,34 @@ from tempfile import gettempdir
 from typing import Literal
 from urllib.parse import quote
 
-from waggle.base.clock import from_the_future, millis
+from waggle.base.clock import is_in_future, timestamp_to_millis
 from waggle.base.errors import WaggleError
-from waggle.base.files import is_unwritable
-from waggle.base.ids import extend
-from waggle.base.shape import Shape
-from waggle.base.words import few
+from waggle.base.files import is_unwritable_error
+from waggle.base.ids import compute_next_hash
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list
 from waggle.git.locate import Repository
-from waggle.git.private import private_refs
+from waggle.git.private import list_private_refs
 from waggle.git.program import Git, MissingObjectError
 from waggle.git.real import Objects
-from waggle.history.frames import BadFrameError, Logs
-from waggle.history.seal import REFS, ref_name
+from waggle.history.frames import InvalidSegmentError, SegmentReader
+from waggle.history.seal import LOG_REFS, format_log_ref
 from waggle.log.frame import ENTRIES_FILE
-from waggle.ops.call import worktrees_of
-from waggle.ops.device.setup import UNSAFE_MEDIA, medium
+from waggle.ops.call import get_worktrees_dir
+from waggle.ops.device.setup import UNSAFE_FILESYSTEMS, get_filesystem_type
 from waggle.space import Runtime
 from waggle.store import config, held_drafts, identity
 from waggle.store.journal import JOURNAL_FILE, Journal
 from waggle.view.glance import VIEW_DIR
-from waggle.view.view import folded
+from waggle.view.view import get_fold_progress
 
 Severity = Literal["ok", "note", "warning", "error"]
 
 
-class Diagnosis(Shape, frozen=True, kw_only=True):
-    """One finding: a stable code, how bad it is, what it is, and the safe next step.
+class Diagnosis(Model, frozen=True, kw_only=True):
+    """One finding: a stable code, a severity, a description and a safe next step.
 
-    Invariant: the next step is empty exactly where all is well.
+    Invariant: `next_step` is empty if and only if the severity is `ok`.
     """
 
     code: str
@@ -54,20 +54,20 @@ class Diagnosis(Shape, frozen=True, kw_only=True):
     next_step: str = ""
 
 
-Found = Iterator[Diagnosis]
+Diagnoses = Iterator[Diagnosis]
 
 
-class Patient:
-    """What the checks look at; opened when a check first needs it."""
+class DeviceState:
+    """The repository and store that the checks inspect, opened lazily."""
 
     def __init__(
-        self, repository: Repository, environ: Mapping[str, str], outside: Runtime
+        self, repository: Repository, environ: Mapping[str, str], runtime: Runtime
     ) -> None:
         self.repository = repository
         self.common_dir = repository.common_dir
         self.store_dir = repository.store_dir
         self.environ = environ
-        self.now_ms = outside.now_ms()
+        self.now_ms = runtime.now_ms()
         self.git = Git(repository.common_dir, environ=environ)
         self._journal: Journal | None = None
 
@@ -77,7 +77,7 @@ class Patient:
             try:
                 self._journal = Journal(self.store_dir)
             except WaggleError as caught:
-                if not is_unwritable(caught):
+                if not is_unwritable_error(caught):
                     raise
                 self._journal = Journal(self.store_dir, copy=True)
         return self._journal
@@ -88,16 +88,16 @@ class Patient:
 
     @cached_property
     def spaces(self) -> list[str]:
-        """The names of the spaces that hold anything."""
-        return self.journal.spaces()
+        """The names of the spaces that have entries."""
+        return self.journal.list_spaces()
 
-    def tips(self, space: str) -> list[tuple[str, str, int]]:
-        """(replica, newest frame, last seq) of every log that was verified."""
-        logs = self.journal.tips(space)
+    def list_tips(self, space: str) -> list[tuple[str, str, int]]:
+        """Return (replica, newest segment, last seq) for every verified log."""
+        logs = self.journal.get_all_tips(space)
         return [(replica, oid, seq) for replica in logs for oid, seq, _ in logs[replica]]
 
-    def age_ms(self, path: str) -> int:
-        """How long ago a file was changed."""
+    def get_file_age_ms(self, path: str) -> int:
+        """Return the time since the file at `path` was last modified."""
         return self.now_ms - int(os.stat(path).st_mtime * 1000)
 
     def close(self) -> None:
@@ -105,442 +105,516 @@ class Patient:
             self._journal.close()
 
 
-def well(code: str, what: str) -> Diagnosis:
-    """Something that is as it should be."""
-    return Diagnosis(code=code, severity="ok", what=what)
+def make_ok(code: str, message: str) -> Diagnosis:
+    """Return a finding that reports no problem."""
+    return Diagnosis(code=code, severity="ok", what=message)
 
 
-def note(code: str, what: str, next_step: str) -> Diagnosis:
-    """Something to know of."""
-    return Diagnosis(code=code, severity="note", what=what, next_step=next_step)
+def make_note(code: str, message: str, next_step: str) -> Diagnosis:
+    """Return an informational finding."""
+    return Diagnosis(code=code, severity="note", what=message, next_step=next_step)
 
 
-def warning(code: str, what: str, next_step: str) -> Diagnosis:
-    """Something that will do harm if it stays."""
-    return Diagnosis(code=code, severity="warning", what=what, next_step=next_step)
+def make_warning(code: str, message: str, next_step: str) -> Diagnosis:
+    """Return a finding for a problem that will cause harm if it is ignored."""
+    return Diagnosis(code=code, severity="warning", what=message, next_step=next_step)
 
 
-def error(code: str, what: str, next_step: str) -> Diagnosis:
-    """Something that is broken."""
-    return Diagnosis(code=code, severity="error", what=what, next_step=next_step)
+def make_error(code: str, message: str, next_step: str) -> Diagnosis:
+    """Return a finding for something that is broken."""
+    return Diagnosis(code=code, severity="error", what=message, next_step=next_step)
 
 
-def span(ms: int) -> str:
-    """Duration in milliseconds as people say it."""
+def format_age(ms: int) -> str:
+    """Format a duration in milliseconds as days, hours, minutes or seconds."""
     seconds = ms // 1000
-    for size, unit in ((86_400, "days"), (3600, "hours"), (60, "minutes")):
-        if seconds >= 2 * size:
-            return f"{seconds // size} {unit}"
+    for unit_seconds, unit in ((86_400, "days"), (3600, "hours"), (60, "minutes")):
+        if seconds >= 2 * unit_seconds:
+            return f"{seconds // unit_seconds} {unit}"
     return f"{seconds} seconds"
 
 
 # --- machine -------------------------------------------------------------------------------------
-# What is wrong with this machine: git, the disk, the file system.
+# Checks of the machine: git, disk space and the file system.
 
 DISK_BYTES_LOW = 512 * 1024 * 1024
 DISK_BYTES_FULL = 64 * 1024 * 1024
-GIT_SIGNATURES = (2, 34)
-"""The first git that verifies SSH signatures."""
-GIT_SYNCED = (2, 36)
-"""The first git that syncs loose objects and refs when asked to (`core.fsync`)."""
+GIT_VERSION_SSH_SIGNING = (2, 34)
+"""The first git version that verifies SSH signatures."""
+GIT_VERSION_FSYNC = (2, 36)
+"""The first git version that can fsync loose objects and refs (`core.fsync`)."""
 
 
-def check_git(patient: Patient) -> Found:
-    """Git is here and new enough."""
-    text = patient.git.text("--version")
-    found = re.search(r"(\d+)\.(\d+)", text)
-    version = (int(found[1]), int(found[2])) if found else (0, 0)
-    if version < GIT_SIGNATURES:
-        what = f"{text} cannot verify SSH signatures and does not sync objects and refs"
-        yield error("git", what, "Install git 2.36 or newer; waggle itself verifies without it.")
-    elif version < GIT_SYNCED:
-        what = f"{text} does not sync loose objects and refs: a power cut may cost entries"
-        yield warning("git", what, "Install git 2.36 or newer; the journal keeps what is newest.")
+def check_git(device: DeviceState) -> Diagnoses:
+    """Git is installed and recent enough."""
+    text = device.git.run_text("--version")
+    match = re.search(r"(\d+)\.(\d+)", text)
+    version = (int(match[1]), int(match[2])) if match else (0, 0)
+    if version < GIT_VERSION_SSH_SIGNING:
+        message = f"{text} cannot verify SSH signatures or flush objects and refs to disk"
+        yield make_error(
+            "git", message, "Install git 2.36 or newer. waggle's own verification does not need it."
+        )
+    elif version < GIT_VERSION_FSYNC:
+        message = (
+            f"{text} does not flush loose objects and refs to disk, so a power failure may lose "
+            "entries"
+        )
+        yield make_warning(
+            "git",
+            message,
+            "Install git 2.36 or newer. The journal still protects the newest entries.",
+        )
 
 
-def check_ssh_keygen(patient: Patient) -> Found:
-    """Ssh-keygen is here: `git verify-commit` works."""
-    if shutil.which("ssh-keygen", path=patient.environ.get("PATH")) is None:
-        what = "ssh-keygen is not here, so `git verify-commit` cannot check logs"
-        yield note("ssh-keygen", what, "Install OpenSSH for that; `waggle verify` needs none.")
+def check_ssh_keygen(device: DeviceState) -> Diagnoses:
+    """Ssh-keygen is installed, so `git verify-commit` works."""
+    if shutil.which("ssh-keygen", path=device.environ.get("PATH")) is None:
+        message = "ssh-keygen is not installed, so `git verify-commit` cannot check logs"
+        yield make_note(
+            "ssh-keygen",
+            message,
+            "Install OpenSSH if you want that. `waggle verify` does not need it.",
+        )
 
 
-def check_filters(patient: Patient) -> Found:
-    """The programs are here that git writes the project's files with, git-lfs say."""
-    top = patient.repository.work_tree
-    if top is None:
+def check_filters(device: DeviceState) -> Diagnoses:
+    """The project's git filters, such as git-lfs, are installed."""
+    root = device.repository.work_tree
+    if root is None:
         return
-    git = Git(patient.repository.git_dir, top, patient.environ)
-    asked = ("config", "-z", "--get-regexp", r"^filter\..*\.(clean|smudge|process)$")
-    rows = git.run(*asked, ok=(0, 1)).decode(errors="surrogateescape").split("\0")
-    programs = {"lfs": "git-lfs"}  # nobody may have set it up
+    git = Git(device.repository.git_dir, root, device.environ)
+    arguments = ("config", "-z", "--get-regexp", r"^filter\..*\.(clean|smudge|process)$")
+    rows = git.run(*arguments, ok_statuses=(0, 1)).decode(errors="surrogateescape").split("\0")
+    programs = {"lfs": "git-lfs"}  # It may not be configured yet.
     for name, _, command in (row.partition("\n") for row in rows if row):
         programs[name.split(".", 1)[1].rpartition(".")[0]] = (command.split() or [""])[0]
     for name, program in programs.items():
-        if program and shutil.which(program, path=patient.environ.get("PATH")) is None:
+        if program and shutil.which(program, path=device.environ.get("PATH")) is None:
             paths = git.run("ls-files", "-z", "--", f":(top,attr:filter={name})").split(b"\0")[:-1]
             if paths:
-                some = few([os.fsdecode(path) for path in paths], 3)
-                what = f"{program} is not here, through which git reads and writes {some}"
-                yield error("filters", what, f"Install {program}: no race can start without it.")
+                examples = format_truncated_list([os.fsdecode(path) for path in paths], 3)
+                message = (
+                    f"{program} is not installed, but git needs it to read and write {examples}"
+                )
+                yield make_error(
+                    "filters", message, f"Install {program}. Races cannot start without it."
+                )
 
 
-def check_medium(patient: Patient) -> Found:
-    """The file system is safe for SQLite's log."""
-    kind = medium(patient.common_dir)
-    if kind in UNSAFE_MEDIA:
-        what = f"{patient.common_dir} lies on {kind}, where SQLite's log is not safe"
-        yield error("medium", what, "Work in a clone on a local disk; git carries the logs over.")
-
-
-def check_shared_files(patient: Patient) -> Found:
-    """Shared files can be exchanged at once, so that no write is lost."""
-    from waggle.sharing.disk import FOLDER, can_exchange
-    from waggle.sharing.known import FILE
-
-    if not os.path.exists(os.path.join(patient.store_dir, FILE)):
-        return
-    if not can_exchange(os.path.join(patient.store_dir, FOLDER)):
-        what = (
-            "this disk cannot exchange two files: what is written while waggle writes may be lost"
+def check_medium(device: DeviceState) -> Diagnoses:
+    """The file system is safe for SQLite's write-ahead log."""
+    filesystem = get_filesystem_type(device.common_dir)
+    if filesystem in UNSAFE_FILESYSTEMS:
+        message = (
+            f"{device.common_dir} is on {filesystem}, where SQLite's write-ahead log is unsafe"
         )
-        yield note("shared-files", what, "Keep the clone on a local disk; see `waggle files`.")
+        yield make_error(
+            "medium", message, "Use a clone on a local disk, and sync the logs through git."
+        )
 
 
-def check_disk(patient: Patient) -> Found:
-    """There is room on the disks that waggle writes to."""
-    places = {
-        "the repository": patient.common_dir,
-        "the folders of agents and tests": worktrees_of(patient.environ),
+def check_shared_files(device: DeviceState) -> Diagnoses:
+    """Shared files can be swapped atomically, so no write is lost."""
+    from waggle.sharing.disk import STAGING_DIR, supports_atomic_exchange
+    from waggle.sharing.known import DB_FILE
+
+    if not os.path.exists(os.path.join(device.store_dir, DB_FILE)):
+        return
+    if not supports_atomic_exchange(os.path.join(device.store_dir, STAGING_DIR)):
+        message = (
+            "this file system cannot swap files atomically, so an edit made while waggle writes "
+            "a shared file may be lost"
+        )
+        yield make_note(
+            "shared-files", message, "Keep the clone on a local disk. See `waggle files`."
+        )
+
+
+def check_disk(device: DeviceState) -> Diagnoses:
+    """The disks that waggle writes to have enough free space."""
+    locations = {
+        "the repository": device.common_dir,
+        "agent and test worktrees": get_worktrees_dir(device.environ),
     }
-    with suppress(FileNotFoundError):  # it tries to write: where it cannot, all disks are full
-        places["temporary files"] = gettempdir()
+    with suppress(
+        FileNotFoundError
+    ):  # gettempdir() tries a write, and fails if all disks are full.
+        locations["temporary files"] = gettempdir()
     seen = set()
-    for whose, place in places.items():
-        while not os.path.exists(place):
-            place = os.path.dirname(place)  # noqa: PLW2901 - it would be made there
-        disk = os.stat(place).st_dev
+    for label, path in locations.items():
+        while not os.path.exists(path):
+            path = os.path.dirname(path)  # noqa: PLW2901 - use the nearest existing parent
+        disk = os.stat(path).st_dev
         if disk not in seen:
-            yield from room(shutil.disk_usage(place).free, f"the disk of {whose}, {place}")
+            yield from diagnose_free_space(
+                shutil.disk_usage(path).free, f"the disk for {label} ({path})"
+            )
         seen.add(disk)
 
 
-def room(free: int, disk: str) -> Found:
-    """Judge the free bytes of a disk."""
-    what = f"{free // 2**20} MiB are free on {disk}"
+def diagnose_free_space(free: int, disk: str) -> Diagnoses:
+    """Yield a finding if `free` bytes on `disk` are too few."""
+    message = f"only {free // 2**20} MiB free on {disk}"
     if free < DISK_BYTES_FULL:
-        yield error("disk", what, "Free some space first; what was acknowledged is safe.")
+        yield make_error("disk", message, "Free some space now. Completed writes are safe.")
     elif free < DISK_BYTES_LOW:
-        yield warning("disk", what, "Free some space soon.")
+        yield make_warning("disk", message, "Free some space soon.")
 
 
-# --- holdings ------------------------------------------------------------------------------------
-# What is wrong with the store: its settings, its journal, its key, its view.
+# --- --- store ---------------------------------------------------------------------------------------
+# Checks of the store: its settings, journal, key and view.
 
 
-def check_format(patient: Patient) -> Found:
+def check_format(device: DeviceState) -> Diagnoses:
     """Git and libgit2 can both open the repository."""
-    kind = patient.git.text("rev-parse", "--show-object-format")
+    kind = device.git.run_text("rev-parse", "--show-object-format")
     if kind != "sha1":
-        what = f"the repository has {kind} objects; libgit2 reads SHA-1 only"
-        yield error("format", what, "Use a repository with SHA-1 objects, git's default.")
+        message = f"the repository uses {kind} objects, but libgit2 supports only SHA-1"
+        yield make_error("format", message, "Use a repository with SHA-1 objects, git's default.")
     else:
-        _ = patient.objects
+        _ = device.objects
 
 
-def check_store(patient: Patient) -> Found:
-    """There is a store."""
-    if not os.path.exists(os.path.join(patient.store_dir, JOURNAL_FILE)):
-        what = f"{patient.common_dir} has no waggle store"
-        yield warning("store", what, "Run `waggle init` once in this repository.")
-    elif not os.access(patient.store_dir, os.W_OK):
-        what = f"{patient.store_dir} cannot be written: what is there can be read, no more"
-        yield warning("store", what, "Make it writable for this user, or work in a clone.")
+def check_store(device: DeviceState) -> Diagnoses:
+    """The waggle store exists."""
+    if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
+        message = f"{device.common_dir} has no waggle store"
+        yield make_warning("store", message, "Run `waggle init` once in this repository.")
+    elif not os.access(device.store_dir, os.W_OK):
+        message = f"{device.store_dir} is not writable, so only read-only commands work"
+        yield make_warning("store", message, "Make it writable for this user, or work in a clone.")
 
 
-def check_config(patient: Patient) -> Found:
-    """The settings can be read."""
-    odd = config.load(patient.store_dir).unknown
-    if odd:
-        step = "Correct their names; a newer waggle may know them."
-        yield warning("config", f"{config.CONFIG_FILE}: {config.no_effect(odd)}", step)
-
-
-def check_journal(patient: Patient) -> Found:
-    """The journal can be read."""
-    damage = patient.journal.damage()
-    if damage is not None:
-        yield error(
-            "journal",
-            f"{patient.journal.path} is damaged: {damage}",
-            "Copy the folder .git/waggle somewhere safe, then report it: the journal may hold "
-            "entries that are not in git yet.",
+def check_config(device: DeviceState) -> Diagnoses:
+    """The settings are valid."""
+    unknown = config.load_config(device.store_dir).unknown
+    if unknown:
+        hint = "Check the spelling. The settings may also belong to a newer version of waggle."
+        yield make_warning(
+            "config", f"{config.CONFIG_FILE}: {config.format_unknown_settings(unknown)}", hint
         )
-    for space in patient.spaces:
-        for seq in _changed(patient, space):
-            what = f"{space}: the journal's entry {seq} is not as it was written"
-            step = "`waggle sync` mends it from git, or goes on without it and says so."
-            yield error("journal", what, step)
-    for path in identity.damaged(patient.store_dir):
-        what = f"the disk had changed an entry of ours; what is left of it is in {path}"
-        step = "Look at the disk, write again what the entry said, then move that file away."
-        yield warning("journal", what, step)
 
 
-def _changed(patient: Patient, space: str) -> Iterator[int]:
-    """Seqs of own lines that do not give the running hash that stands beside them."""
-    journal = patient.journal
-    rows = journal.read(space, 0)
-    before = journal.id_before(space, rows[0][0]) if rows else None
-    parent = next((frame[2] for frame in journal.frames(space)), None)
-    if before is None and parent is not None:
-        with suppress(BadFrameError, MissingObjectError):  # the check of objects tells of these
-            before = next(Logs(patient.objects).back(parent))[1].hash
-    for seq, entry, line in rows:
-        if before is not None and extend(before, line) != entry:
+def check_journal(device: DeviceState) -> Diagnoses:
+    """The journal is readable."""
+    damage = device.journal.check_integrity()
+    if damage is not None:
+        yield make_error(
+            "journal",
+            f"{device.journal.path} is damaged: {damage}",
+            "Back up .git/waggle, then report the problem. The journal may hold entries that are "
+            "not in git yet.",
+        )
+    for space in device.spaces:
+        for seq in _find_corrupt_entries(device, space):
+            message = f"{space}: journal entry {seq} has changed since it was written"
+            hint = "`waggle sync` restores it from git, or skips it and reports that."
+            yield make_error("journal", message, hint)
+    for path in identity.list_damaged_files(device.store_dir):
+        message = f"a local entry was corrupted on disk; what remains of it is in {path}"
+        hint = "Check the disk, repeat the command that wrote the entry, then move that file away."
+        yield make_warning("journal", message, hint)
+
+
+def _find_corrupt_entries(device: DeviceState, space: str) -> Iterator[int]:
+    """Yield the seq of each local entry that does not match its stored running hash."""
+    journal = device.journal
+    rows = journal.read_entries(space, 0)
+    previous_hash = journal.get_previous_id(space, rows[0][0]) if rows else None
+    parent = next((segment[2] for segment in journal.list_segments(space)), None)
+    if previous_hash is None and parent is not None:
+        with suppress(InvalidSegmentError, MissingObjectError):  # `check_objects` reports these.
+            previous_hash = next(SegmentReader(device.objects).walk_backward(parent))[1].hash
+    for seq, entry_hash, line in rows:
+        if previous_hash is not None and compute_next_hash(previous_hash, line) != entry_hash:
             yield seq
-        before = entry
+        previous_hash = entry_hash
 
 
-def check_key(patient: Patient) -> Found:
-    """The key is private and belongs to this store."""
-    path = os.path.join(patient.store_dir, identity.KEY_FILE)
-    owner = identity.load(patient.store_dir)
-    fresh = "Nothing needs to be done: the next append goes on as a new device."
+def check_key(device: DeviceState) -> Diagnoses:
+    """The device key is private and belongs to this store."""
+    path = os.path.join(device.store_dir, identity.KEY_FILE)
+    owner = identity.load_identity(device.store_dir)
+    new_device_hint = "No action is needed: the next write continues as a new device."
     if owner is None:
-        yield warning("key", f"the key file {path} is missing", fresh)
+        yield make_warning("key", f"the key file {path} is missing", new_device_hint)
         return
     mode = os.stat(path).st_mode & 0o777
     if sys.platform != "win32" and mode & 0o077:
-        what = f"others can read the key file {path} (mode {mode:03o})"
-        yield warning("key", what, f"Run `chmod 600 {path}`; tell the operator if others read it.")
-    if owner.replica != patient.journal.replica:
-        what = "the key belongs to another device than the journal"
-        yield warning("key", what, fresh)
-    elif not owner.fits(patient.journal.path):
-        what = "this store is a copy: its key was made for another journal file"
-        yield note("copied", what, fresh)
-    elif patient.journal.overtaken():
-        what = "this store went back: git holds entries of ours that the journal never had"
-        yield note("copied", what, fresh)
+        message = f"other users can read the key file {path} (mode {mode:03o})"
+        yield make_warning(
+            "key",
+            message,
+            f"Run `chmod 600 {path}`. If anyone may have read it, notify the operator.",
+        )
+    if owner.replica != device.journal.replica:
+        message = "the key and the journal belong to different devices"
+        yield make_warning("key", message, new_device_hint)
+    elif not owner.matches_journal(device.journal.path):
+        message = "this store is a copy: its key was created for another journal file"
+        yield make_note("copied", message, new_device_hint)
+    elif device.journal.is_rolled_back():
+        message = (
+            "this store was rolled back: git has entries from this device that the journal lacks"
+        )
+        yield make_note("copied", message, new_device_hint)
 
 
-def check_held(patient: Patient) -> Found:
-    """No draft is held back."""
-    for name in sorted(private_refs(patient.objects.refs, "held")):
+def check_held(device: DeviceState) -> Diagnoses:
+    """No entries are quarantined."""
+    for name in sorted(list_private_refs(device.objects.refs, "held")):
         _, space, oid = name.split(",")
         draft = next(
-            item.draft for item in held_drafts.listing(patient.objects, space) if item.id == oid
+            item.draft
+            for item in held_drafts.list_quarantined(device.objects, space)
+            if item.id == oid
         )
-        places = ", ".join(f"{f.place}:{f.line} ({f.rule})" for f in draft.findings[:3])
-        yield warning(
+        locations = ", ".join(
+            f"{finding.place}:{finding.line} ({finding.rule})" for finding in draft.findings[:3]
+        )
+        yield make_warning(
             "held",
-            f"{space}: draft {oid[:12]} looks like it holds a secret: {places}",
-            "Publish again without the secret; if it is none, the operator runs "
+            f"{space}: entry {oid[:12]} is quarantined because it may contain a secret: "
+            f"{locations}",
+            "Publish again without the secret. If it is not a secret, the operator can run "
             f"`waggle release {oid[:12]}`.",
         )
 
 
-def check_view(patient: Patient) -> Found:
-    """The view can be read."""
-    for path in sorted(glob(os.path.join(escape(patient.store_dir), VIEW_DIR, "*.db"))):
+def check_view(device: DeviceState) -> Diagnoses:
+    """The view is readable."""
+    for path in sorted(glob(os.path.join(escape(device.store_dir), VIEW_DIR, "*.db"))):
         space = os.path.basename(path).removesuffix(".db")
-        head = patient.journal.head(space)[0]
+        head = device.journal.get_head(space)[0]
         try:
-            # As a URI, because only that can be opened without the right to make or mend the file.
+            # Only a URI can open the database read-only, without creating or repairing it.
             with closing(sqlite3.connect(f"file:{quote(path)}?mode=ro", uri=True)) as db:
-                seq, aside = folded(db, patient.journal.replica)
+                seq, skipped = get_fold_progress(db, device.journal.replica)
         except sqlite3.Error as caught:
-            what = f"the view of {space} cannot be read: {caught}"
-            yield note("view", what, "Nothing needs to be done: the next read makes it anew.")
+            message = f"the view of {space} cannot be read: {caught}"
+            yield make_note("view", message, "No action is needed: the next read rebuilds it.")
             continue
         if seq < head:
-            what = f"the view of {space} has folded {seq} of our {head} entries"
-            yield note("view", what, "Nothing needs to be done: the next read folds the rest.")
-        if aside:
-            what = f"{space}: {aside} entries do not count, since nothing here can read them"
-            step = "Nothing needs to be done: `waggle verify` says which and why."
-            yield note("aside", what, step)
+            message = f"the view of {space} includes {seq} of this device's {head} entries"
+            yield make_note("view", message, "No action is needed: the next read adds the rest.")
+        if skipped:
+            message = (
+                f"{space}: {skipped} entries are ignored because this version cannot read them"
+            )
+            hint = "No action is needed. `waggle verify` lists them with the reason."
+            yield make_note("aside", message, hint)
 
 
-# --- logbooks ------------------------------------------------------------------------------------
-# What is wrong with the logs: entries in no frame, refs, objects, clocks.
+# --- --- logs ----------------------------------------------------------------------------------------
+# Checks of the logs: uncommitted entries, refs, objects and clocks.
 
-MIRROR_SPARES = "^refs/waggle*"
-"""A refspec by which git leaves waggle's refs out."""
-FRAMES_MAX = 1000
-"""The newest frames of each log that are looked at; `waggle verify` looks at all."""
+EXCLUDE_WAGGLE_REFSPEC = "^refs/waggle*"
+"""A negative refspec that makes git skip waggle's refs."""
+MAX_SEGMENTS_CHECKED = 1000
+"""How many of each log's newest segments are checked. `waggle verify` checks all."""
 
 
-def check_unsealed(patient: Patient) -> Found:
-    """Every entry stands in a frame."""
-    journal = patient.journal
-    for space in patient.spaces:
-        for first, last, _, oid in journal.frames(space):
+def check_unsealed(device: DeviceState) -> Diagnoses:
+    """All entries are committed to git."""
+    journal = device.journal
+    for space in device.spaces:
+        for first, last, _, oid in journal.list_segments(space):
             if oid is None:
-                what = f"{space}: the commit of entries {first}-{last} was begun and not finished"
-                yield note("planned", what, "`waggle sync` finishes it, to the same bytes.")
-        count, since = journal.unsealed(space)
+                message = f"{space}: the commit of entries {first}-{last} was interrupted"
+                yield make_note(
+                    "planned", message, "`waggle sync` finishes it with identical content."
+                )
+        count, since = journal.count_uncommitted(space)
         if count:
-            age = span(max(0, patient.now_ms - millis(since)))
-            what = f"{space}: {count} entries are in the journal only, the oldest for {age}"
-            yield note("unsealed", what, "`waggle sync` puts them into git; they are durable here.")
+            age = format_age(max(0, device.now_ms - timestamp_to_millis(since)))
+            message = f"{space}: {count} entries are only in the journal, the oldest for {age}"
+            yield make_note(
+                "unsealed",
+                message,
+                "They are stored safely on this device. `waggle sync` commits them to git.",
+            )
 
 
-def check_ref(patient: Patient) -> Found:
-    """The refs are where the frames were verified."""
-    for space in patient.spaces:
-        refs = patient.objects.refs.under(f"{REFS}/{space}/")
-        tips = patient.tips(space)
-        forked = {replica for replica, _, _ in tips if [t[0] for t in tips].count(replica) > 1}
+def check_ref(device: DeviceState) -> Diagnoses:
+    """The log refs point to the verified commits."""
+    for space in device.spaces:
+        refs = device.objects.refs.list_refs(f"{LOG_REFS}/{space}/")
+        tips = device.list_tips(space)
+        forked = {replica for replica, _, _ in tips if [tip[0] for tip in tips].count(replica) > 1}
         for replica in sorted(forked):
-            what = f"{space}: {replica[:12]} wrote two histories"
-            step = "`waggle members` tells what counts of it, `waggle verify` shows the proof."
-            yield warning("forked", what, step)
+            message = f"{space}: the log of {replica[:12]} has forked"
+            hint = (
+                "`waggle members` shows which entries are accepted, and `waggle verify` shows "
+                "the proof."
+            )
+            yield make_warning("forked", message, hint)
         for replica, oid, _ in tips:
             if replica not in forked:
-                name = ref_name(space, replica)
-                yield from _ref(patient, name, oid, refs.get(name))
+                name = format_log_ref(space, replica)
+                yield from _diagnose_ref(device, name, oid, refs.get(name))
 
 
-def _ref(patient: Patient, name: str, tip: str, ref: str | None) -> Found:
+def _diagnose_ref(device: DeviceState, name: str, tip: str, ref: str | None) -> Diagnoses:
     if ref == tip:
         return
-    own = name.endswith(patient.journal.replica)
-    back = "`waggle sync` puts it back." if own else "`waggle sync` fetches it again."
+    is_own = name.endswith(device.journal.replica)
+    restore_hint = "`waggle sync` restores it." if is_own else "`waggle sync` fetches it again."
     if ref is None:
-        broken = os.path.exists(os.path.join(patient.common_dir, *name.split("/")))
-        what = f"{name} holds no object id" if broken else f"{name} is gone"
-        yield error("ref", what, back)
-    elif patient.objects.is_ancestor(ref, tip):
-        yield warning("ref", f"{name} went back to {ref[:12]}, before {tip[:12]}", back)
-    elif patient.objects.is_ancestor(tip, ref):
-        what = f"{name} is ahead of what was verified"
-        yield note("ref", what, "`waggle sync` looks at it.")
-    elif own and not Logs(patient.objects).is_signed(ref):
-        yield error("ref", f"{name} is at {ref[:12]}, which is no commit of this log", back)
+        broken = os.path.exists(os.path.join(device.common_dir, *name.split("/")))
+        message = f"{name} does not contain an object id" if broken else f"{name} is missing"
+        yield make_error("ref", message, restore_hint)
+    elif device.objects.is_ancestor(ref, tip):
+        yield make_warning(
+            "ref", f"{name} was rewound to {ref[:12]}, an ancestor of {tip[:12]}", restore_hint
+        )
+    elif device.objects.is_ancestor(tip, ref):
+        message = f"{name} is ahead of the last verified commit"
+        yield make_note("ref", message, "`waggle sync` verifies the new commits.")
+    elif is_own and not SegmentReader(device.objects).is_signed(ref):
+        yield make_error(
+            "ref", f"{name} points to {ref[:12]}, which is not a commit of this log", restore_hint
+        )
     else:
-        what = f"{name} is at {ref[:12]}, which does not follow {tip[:12]}"
-        yield error("ref", what, "Run `waggle verify`: it tells damage from two histories.")
+        message = f"{name} points to {ref[:12]}, which does not descend from {tip[:12]}"
+        yield make_error(
+            "ref", message, "Run `waggle verify` to find out whether the log is damaged or forked."
+        )
 
 
-def check_mirror(patient: Patient) -> Found:
-    """Git's own fetches leave the logs alone."""
-    rows = patient.git.text("config", "--get-regexp", r"^remote\..*\.fetch$", ok=(0, 1))
+def check_mirror(device: DeviceState) -> Diagnoses:
+    """Git's own fetches do not touch the logs."""
+    rows = device.git.run_text("config", "--get-regexp", r"^remote\..*\.fetch$", ok_statuses=(0, 1))
     specs = [row.partition(" ") for row in rows.splitlines()]
-    spared = {name for name, _, spec in specs if spec == MIRROR_SPARES}
+    protected = {name for name, _, spec in specs if spec == EXCLUDE_WAGGLE_REFSPEC}
     for name, _, spec in specs:
-        if spec.removeprefix("+").startswith("refs/*:") and name not in spared:
-            what = "this clone is a mirror: `git fetch --prune` deletes the refs of logs here"
-            step = f"Run `git config --add {name} '{MIRROR_SPARES}'`; git then leaves them alone."
-            yield warning("mirror", what, step)
+        if spec.removeprefix("+").startswith("refs/*:") and name not in protected:
+            message = "this clone is a mirror, so `git fetch --prune` deletes its log refs"
+            hint = (
+                f"Run `git config --add {name} '{EXCLUDE_WAGGLE_REFSPEC}'` to make git skip them."
+            )
+            yield make_warning("mirror", message, hint)
 
 
-def check_objects(patient: Patient) -> Found:
-    """The objects of frames are there."""
-    logs = Logs(patient.objects)
-    for space in patient.spaces:
-        for replica, tip, _ in patient.tips(space):
-            whose = "ours" if replica == patient.journal.replica else replica[:12]
+def check_objects(device: DeviceState) -> Diagnoses:
+    """The git objects of all logs are present."""
+    logs = SegmentReader(device.objects)
+    for space in device.spaces:
+        for replica, tip, _ in device.list_tips(space):
+            owner = "ours" if replica == device.journal.replica else replica[:12]
             try:
-                for count, (oid, _) in enumerate(logs.back(tip), start=1):
-                    patient.objects.file(oid, ENTRIES_FILE)
-                    if count == FRAMES_MAX:
+                for count, (oid, _) in enumerate(logs.walk_backward(tip), start=1):
+                    device.objects.read_file(oid, ENTRIES_FILE)
+                    if count == MAX_SEGMENTS_CHECKED:
                         break
-            except MissingObjectError as lack:
-                yield error(
+            except MissingObjectError as missing:
+                yield make_error(
                     "objects",
-                    f"{space}: the log of {whose} lacks the object {lack}",
-                    "`waggle sync` fetches it where a remote has it, `waggle sync PATH` from the "
-                    "folder of another device's clone.",
+                    f"{space}: log ({owner}) is missing object {missing}",
+                    "Run `waggle sync` to fetch it from a remote, or `waggle sync PATH` to fetch "
+                    "it from another device's clone.",
                 )
-            except BadFrameError as bad:
-                yield error(
+            except InvalidSegmentError as invalid:
+                yield make_error(
                     "objects",
-                    f"{space}: the log of {whose}: {bad}",
-                    "Run `waggle verify`; fetch the log again from where it is whole.",
+                    f"{space}: log ({owner}): {invalid}",
+                    "Run `waggle verify`, then fetch the log again from an intact copy.",
                 )
 
 
-def check_clock(patient: Patient) -> Found:
-    """The clock fits the logs."""
-    others = future = 0
-    for space in patient.spaces:
-        at = patient.journal.head(space)[2]
-        ahead = millis(at) - patient.now_ms
-        if from_the_future(at, patient.now_ms):
-            what = f"{space}: our last entry is {span(ahead)} ahead of this device's clock"
-            step = (
-                "Look at the clock. If it is right now, run `waggle join`: this store goes on as a"
-                " new device."
+def check_clock(device: DeviceState) -> Diagnoses:
+    """The clock is consistent with the logs."""
+    other_logs = future_logs = 0
+    for space in device.spaces:
+        at = device.journal.get_head(space)[2]
+        ahead = timestamp_to_millis(at) - device.now_ms
+        if is_in_future(at, device.now_ms):
+            message = f"{space}: this device's last entry is {format_age(ahead)} ahead of its clock"
+            hint = (
+                "Check the clock. If it is correct now, run `waggle join` to continue as a new "
+                "device."
             )
-            yield warning("clock", what, step)
+            yield make_warning("clock", message, hint)
         elif ahead > 0:
-            what = f"{space}: the clock is {span(ahead)} before our last entry"
-            yield note("clock", what, "Nothing needs to be done: entries stay in order.")
-        for replica, tip, _ in patient.tips(space):
-            if replica != patient.journal.replica:
-                others += 1
-                future += from_the_future(Logs(patient.objects).clock(tip), patient.now_ms)
-    if future:
-        step = "Wait: they are admitted when their time comes. Their writers' clocks are ahead."
-        if future == others:
-            step = "Look at this device's clock first: everyone else is ahead of it."
-        yield warning("future", f"{future} of {others} other logs end in the future", step)
+            message = f"{space}: the clock is {format_age(ahead)} behind this device's last entry"
+            yield make_note("clock", message, "No action is needed: entries stay in order.")
+        for replica, tip, _ in device.list_tips(space):
+            if replica != device.journal.replica:
+                other_logs += 1
+                future_logs += is_in_future(
+                    SegmentReader(device.objects).get_last_timestamp(tip), device.now_ms
+                )
+    if future_logs:
+        hint = (
+            "Those devices' clocks are ahead. Their entries are accepted once that time is reached."
+        )
+        if future_logs == other_logs:
+            hint = "Check this device's clock first: all other devices are ahead of it."
+        yield make_warning(
+            "future",
+            f"{future_logs} of {other_logs} other logs have timestamps in the future",
+            hint,
+        )
 
 
-# --- remains -------------------------------------------------------------------------------------
-# What was left behind: locks, temporary files, drafts, worktrees.
+# --- --- leftovers -----------------------------------------------------------------------------------
+# Checks for stale locks, temporary files and worktrees.
 
-LOCK_AGE_MS_MIN = 60_000
-"""A younger lock is somebody at work."""
-
-
-def _lock_files(patient: Patient) -> Iterator[str]:
-    folders = {patient.common_dir, patient.repository.git_dir}
-    for folder in sorted(folders):
-        yield from (item.path for item in os.scandir(folder) if item.name.endswith(".lock"))
-    for folder in ("refs", "worktrees", "objects/info", "logs/refs"):
-        for here, _, names in os.walk(os.path.join(patient.common_dir, folder)):
-            yield from (os.path.join(here, name) for name in names if name.endswith(".lock"))
+STALE_LOCK_AGE_MS = 60_000
+"""A newer lock probably belongs to a running process."""
 
 
-def check_lock(patient: Patient) -> Found:
-    """No lock was left behind."""
-    for path in sorted(set(_lock_files(patient))):
-        age = patient.age_ms(path)
-        if age > LOCK_AGE_MS_MIN:
-            yield warning(
+def _list_lock_files(device: DeviceState) -> Iterator[str]:
+    directories = {device.common_dir, device.repository.git_dir}
+    for directory in sorted(directories):
+        yield from (item.path for item in os.scandir(directory) if item.name.endswith(".lock"))
+    for directory in ("refs", "worktrees", "objects/info", "logs/refs"):
+        for parent, _, names in os.walk(os.path.join(device.common_dir, directory)):
+            yield from (os.path.join(parent, name) for name in names if name.endswith(".lock"))
+
+
+def check_lock(device: DeviceState) -> Diagnoses:
+    """There are no stale lock files."""
+    for path in sorted(set(_list_lock_files(device))):
+        age = device.get_file_age_ms(path)
+        if age > STALE_LOCK_AGE_MS:
+            yield make_warning(
                 "lock",
-                f"{path} is {span(age)} old: a git that was killed left it, or one still works",
-                "See that no git works in this repository, then move the file aside.",
+                f"{path} is {format_age(age)} old: a git process was killed, or is still running",
+                "Make sure that no git process is running in this repository, then move the file "
+                "away.",
             )
 
 
-def check_temporary(patient: Patient) -> Found:
-    """No temporary files were left behind."""
+def check_temporary(device: DeviceState) -> Diagnoses:
+    """There are no leftover temporary files."""
     count = size = 0
-    for here, _, names in os.walk(os.path.join(patient.common_dir, "objects")):
+    for parent, _, names in os.walk(os.path.join(device.common_dir, "objects")):
         for name in names:
-            path = os.path.join(here, name)
-            if name.startswith(("tmp_", ".tmp-")) and patient.age_ms(path) > LOCK_AGE_MS_MIN:
+            path = os.path.join(parent, name)
+            if (
+                name.startswith(("tmp_", ".tmp-"))
+                and device.get_file_age_ms(path) > STALE_LOCK_AGE_MS
+            ):
                 count += 1
                 size += os.stat(path).st_size
     if count:
-        what = f"{count} temporary files of {size} bytes lie among the objects"
-        yield note("temporary", what, "Leave them: git's own maintenance takes them away.")
+        message = f"git's object directory has {count} temporary files ({size} bytes)"
+        yield make_note(
+            "temporary", message, "No action is needed: git's maintenance removes them."
+        )
 
 
-def check_worktree(patient: Patient) -> Found:
-    """Every registered worktree is there."""
-    listed = patient.git.text("worktree", "list", "--porcelain")
-    for record in listed.split("\n\n"):
-        rows = dict(row.partition(" ")[::2] for row in record.splitlines())
-        path = rows.get("worktree")
-        if path and "bare" not in rows and not os.path.isdir(path):
-            yield note(
+def check_worktree(device: DeviceState) -> Diagnoses:
+    """All registered worktrees exist."""
+    listing = device.git.run_text("worktree", "list", "--porcelain")
+    for record in listing.split("\n\n"):
+        fields = dict(row.partition(" ")[::2] for row in record.splitlines())
+        path = fields.get("worktree")
+        if path and "bare" not in fields and not os.path.isdir(path):
+            yield make_note(
                 "worktree",
-                f"the worktree {path} is registered but its folder is gone",
-                "If it lies on a disk that is not mounted now, leave it; otherwise `git worktree "
-                "prune` forgets it, and its branch and commits stay.",
+                f"the worktree {path} is registered, but its directory is missing",
+                "If it is on an unmounted disk, leave it. Otherwise run `git worktree prune`, "
+                "which keeps its branch and commits.",
             )

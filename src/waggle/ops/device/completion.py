@@ -1,4 +1,4 @@
-"""`completion`: the script with which a shell completes waggle's commands, options and ids."""
+"""The `completion` command, which prints a shell completion script."""
 
 from __future__ import annotations
 
@@ -8,37 +8,44 @@ from typing import Annotated
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.ops.call import Call
-from waggle.ops.operation import COMPLETING, arg, operation
+from waggle.ops.call import Context
+from waggle.ops.operation import COMPLETION_VARIABLE, arg, operation
 
 PROGRAM = "waggle"
 SHELLS = ("bash", "zsh", "fish")
 
 
 class Completion(Struct, frozen=True, kw_only=True):
-    """A script for a shell to load at its start."""
+    """A script for the shell to load at startup."""
 
     shell: str
     script: str
 
 
-def _show(result: Completion) -> Iterator[str]:
+def _format_completion(result: Completion) -> Iterator[str]:
     yield from result.script.splitlines()
 
 
-@operation("completion", example="waggle completion bash", show=_show, prints="as it is")
+@operation(
+    "completion", example="waggle completion bash", show=_format_completion, output_style="as it is"
+)
 def completion(
-    _call: Call, shell: Annotated[str, arg("SHELL", "bash (4.4 or newer), zsh or fish")]
+    _context: Context, shell: Annotated[str, arg("SHELL", "bash (4.4 or newer), zsh or fish")]
 ) -> Completion:
-    """Print a script with which a shell completes commands, options and ids."""
+    """Print a shell completion script.
+
+    It completes commands, options and ids.
+    """
     from click import Command
     from click.shell_completion import ShellComplete, get_completion_class
 
-    made = get_completion_class(shell) if shell in SHELLS else None
-    if made is None:
+    completion_class = get_completion_class(shell) if shell in SHELLS else None
+    if completion_class is None:
         raise WaggleError(
-            "invalid", f"no script for {shell!r}", f"Name one of: {', '.join(SHELLS)}."
+            "invalid", f"unsupported shell {shell!r}", f"Use one of: {', '.join(SHELLS)}."
         )
-    # Bash's own `source` runs bash to see how old it is; a script can be printed without.
-    script = ShellComplete.source(made(Command(PROGRAM), {}, PROGRAM, COMPLETING))
+    # `BashComplete.source` runs bash to check its version, which printing does not need.
+    script = ShellComplete.source(
+        completion_class(Command(PROGRAM), {}, PROGRAM, COMPLETION_VARIABLE)
+    )
     return Completion(shell=shell, script=script)

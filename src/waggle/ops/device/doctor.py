@@ -1,8 +1,8 @@
-"""`doctor`: what is wrong here or with a remote, and the safe next step.
+"""The `doctor` command, which reports problems with this device or a remote and how to fix them.
 
-Looks only: nothing is changed, mended or locked. Each check is a function that yields what it
-found; a check that found nothing is reported as `ok`, so silence never stands for "not looked at".
-No next step destroys anything: at most it moves a file aside.
+The checks are read-only: they change, repair and lock nothing. Each one is a function that yields
+findings. A check that yields none is reported as `ok`, so the user can see that it ran. No
+suggested step destroys data; at most it moves a file away.
 """
 
 from __future__ import annotations
@@ -15,41 +15,50 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.base.errors import KINDS, WaggleError
-from waggle.base.shape import Shape
-from waggle.git.host import PrefixSupport, Transport, find_layouts
+from waggle.base.errors import ERROR_KINDS, WaggleError
+from waggle.base.shape import Model
+from waggle.git.host import PrefixSupport, Transport, probe_ref_prefixes
 from waggle.git.locate import Repository
-from waggle.git.remote import STRANGERS_MAX, Remote, below, load_mirror
-from waggle.git.trouble import Kind, Trouble, trouble
-from waggle.history.tips import held
-from waggle.ops.call import Call
+from waggle.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
+from waggle.git.trouble import FailureKind, Trouble, make_remote_failure
+from waggle.history.tips import get_verified_seq
+from waggle.ops.call import Context
 from waggle.ops.device import checkup
-from waggle.ops.device.checkup import Diagnosis, Found, Patient, error, warning, well
-from waggle.ops.device.sync import TIMEOUT_S, stands
-from waggle.ops.device.trial import clear_trial, try_host
+from waggle.ops.device.checkup import (
+    DeviceState,
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_ok,
+    make_warning,
+)
+from waggle.ops.device.sync import TIMEOUT_S, format_withheld_candidates
+from waggle.ops.device.trial import clean_up_probe, probe_host
 from waggle.ops.operation import operation, opt
 from waggle.space import LocalSpace, Runtime
 from waggle.store.journal import JOURNAL_FILE
-from waggle.store.unpushed import listing, waiting
-from waggle.sync.spread import remembered
+from waggle.store.unpushed import list_withheld_commits, summarize_withheld
+from waggle.sync.spread import load_remote_statuses
 
 
-def examine(
-    repository: Repository, environ: Mapping[str, str], outside: Runtime
+def run_checks(
+    repository: Repository, environ: Mapping[str, str], runtime: Runtime
 ) -> list[Diagnosis]:
-    """Look at everything; give what was found, check by check. Raises nothing for what it finds."""
-    patient = Patient(repository, environ, outside)
+    """Run all applicable checks and return their findings. Problems are never raised."""
+    device = DeviceState(repository, environ, runtime)
     try:
-        return [item for check in _checks(patient) for item in _run(patient, check)]
+        return [
+            finding for check in _select_checks(device) for finding in _run_check(device, check)
+        ]
     finally:
-        patient.close()
+        device.close()
 
 
-_Check = Callable[[Patient], Found]
+_Check = Callable[[DeviceState], Diagnoses]
 
 
-def _checks(patient: Patient) -> tuple[_Check, ...]:
-    """Checks that make sense here: without git or a store, most do not."""
+def _select_checks(device: DeviceState) -> tuple[_Check, ...]:
+    """Return the checks that apply. Most need git and a store."""
     always: tuple[_Check, ...] = (
         checkup.check_git,
         checkup.check_ssh_keygen,
@@ -57,14 +66,14 @@ def _checks(patient: Patient) -> tuple[_Check, ...]:
         checkup.check_disk,
         checkup.check_store,
     )
-    if not os.path.exists(os.path.join(patient.store_dir, JOURNAL_FILE)):
+    if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
         return always
     local: tuple[_Check, ...] = (
         checkup.check_config,
         checkup.check_journal,
         checkup.check_shared_files,
     )
-    if shutil.which("git", path=patient.environ.get("PATH")) is None:
+    if shutil.which("git", path=device.environ.get("PATH")) is None:
         return always + local
     return (
         *always,
@@ -85,148 +94,171 @@ def _checks(patient: Patient) -> tuple[_Check, ...]:
     )
 
 
-def _run(patient: Patient, check: _Check) -> list[Diagnosis]:
-    code, fine = check.__name__.removeprefix("check_").replace("_", "-"), check.__doc__ or ""
+def _run_check(device: DeviceState, check: _Check) -> list[Diagnosis]:
+    code, ok_message = check.__name__.removeprefix("check_").replace("_", "-"), check.__doc__ or ""
     try:
-        found = list(check(patient))
+        findings = list(check(device))
     except WaggleError as caught:
-        return [error(code, caught.message, caught.next_step)]
+        return [make_error(code, caught.message, caught.next_step)]
     except sqlite3.Error as caught:
-        step = "Keep the file as it is; it may hold entries that are not in git yet."
-        return [error(code, f"the journal cannot be read: {caught}", step)]
+        hint = "Do not change the file: it may hold entries that are not in git yet."
+        return [make_error(code, f"the journal cannot be read: {caught}", hint)]
     except OSError as caught:
-        step = "Make it readable for this user, then run `waggle doctor` again."
-        return [error(code, f"{caught.filename}: {caught.strerror}", step)]
-    return found or [well(code, f"{fine[:1].lower()}{fine[1:-1]}")]
+        hint = "Make it readable for this user, then run `waggle doctor` again."
+        return [make_error(code, f"{caught.filename}: {caught.strerror}", hint)]
+    return findings or [make_ok(code, f"{ok_message[:1].lower()}{ok_message[1:-1]}")]
 
 
-class Examined(Shape, frozen=True, kw_only=True):
-    """What the doctor found."""
+class Examined(Model, frozen=True, kw_only=True):
+    """The findings of all checks."""
 
     healthy: bool
     diagnoses: list[Diagnosis]
 
 
-def _show_doctor(result: Examined) -> Iterator[str]:
-    for one in result.diagnoses:
-        yield f"{one.severity:<8} {one.what}"
-        if one.next_step:
-            yield f"         {one.next_step}"
+def _format_diagnoses(result: Examined) -> Iterator[str]:
+    for finding in result.diagnoses:
+        yield f"{finding.severity:<8} {finding.what}"
+        if finding.next_step:
+            yield f"         {finding.next_step}"
     if not result.healthy:
-        yield "see the errors above"
-    elif any(one.severity == "warning" for one in result.diagnoses):
-        yield "nothing is broken; see the warnings above"
+        yield "problems found; see the errors above"
+    elif any(finding.severity == "warning" for finding in result.diagnoses):
+        yield "no errors; see the warnings above"
     else:
-        yield "nothing here needs you"
+        yield "no problems found"
 
 
 @operation(
     "doctor",
     example="waggle doctor --remote origin",
-    show=_show_doctor,
-    tells="progress",
-    status=lambda result: 0 if result.healthy else KINDS["damaged"].status,
+    show=_format_diagnoses,
+    progress_style="progress",
+    status=lambda result: 0 if result.healthy else ERROR_KINDS["damaged"].status,
 )
 def doctor(
-    call: Call,
+    context: Context,
     *,
     remote: Annotated[
         tuple[str, ...],
-        opt("also find out which refs this remote takes, by a probe; may be repeated", "NAME"),
+        opt("also probe which refs this remote accepts (repeatable)", "NAME"),
     ] = (),
     minutes: Annotated[
         float,
-        opt("let writers race at the remote for so long: can it have the ledger?", "N", least=0),
+        opt(
+            "test the remote with concurrent writes for N minutes, to see if it can host the "
+            "ledger",
+            "N",
+            minimum=0,
+        ),
     ] = 0,
 ) -> Examined:
-    """Say what is wrong here, if anything, and the safe next step."""
-    found = examine(call.repository, call.environ, call.outside)
-    sound = all(one.severity != "error" for one in found)
-    if remote or (sound and os.path.exists(os.path.join(call.repository.store_dir, JOURNAL_FILE))):
-        found += clear_trial(call)
-        found += _exchange(call, remote)
+    """Check for problems and suggest fixes."""
+    findings = run_checks(context.repository, context.environ, context.runtime)
+    is_healthy = all(item.severity != "error" for item in findings)
+    if remote or (
+        is_healthy and os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
+    ):
+        findings += clean_up_probe(context)
+        findings += _check_remotes(context, remote)
     if minutes:
-        for one in call.space.remotes(remote, call.cwd):
-            found += try_host(call, one, minutes * 60) if one.takes else ()
-    return Examined(healthy=all(one.severity != "error" for one in found), diagnoses=found)
+        for item in context.space.resolve_remotes(remote, context.cwd):
+            findings += probe_host(context, item, minutes * 60) if item.can_push else ()
+    return Examined(healthy=all(item.severity != "error" for item in findings), diagnoses=findings)
 
 
-def _exchange(call: Call, named: tuple[str, ...]) -> Found:
-    """Look how the exchange with remotes stands: as they are now if named, else as last seen."""
-    space = call.space
-    transport = Transport(call.repository.common_dir, call.environ, TIMEOUT_S)
+def _check_remotes(context: Context, remote_names: tuple[str, ...]) -> Diagnoses:
+    """Check the sync state: live for the named remotes, otherwise as of the last sync."""
+    space = context.space
+    transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
     try:
-        remotes = space.remotes(named, call.cwd)
+        remotes = space.resolve_remotes(remote_names, context.cwd)
     except WaggleError as caught:
-        if named:
+        if remote_names:
             raise
-        if caught.code != "environment":  # a store without remotes is well, too
-            yield error("remote", caught.message, caught.next_step)
+        if caught.code != "environment":  # Having no remotes is not a problem.
+            yield make_error("remote", caught.message, caught.next_step)
         return
-    lasts = remembered(space)
-    for remote in filter(lambda one: one.takes, remotes):
-        if named:
-            layouts = find_layouts(transport, space.objects, remote, call.outside.entropy)
-            yield from diagnose(remote, layouts)
-            shown = transport.refs(remote, [remote.folder(space.name)])
-            if isinstance(shown, Trouble):
-                continue  # the probe has told of it
-            there = below(remote.folder(space.name), shown)
-        elif remote.name not in lasts:
+    last_syncs = load_remote_statuses(space)
+    for remote in filter(lambda candidate: candidate.can_push, remotes):
+        if remote_names:
+            layouts = probe_ref_prefixes(transport, space.objects, remote, context.runtime.entropy)
+            yield from diagnose_ref_layouts(remote, layouts)
+            remote_refs = transport.list_refs(remote, [remote.get_ref_dir(space.name)])
+            if isinstance(remote_refs, Trouble):
+                continue  # The probe has already reported this.
+            remote_tips = select_refs_under(remote.get_ref_dir(space.name), remote_refs)
+        elif remote.name not in last_syncs:
             continue
         else:
-            known = load_mirror(space.store_dir, remote, space.name)
-            there = known.below(remote.folder(space.name))
-            yield from _last_seen(remote, lasts[remote.name].trouble, known.waiting)
-        yield _own_log(space, remote, there.get(space.journal.replica))
-    held_here = waiting(space.objects, listing(space.objects, space.name))
-    if held_here is not None:
-        step = "If these may be published: `waggle sync --unpushed`. Pushing them does, too."
-        yield warning("remote", f"held here: {stands(held_here)}", step)
+            mirror = load_mirror(space.store_dir, remote, space.name)
+            remote_tips = mirror.get_refs_under(remote.get_ref_dir(space.name))
+            yield from _diagnose_last_sync(remote, last_syncs[remote.name].trouble, mirror.waiting)
+        yield _diagnose_own_log(space, remote, remote_tips.get(space.journal.replica))
+    withheld = summarize_withheld(space.objects, list_withheld_commits(space.objects, space.name))
+    if withheld is not None:
+        hint = "To publish those commits, push them or run `waggle sync --unpushed`."
+        yield make_warning("remote", f"not sent: {format_withheld_candidates(withheld)}", hint)
 
 
-def _last_seen(remote: Remote, kind: str | None, waiting: int) -> Found:
-    """Tell what the last sync did not do, and of more refs of strangers than one looks at."""
+def _diagnose_last_sync(remote: Remote, kind: str | None, skipped_refs: int) -> Diagnoses:
+    """Report a failed last sync, and more refs from untrusted devices than one sync reads."""
     if kind == "refused":
-        what = f"{remote.name} holds logs known here that do not verify"
-        step = "`waggle sync` names them; a sync on the device that writes one puts it right."
-        yield warning("remote", what, step)
+        message = f"{remote.name} has copies of known logs that fail verification"
+        hint = "`waggle sync` lists them. To repair one, sync on the device that writes it."
+        yield make_warning("remote", message, hint)
     elif kind is not None:
-        known = trouble(msgspec.convert(kind, Kind), "")
-        tell = warning if known.again else error
-        yield tell("remote", f"the last sync with {remote.name}: {kind}", known.next_step)
-    if waiting:
-        many = waiting + STRANGERS_MAX
-        what = f"{remote.name} has {many} refs of strangers below {remote.prefix}"
-        step = f"One sync looks at {STRANGERS_MAX}. If they are rubbish, delete them at the remote."
-        yield warning("remote", what, step)
+        failure = make_remote_failure(msgspec.convert(kind, FailureKind), "")
+        make_finding = make_warning if failure.again else make_error
+        yield make_finding(
+            "remote", f"the last sync with {remote.name} failed: {kind}", failure.next_step
+        )
+    if skipped_refs:
+        total = skipped_refs + UNKNOWN_REFS_MAX
+        message = f"{remote.name} has {total} refs from untrusted devices under {remote.prefix}"
+        hint = (
+            f"Each sync reads only {UNKNOWN_REFS_MAX}. If they are junk, delete them on the remote."
+        )
+        yield make_warning("remote", message, hint)
 
 
-def _own_log(space: LocalSpace, remote: Remote, oid: str | None) -> Diagnosis:
-    """Say what a remote has of this replica's log."""
-    log, sealed = (space.name, space.journal.replica), space.journal.sealed(space.name)
-    own = held(space.journal, space.objects, log, oid) if oid else 0
-    if own == sealed:
-        return well("remote", f"{remote.name} has all {own} committed entries of ours")
-    if oid and not own:
-        what = f"{remote.name} has something else in place of this device's log"
-        return warning("remote", what, "`waggle sync` puts the log back.")
-    what = f"{remote.name} has {own} of {sealed} committed entries of ours"
-    return warning("remote", what, "`waggle sync` brings the rest.")
+def _diagnose_own_log(space: LocalSpace, remote: Remote, oid: str | None) -> Diagnosis:
+    """Report how much of this replica's log `remote` has."""
+    log, committed = (
+        (space.name, space.journal.replica),
+        space.journal.get_committed_seq(space.name),
+    )
+    on_remote = get_verified_seq(space.journal, space.objects, log, oid) if oid else 0
+    if on_remote == committed:
+        return make_ok(
+            "remote", f"{remote.name} has all {on_remote} of this device's committed entries"
+        )
+    if oid and not on_remote:
+        message = f"{remote.name} has something other than this device's log at its ref"
+        return make_warning("remote", message, "`waggle sync` restores the log.")
+    message = f"{remote.name} has {on_remote} of this device's {committed} committed entries"
+    return make_warning("remote", message, "`waggle sync` pushes the rest.")
 
 
-def diagnose(remote: Remote, layouts: list[PrefixSupport]) -> Found:
-    """What the layouts that a remote takes mean for the one that is set."""
-    taken = [one.prefix for one in layouts if one.trouble is None]
-    first = layouts[0].trouble
-    if not taken and first is not None:
-        yield error("remote", f"{remote.name}: {first.kind}: {first.text}", first.next_step)
-    elif remote.prefix in taken:
-        yield well("remote", f"{remote.name} takes logs under {remote.prefix}")
+def diagnose_ref_layouts(remote: Remote, layouts: list[PrefixSupport]) -> Diagnoses:
+    """Compare the ref prefixes that `remote` accepts with the configured one."""
+    accepted = [layout.prefix for layout in layouts if layout.failure is None]
+    first_error = layouts[0].failure
+    if not accepted and first_error is not None:
+        yield make_error(
+            "remote",
+            f"{remote.name}: {first_error.kind}: {first_error.text}",
+            first_error.next_step,
+        )
+    elif remote.prefix in accepted:
+        yield make_ok("remote", f"{remote.name} accepts logs under {remote.prefix}")
     else:
-        what = f"{remote.name} does not take logs under {remote.prefix}, but under {taken[0]}"
-        step = f'Set `prefix = "{taken[0]}"` in .git/waggle/config.toml, on every device.'
-        yield error("remote", what, step)
-    for ref in (one.left for one in layouts if one.left is not None):
-        what = f"{remote.name} does not let its refs be deleted; the probe {ref} stays there"
-        yield warning("remote", what, "Delete that ref on the host's own pages.")
+        message = (
+            f"{remote.name} rejects logs under {remote.prefix}, but accepts them under "
+            f"{accepted[0]}"
+        )
+        hint = f'Set `prefix = "{accepted[0]}"` in .git/waggle/config.toml, on every device.'
+        yield make_error("remote", message, hint)
+    for ref in (layout.leftover_ref for layout in layouts if layout.leftover_ref is not None):
+        message = f"{remote.name} does not allow deleting refs, so the probe ref {ref} remains"
+        yield make_warning("remote", message, "Delete that ref in the host's web interface.")

@@ -1,4 +1,4 @@
-"""Content that git LFS keeps apart from git: no sync carries it, so whoever syncs is told once."""
+"""Warns once about Git LFS content in candidates, which `waggle sync` does not transfer."""
 
 from __future__ import annotations
 
@@ -7,43 +7,49 @@ import shlex
 
 import msgspec
 
-from waggle.base.files import read_note, write_private
-from waggle.base.shape import Shape
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.shape import Model
 from waggle.choice import candidates
 from waggle.space import LocalSpace
 
-RESULTS_MAX = 50
-"""So many of this device's newest results are looked at."""
-_TOLD = "lfs-told.json"
+MAX_CANDIDATES_SCANNED = 50
+"""How many of this device's newest candidates are scanned."""
+_REPORTED_FILE = "lfs-told.json"
 
 
-class LargeContent(Shape, frozen=True, kw_only=True):
-    """Files of this device's results whose content other devices lack until it is pushed."""
+class LargeContent(Model, frozen=True, kw_only=True):
+    """LFS files in this device's candidates that other devices lack until they are pushed."""
 
     files: list[str]
     command: str
-    """Pushes it."""
+    """The command that pushes them."""
 
 
-def unsent(space: LocalSpace, remote: str) -> LargeContent | None:
-    """What results have in git LFS that was not told of before."""
+def find_unsent_lfs_content(space: LocalSpace, remote: str) -> LargeContent | None:
+    """Return the LFS content of candidates that has not been reported before, if any."""
     if not os.path.isdir(os.path.join(space.repository.common_dir, "lfs")):
         return None
-    from waggle.worktree import lfs  # here: most projects keep nothing there
-    from waggle.worktree.commits import file_changes, readable
+    from waggle.worktree import lfs  # imported lazily: most projects do not use LFS
+    from waggle.worktree.commits import list_file_changes, to_display_path
 
-    note = os.path.join(space.store_dir, _TOLD)
-    told, found = read_note(note, list[str]) or [], dict[str, str]()
-    rows = candidates.published(space.fresh(), space.replica, RESULTS_MAX)
-    fresh = [(commit, base) for _, commit, base in rows if commit not in told]
-    store = lfs.store(space.repository) if fresh else ""
-    for commit, base in fresh:
-        if space.objects.readable(commit) and space.objects.readable(base):
-            changes = file_changes(space.repository, base, commit)
-            found |= lfs.pointers(space.repository, changes)
-    write_private(note, msgspec.json.encode([commit for _, commit, _ in rows]).decode())
-    here = {path: oid for path, oid in found.items() if os.path.exists(lfs.place(store, oid))}
-    if not here:
+    record_path = os.path.join(space.store_dir, _REPORTED_FILE)
+    reported, pointers = read_cache_file(record_path, list[str]) or [], dict[str, str]()
+    rows = candidates.list_recent_commits(
+        space.refresh_view(), space.replica, MAX_CANDIDATES_SCANNED
+    )
+    unreported = [(commit, base) for _, commit, base in rows if commit not in reported]
+    store = lfs.get_store_dir(space.repository) if unreported else ""
+    for commit, base in unreported:
+        if space.objects.is_readable(commit) and space.objects.is_readable(base):
+            changes = list_file_changes(space.repository, base, commit)
+            pointers |= lfs.find_pointers(space.repository, changes)
+    write_private_file(record_path, msgspec.json.encode([commit for _, commit, _ in rows]).decode())
+    available = {
+        path: oid
+        for path, oid in pointers.items()
+        if os.path.exists(lfs.get_object_path(store, oid))
+    }
+    if not available:
         return None
-    words = ("git", "lfs", "push", "--object-id", remote, *dict.fromkeys(here.values()))
-    return LargeContent(files=sorted(map(readable, here)), command=shlex.join(words))
+    argv = ("git", "lfs", "push", "--object-id", remote, *dict.fromkeys(available.values()))
+    return LargeContent(files=sorted(map(to_display_path, available)), command=shlex.join(argv))

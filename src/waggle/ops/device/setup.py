@@ -1,4 +1,4 @@
-"""`init`: a store in this repository, what it syncs with, and what agents need to use it."""
+"""The `init` command, which creates the store, adds remotes and sets up agents."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from typing import Annotated
 import psutil
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import locked, writing
-from waggle.base.shape import Shape
+from waggle.base.files import hold_lock, translate_write_errors
+from waggle.base.shape import Model
 from waggle.git.locate import Repository
 from waggle.git.real import Objects
 from waggle.git.remote import find_remotes
-from waggle.history.frames import reclaim
-from waggle.history.seal import write_signers
-from waggle.log.sshsig import public_text
-from waggle.onboarding.plan import Change, find_presets, plan
-from waggle.ops.call import Call
+from waggle.history.frames import collect_diverged_entries
+from waggle.history.seal import write_allowed_signers
+from waggle.log.sshsig import format_public_key
+from waggle.onboarding.plan import Change, find_presets, plan_edits
+from waggle.ops.call import Context
 from waggle.ops.operation import operation, opt
 from waggle.space import Runtime
 from waggle.store import config, identity, operator
 from waggle.store.identity import Identity
 from waggle.store.journal import JOURNAL_FILE, Journal
 
-UNSAFE_MEDIA = frozenset(
+UNSAFE_FILESYSTEMS = frozenset(
     {"nfs", "nfs4", "cifs", "smb", "smb2", "smb3", "smbfs", "9p", "afs", "afpfs", "ceph", "lustre",
      "glusterfs", "fuse.glusterfs", "fuse.sshfs", "sshfs", "vboxsf", "prl_fs", "virtiofs",
      "fuse.vmhgfs-fuse", "drvfs", "webdav", "davfs"}
@@ -33,89 +33,96 @@ UNSAFE_MEDIA = frozenset(
 """File systems on which SQLite's write-ahead log is unsafe between machines."""
 
 
-def medium(path: str) -> str:
-    """Type of the file system that holds a path, or `unknown`."""
-    real = os.path.realpath(path)
+def get_filesystem_type(path: str) -> str:
+    """Return the type of the file system that holds `path`, or `unknown`."""
+    real_path = os.path.realpath(path)
     best = ("", "unknown")
     for mount in psutil.disk_partitions(all=True):
-        point = mount.mountpoint
-        inside = real == point or real.startswith(point.rstrip(os.sep) + os.sep)
-        if inside and len(point) >= len(best[0]):
-            best = (point, mount.fstype.lower())
+        mount_point = mount.mountpoint
+        is_inside = real_path == mount_point or real_path.startswith(
+            mount_point.rstrip(os.sep) + os.sep
+        )
+        if is_inside and len(mount_point) >= len(best[0]):
+            best = (mount_point, mount.fstype.lower())
     return best[1]
 
 
-def _operator(text: str) -> str:
+def _parse_operator_key(text: str) -> str:
     try:
-        return config.operator(text)
+        return config.parse_operator_key(text)
     except ValueError as error:
         raise WaggleError(
-            "invalid", str(error), "Give the one line of the operator's .pub file."
+            "invalid", str(error), "Pass the single line from the operator's .pub file."
         ) from error
 
 
-def initialise(
-    repository: Repository, outside: Runtime, operators: tuple[str, ...] = ()
+def initialize_store(
+    repository: Repository, runtime: Runtime, operators: tuple[str, ...] = ()
 ) -> tuple[Identity, bool]:
-    """Make the store, or complete it; give who writes here and whether it was made anew.
+    """Create or complete the store. Return its identity and whether that is new.
 
-    Raises `environment` on a file system that is unsafe or cannot be written, and where libgit2
-    cannot open the repository (SHA-256 objects); `invalid` for an operator that is no public key.
+    Raises `environment` if the file system is unsafe or read-only, or if libgit2 cannot open the
+    repository (SHA-256 objects). Raises `invalid` if an operator is not a public key.
     """
-    operators = tuple(map(_operator, operators))
-    kind = medium(repository.common_dir)
-    if kind in UNSAFE_MEDIA:
+    operators = tuple(map(_parse_operator_key, operators))
+    filesystem = get_filesystem_type(repository.common_dir)
+    if filesystem in UNSAFE_FILESYSTEMS:
         raise WaggleError(
             "environment",
-            f"{repository.common_dir} lies on {kind}, where SQLite's log is not safe",
-            "Work in a clone on a local disk; clones exchange everything through git.",
+            f"{repository.common_dir} is on {filesystem}, where SQLite's write-ahead log is unsafe",
+            "Use a clone on a local disk. Clones exchange everything through git.",
         )
     objects = Objects(repository.common_dir)
-    _ = objects.library  # better no store than one that can never seal
+    _ = objects.library  # Fail now rather than create a store that can never commit.
     store_dir = repository.store_dir
-    with writing(store_dir):
+    with translate_write_errors(store_dir):
         os.makedirs(store_dir, exist_ok=True)
     journal = Journal(store_dir)
     try:
-        with locked(store_dir, "seal"):
-            journal.refresh()
-            owner = identity.current(store_dir, journal)
-            fresh = owner is None
+        with hold_lock(store_dir, "seal"):
+            journal.reload_replica()
+            owner = identity.load_current_identity(store_dir, journal)
+            created = owner is None
             if owner is None:
-                sealed = {name: reclaim(objects, journal, name) for name in journal.spaces()}
-                owner = identity.mint(store_dir, journal, outside.entropy, outside.now_ms(), sealed)
-            settings = config.load(store_dir)
-            known = tuple(dict.fromkeys((*settings.operators, *operators)))
+                committed = {
+                    name: collect_diverged_entries(objects, journal, name)
+                    for name in journal.list_spaces()
+                }
+                owner = identity.rotate_identity(
+                    store_dir, journal, runtime.entropy, runtime.now_ms(), committed
+                )
+            settings = config.load_config(store_dir)
+            all_operators = tuple(dict.fromkeys((*settings.operators, *operators)))
             path = os.path.join(store_dir, config.CONFIG_FILE)
-            if known != settings.operators or not os.path.exists(path):
-                config.change(store_dir, operators=known)
-            public = owner.private_key().public_key().public_bytes_raw()
-            write_signers(store_dir, {owner.replica: public_text(public)})
+            if all_operators != settings.operators or not os.path.exists(path):
+                config.update_config(store_dir, operators=all_operators)
+            public_key = owner.get_private_key().public_key().public_bytes_raw()
+            write_allowed_signers(store_dir, {owner.replica: format_public_key(public_key)})
     finally:
         journal.close()
-    return owner, fresh
+    return owner, created
 
 
-class Initialised(Shape, frozen=True, kw_only=True):
-    """The store that is there now."""
+class Initialised(Model, frozen=True, kw_only=True):
+    """The state of the store after `init`."""
 
     replica: str | None = None
-    """None with `--remove`, which neither needs nor makes a store."""
+    """None with `--remove`, which neither needs nor creates a store."""
     created: bool = False
     store: str
     operator: str | None = None
     remotes: tuple[str, ...] = ()
-    """What `waggle sync` uses; none means git's `origin`."""
+    """The remotes that `waggle sync` uses; empty means git's `origin`."""
     files: list[Change]
-    """What was done for agents, by file of the work tree."""
+    """The changes made to agent configuration files in the working tree."""
     notes: tuple[str, ...]
-    """What is left to do in those agents, or was left as it is."""
+    """Remaining manual steps for those agents, and anything that was left unchanged."""
 
 
-def _show_init(result: Initialised) -> Iterator[str]:
+def _format_init(result: Initialised) -> Iterator[str]:
     if result.replica is not None:
-        word = "made" if result.created else "there already"
-        yield f"{word}: {result.store} (device {result.replica[:12]})"
+        status = "made" if result.created else "already exists"
+        yield f"{status}: {result.store} (device {result.replica[:12]})"
     for file in result.files:
         yield f"{file.action}: {file.path}{f' ({file.note})' if file.note else ''}"
     yield from (f"note: {note}" for note in result.notes)
@@ -126,67 +133,78 @@ def _show_init(result: Initialised) -> Iterator[str]:
         yield "next: waggle sync"
         return
     if result.files:
-        yield "next: look at these files and commit them, so that every worktree has them"
+        yield "next: review and commit these files, so that every worktree has them"
         return
     yield 'next: waggle race "make the tests pass" --agent claude --test "python -m pytest -q"'
-    yield "an agent that works here begins with `waggle prime`"
+    yield "agents working in this repository should start with `waggle prime`"
 
 
-@operation("init", example="waggle init", show=_show_init, not_in_race="it is set up")
+@operation(
+    "init", example="waggle init", show=_format_init, race_refusal="waggle is already set up"
+)
 def init(
-    call: Call,
+    context: Context,
     *,
     remote: Annotated[
-        tuple[str, ...], opt("a git remote, URL or path to sync with; may be repeated", "URL")
+        tuple[str, ...], opt("a git remote, URL or path to sync with (repeatable)", "URL")
     ] = (),
     agent: Annotated[
         tuple[str, ...],
-        opt("set up claude, codex, gemini, cursor, opencode or copilot; may be repeated", "NAME"),
+        opt("set up claude, codex, gemini, cursor, opencode or copilot (repeatable)", "NAME"),
     ] = (),
-    remove: Annotated[
-        bool, opt("with --agent: take out what that put in, and nothing else")
-    ] = False,
+    remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False,
 ) -> Initialised:
-    """Make waggle's store in this repository, under .git; safe to repeat."""
+    """Set up waggle in this repository.
+
+    Creates waggle's store under .git. It is safe to run again.
+    """
     if remove and (remote or not agent):
         raise WaggleError(
             "usage",
-            "--remove goes with --agent, and without --remote",
-            "Name the agents: `waggle init --agent NAME --remove`.",
+            "--remove requires --agent and cannot be combined with --remote",
+            "Use `waggle init --agent NAME --remove`.",
         )
-    repository = call.repository
-    # Planned before anything is written: what is refused leaves everything as it was.
-    planned = plan(repository.work_tree, find_presets(agent), remove=remove) if agent else None
-    if planned and remove:
-        files = planned.carry_out()
-        return Initialised(store=repository.store_dir, files=files, notes=planned.notes)
-    public = None if call.racing else operator.known_as(call.environ, call.outside.entropy(32))
-    owner, created = initialise(repository, call.outside, (public,) if public else ())
+    repository = context.repository
+    # Plan before writing, so that a refusal leaves everything unchanged.
+    agent_plan = (
+        plan_edits(repository.work_tree, find_presets(agent), remove=remove) if agent else None
+    )
+    if agent_plan and remove:
+        files = agent_plan.apply()
+        return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
+    public_key = (
+        None
+        if context.in_race
+        else operator.ensure_public_key(context.environ, context.runtime.entropy(32))
+    )
+    owner, created = initialize_store(
+        repository, context.runtime, (public_key,) if public_key else ()
+    )
     return Initialised(
         replica=owner.replica,
         created=created,
         store=repository.store_dir,
-        operator=public,
-        remotes=_add_remotes(call, remote),
-        files=planned.carry_out() if planned else [],
-        notes=planned.notes if planned else (),
+        operator=public_key,
+        remotes=_add_remotes(context, remote),
+        files=agent_plan.apply() if agent_plan else [],
+        notes=agent_plan.notes if agent_plan else (),
     )
 
 
-def ensure_store(call: Call) -> None:
-    """Do what `init` does where that was never done here."""
-    if not os.path.exists(os.path.join(call.repository.store_dir, JOURNAL_FILE)):
-        init(call)
+def ensure_store(context: Context) -> None:
+    """Run `init` if this repository has no store yet."""
+    if not os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)):
+        init(context)
 
 
-def _add_remotes(call: Call, named: tuple[str, ...]) -> tuple[str, ...]:
-    """Add remotes to the settings; give all that stand there."""
-    store_dir = call.repository.store_dir
-    settings = config.load(store_dir)
-    if not named:
+def _add_remotes(context: Context, new_remotes: tuple[str, ...]) -> tuple[str, ...]:
+    """Add remotes to the settings, and return all configured remotes."""
+    store_dir = context.repository.store_dir
+    settings = config.load_config(store_dir)
+    if not new_remotes:
         return settings.remotes
-    found = find_remotes(call.space.objects.git, named, settings.prefix, call.cwd)
-    names = (one.where for one in found if one.name in named)
-    both = tuple(dict.fromkeys((*settings.remotes, *names)))
-    config.change(store_dir, remotes=both)
-    return both
+    resolved = find_remotes(context.space.objects.git, new_remotes, settings.prefix, context.cwd)
+    names = (remote.location for remote in resolved if remote.name in new_remotes)
+    combined = tuple(dict.fromkeys((*settings.remotes, *names)))
+    config.update_config(store_dir, remotes=combined)
+    return combined

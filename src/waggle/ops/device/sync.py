@@ -1,4 +1,4 @@
-"""`sync`: exchange logs with git remotes, and say truly what became durable where."""
+"""The `sync` command, which exchanges logs with git remotes and reports what is stored where."""
 
 from __future__ import annotations
 
@@ -8,235 +8,287 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.base.errors import PARTLY, WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import amount, counted, few, printable, short
+from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_count,
+    format_size,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.git.host import Transport
 from waggle.git.remote import Remote
-from waggle.ops.call import Call
-from waggle.ops.device.large import LargeContent, unsent
-from waggle.ops.files.looking import look
+from waggle.ops.call import Context
+from waggle.ops.device.large import LargeContent, find_unsent_lfs_content
+from waggle.ops.files.looking import sync_shared_files
 from waggle.ops.operation import Tool, arg, operation, opt
 from waggle.space import LocalSpace
-from waggle.store.unpushed import Waiting, waiting
-from waggle.sync.exchange import Exchange, Exchanged, First, Report, bring
+from waggle.store.unpushed import Waiting, summarize_withheld
+from waggle.sync.exchange import Exchanged, First, GitSync, Report, publish_withheld_commits
 
-LET_GO = "`git push` them, or let `waggle sync --unpushed` bring them; the user decides."
+UNPUSHED_HINT = (
+    "To publish those commits, run `git push` or `waggle sync --unpushed`. This is the user's "
+    "decision."
+)
 TIMEOUT_S = 120
 RemotesArg = Annotated[
-    tuple[str, ...], arg("[REMOTE]...", "git remotes or URLs; default the settings', or origin")
+    tuple[str, ...],
+    arg("[REMOTE]...", "git remotes or URLs (default: the configured remotes, or origin)"),
 ]
-TimeoutOpt = Annotated[
-    float, opt("seconds until a remote that does not answer is given up", "S", least=1)
-]
+TimeoutOpt = Annotated[float, opt("seconds to wait for an unresponsive remote", "S", minimum=1)]
 
 
-class SpaceSynced(Shape, frozen=True, kw_only=True):
-    """What one sync did in one space."""
+class SpaceSynced(Model, frozen=True, kw_only=True):
+    """The result of syncing one space."""
 
     report: Report
     admitted: dict[str, int]
-    """Entries of each log that count here now."""
+    """The number of accepted entries in each log."""
     held_back: dict[str, int]
-    """Entries of each log that are here and verified, but do not count (yet)."""
+    """The number of entries in each log that are verified but not accepted (yet)."""
     begun: list[First]
-    """Remotes that had nothing of this replica's log before, and what they were given."""
+    """Remotes that received this replica's log for the first time, and how much they got."""
     waiting: Waiting | None = None
-    """Results whose files stay here, since commits that no remote has would go with them."""
+    """Candidates whose files were not sent, because that would publish unpushed commits."""
     large: LargeContent | None = None
-    """What git LFS keeps of results, and no sync carries."""
+    """Git LFS content of candidates, which sync does not transfer."""
     doubles: list[str] = msgspec.field(default_factory=list)
-    """Tasks that were removed here, since another device made theirs of the same lines before."""
+    """Tasks removed as duplicates, because another device imported the same lines earlier."""
 
 
-class Synced(Shape, frozen=True, kw_only=True):
-    """What one sync did, space by space."""
+class Synced(Model, frozen=True, kw_only=True):
+    """The result of a sync, for each space."""
 
     spaces: list[SpaceSynced]
 
     @property
     def whole(self) -> bool:
-        """Whether every remote has all of ours, and gave all that it has of logs known here."""
-        remotes = [one for space in self.spaces for one in space.report.remotes]
-        return not any(one.trouble or one.untaken for one in remotes)
+        """Whether every remote has all local entries and supplied all it has of known logs."""
+        remotes = [remote for space in self.spaces for remote in space.report.remotes]
+        return not any(remote.trouble or remote.untaken for remote in remotes)
 
 
-def _show(result: Synced) -> Iterator[str]:
-    for one in result.spaces:
+def _format_sync(result: Synced) -> Iterator[str]:
+    for space in result.spaces:
         if len(result.spaces) > 1:
-            yield f"space {one.report.space}"
-        yield from _show_space(one)
+            yield f"space {space.report.space}"
+        yield from _format_space(space)
 
 
 @operation(
     "sync",
     example="waggle sync",
-    show=_show,
-    tells="progress",
-    status=lambda result: 0 if result.whole else PARTLY,
-    tool=Tool("Exchange everything with the git remotes."),
-    not_in_race="the race's owner decides what leaves this device",
+    show=_format_sync,
+    progress_style="progress",
+    status=lambda result: 0 if result.whole else EXIT_PARTIAL,
+    tool=Tool("Sync with the git remotes."),
+    race_refusal="only the user who started the race decides what leaves this device",
 )
 def sync(
-    call: Call,
+    context: Context,
     remotes: RemotesArg = (),
     *,
     timeout: TimeoutOpt = TIMEOUT_S,
     unpushed: Annotated[
-        bool, opt("bring along commits that you never pushed, where results stand on them")
+        bool, opt("also publish your unpushed commits if candidates are based on them")
     ] = False,
 ) -> Synced:
-    """Exchange logs with git remotes: one fetch, one push of what they lack. Repeat at will."""
-    hosts = call.space.remotes(remotes, call.cwd)
-    look(call, patient=True)
-    done: list[SpaceSynced] = []
-    for name in call.carried:
-        with call.open_space(name) as space:
-            stay = bring(space, hosts, lambda kept: unpushed or _agreed(call, space, kept))
-            one = _sync_space(call, space, hosts, timeout, stay)
-        done.append(one)
-        # A remote that cannot be reached is asked once, not once for each space.
-        down = {each.remote for each in one.report.remotes if each.trouble and not each.fetched}
-        hosts = [remote for remote in hosts if remote.name not in down]
-        if not hosts:
-            raise _unreachable(done)
-    _lay_branch(call)
-    look(call, patient=True)
-    return Synced(spaces=done)
+    """Exchange logs with git remotes.
+
+    Runs one fetch, and one push of what the remotes lack. It is safe to repeat.
+    """
+    reachable = context.space.resolve_remotes(remotes, context.cwd)
+    sync_shared_files(context, wait_until_stable=True)
+    results: list[SpaceSynced] = []
+    for name in context.spaces_to_sync:
+        with context.open_space(name) as space:
+            withheld = publish_withheld_commits(
+                space,
+                reachable,
+                lambda refs: unpushed or _confirm_unpushed_commits(context, space, refs),
+            )
+            synced = _sync_space(context, space, reachable, timeout, withheld)
+        results.append(synced)
+        # Try an unreachable remote only once, not once per space.
+        unreachable = {
+            exchanged.remote
+            for exchanged in synced.report.remotes
+            if exchanged.trouble and not exchanged.fetched
+        }
+        reachable = [remote for remote in reachable if remote.name not in unreachable]
+        if not reachable:
+            raise _build_unreachable_error(results)
+    _refresh_integration_branch(context)
+    sync_shared_files(context, wait_until_stable=True)
+    return Synced(spaces=results)
 
 
-def _lay_branch(call: Call) -> None:
-    """Let `waggle/next` show what has come, where this device has that branch."""
-    if not os.path.exists(os.path.join(call.repository.store_dir, "work.json")):
+def _refresh_integration_branch(context: Context) -> None:
+    """Rebuild `waggle/next` with the new entries, if this device has that branch."""
+    if not os.path.exists(os.path.join(context.repository.store_dir, "work.json")):
         return
-    from waggle.ops.branch.landing import picture_of  # here: most syncs need nothing of it
+    from waggle.ops.branch.landing import refresh_queue_snapshot  # imported lazily: rarely needed
 
     try:
-        picture_of(call)
+        refresh_queue_snapshot(context)
     except WaggleError as error:
-        call.tell("warning", f"waggle/next is as it was: {error.message}")
+        context.emit("warning", f"waggle/next was not updated: {error.message}")
 
 
-def _agreed(call: Call, space: LocalSpace, kept: Sequence[str]) -> bool:
-    """Ask the person at the terminal whether commits may leave that were never pushed."""
-    found = waiting(space.objects, kept) if call.attended else None
-    return found is not None and call.agree(
-        f"{stands(found)}.\nPublish these commits, too, below refs/waggle? Entries go out anyway."
+def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequence[str]) -> bool:
+    """Ask the user whether commits that were never pushed may be published."""
+    withheld = summarize_withheld(space.objects, refs) if context.interactive else None
+    return withheld is not None and context.confirm(
+        f"{format_withheld_candidates(withheld)}.\nLog entries are sent either way. Publish these "
+        "commits under refs/waggle too?"
     )
 
 
-def stands(found: Waiting) -> str:
-    """Say which results stay here, and why."""
-    results = "1 result stands" if found.results == 1 else f"{found.results} results stand"
-    commits = "a commit" if found.commits == 1 else f"{found.commits} commits"
-    return f"{results} on {commits} ({amount(found.bytes)}) that no remote has"
+def format_withheld_candidates(withheld: Waiting) -> str:
+    """Describe the candidates whose files are not sent, and why."""
+    subject = (
+        "1 candidate is based"
+        if withheld.results == 1
+        else f"{withheld.results} candidates are based"
+    )
+    commits = "a commit" if withheld.commits == 1 else f"{withheld.commits} commits"
+    return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has"
 
 
 def _sync_space(
-    call: Call, space: LocalSpace, remotes: Sequence[Remote], timeout_s: float, stay: Sequence[str]
+    context: Context,
+    space: LocalSpace,
+    remotes: Sequence[Remote],
+    timeout_s: float,
+    withheld: Sequence[str],
 ) -> SpaceSynced:
-    transport = Transport(call.repository.common_dir, call.environ, timeout_s)
-    call.stopping(transport.cancel)
-    begun: list[First] = []
+    transport = Transport(context.repository.common_dir, context.environ, timeout_s)
+    context.register_stop(transport.cancel)
+    first_pushes: list[First] = []
 
-    def begins(first: First) -> None:
-        begun.append(first)
-        call.tell("remote", f"{space.name}: {_begins(first)}")
+    def report_first_push(first_push: First) -> None:
+        first_pushes.append(first_push)
+        context.emit("remote", f"{space.name}: {_format_first_push(first_push)}")
 
-    exchange = Exchange(space, transport, hidden=space.distrusted(), begins=begins)
+    exchange = GitSync(
+        space, transport, hidden=space.get_distrusted_replicas(), on_first_push=report_first_push
+    )
 
-    def tell(one: Exchanged) -> None:
-        new = counted(sum(one.received.values()), "new entry")
-        words = one.trouble.text if one.trouble else new
-        call.tell("remote", f"{space.name}: {one.remote}: {words}")
+    def report_exchange(exchanged: Exchanged) -> None:
+        received = format_count(sum(exchanged.received.values()), "new entry")
+        summary = exchanged.trouble.text if exchanged.trouble else received
+        context.emit("remote", f"{space.name}: {exchanged.remote}: {summary}")
 
-    report = exchange.sync(remotes, tell)
-    # A decree counts wherever it stands, so whoever says whose logs count looks through all that
-    # came. Folding is that look, and here nobody waits for it as a reader would.
-    space.fresh()
-    admitted, held_back = space.counting()
-    doubles = []
+    report = exchange.sync(remotes, report_exchange)
+    # A trust decision applies wherever it is in a log, so all new entries must be read before
+    # reporting which logs are accepted. Folding does that, and here it does not delay a reader.
+    space.refresh_view()
+    admitted, held_back = space.count_entries()
+    duplicates = []
     if len(admitted) > 1:
-        from waggle.work.doubles import remove_doubles  # here: most devices are alone
+        from waggle.work.doubles import remove_duplicate_tasks  # imported lazily: rarely needed
 
-        doubles = remove_doubles(space, call.by)
-    reached = [one.remote for one in report.remotes if one.fetched]
+        duplicates = remove_duplicate_tasks(space, context.agent)
+    reached = [exchanged.remote for exchanged in report.remotes if exchanged.fetched]
     return SpaceSynced(
         report=report,
         admitted=admitted,
         held_back=held_back,
-        begun=begun,
-        waiting=waiting(space.objects, stay),
-        large=unsent(space, reached[0]) if reached else None,
-        doubles=doubles,
+        begun=first_pushes,
+        waiting=summarize_withheld(space.objects, withheld),
+        large=find_unsent_lfs_content(space, reached[0]) if reached else None,
+        doubles=duplicates,
     )
 
 
-def _unreachable(done: Sequence[SpaceSynced]) -> WaggleError:
-    """Error where no remote is left; a sync with none of several is no sync."""
-    report = done[-1].report
-    one, trouble = next((one, one.trouble) for one in report.remotes if one.trouble is not None)
+def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:
+    """Return the error for a sync in which no remote could be reached."""
+    report = results[-1].report
+    exchanged, error = next(
+        (exchanged, exchanged.trouble)
+        for exchanged in report.remotes
+        if exchanged.trouble is not None
+    )
     return WaggleError(
         "unreachable",
-        f"{one.remote}: {trouble.text}; {report.head} entries are safe here only",
-        trouble.next_step,
+        f"{exchanged.remote}: {error.text}; {report.head} entries are stored safely, but only on "
+        "this device",
+        error.next_step,
     )
 
 
-def _begins(first: First) -> str:
-    size = f"{counted(first.entries, 'entry')}, {amount(first.bytes)}"
-    return f"{printable(first.remote, 80)} gets this device's log for the first time: {size}"
+def _format_first_push(first_push: First) -> str:
+    size = f"{format_count(first_push.entries, 'entry')}, {format_size(first_push.bytes)}"
+    return (
+        f"sending this device's log to {sanitize_line(first_push.remote, 80)} for the first time: "
+        f"{size}"
+    )
 
 
-def _show_space(result: SpaceSynced) -> Iterator[str]:
+def _format_space(result: SpaceSynced) -> Iterator[str]:
     report = result.report
     if report.was is not None:
         yield (
-            f"another wrote or cut this store's log: it goes on as device {short(report.replica)}"
-            f" (was {short(report.was)}); nothing is lost here"
+            "this store's log was changed or truncated elsewhere, so it continues as device "
+            f"{shorten_id(report.replica)} (was {shorten_id(report.was)}); nothing was lost "
+            "locally"
         )
-    yield f"committed {counted(report.sealed, 'new entry')}; {report.head} in this device's log"
-    yield from map(_begins, result.begun)
-    for one in report.remotes:
-        yield from _show_remote(one, report)
+    yield (
+        f"committed {format_count(report.sealed, 'new entry')}; {report.head} in this device's log"
+    )
+    yield from map(_format_first_push, result.begun)
+    for exchanged in report.remotes:
+        yield from _format_remote(exchanged, report)
     for replica, count in result.held_back.items():
-        yield f"held back: {counted(count, 'entry')} of {short(replica)}; see `waggle members`"
-    if result.waiting is not None:
-        yield f"held here: {stands(result.waiting)}"
-        yield f"  {LET_GO}"
-    if result.doubles:
-        from waggle.work.doubles import told
-
-        yield told(result.doubles)
-    if result.large is not None:
-        yield f"not sent: the content of {few(result.large.files, 3)}, which git LFS keeps apart"
-        yield f"  Others need it to apply: `{result.large.command}`"
-
-
-def _show_remote(one: Exchanged, report: Report) -> Iterator[str]:
-    name = printable(one.remote, 80)
-    if one.fetched:
-        new = sum(one.received.values())
-        others = len([replica for replica in one.pushed if replica != report.replica])
-        carried = f", {counted(others, 'other log')} carried there" if others else ""
-        ours = f"it has {one.own} of {report.head} of ours{carried}"
-        if not one.takes:
-            ours = "git pushes elsewhere, and so does waggle"
-        devices = counted(len(one.received), "device")
-        yield f"{name}: {counted(new, 'new entry')} of {devices}; {ours}"
-    if one.trouble is not None:
-        yield f"{name}: {one.trouble.kind}: {printable(one.trouble.text)}"
-        yield f"  {one.trouble.next_step}"
-    for replica in one.untaken:
-        yield f"{name}: what it has of {short(replica)} does not verify, and was not taken"
         yield (
-            "  A sync on the device that writes it puts it right; if that is a stranger's,"
-            f" `waggle members distrust {short(replica)}` leaves it out."
+            f"not accepted: {format_count(count, 'entry')} from {shorten_id(replica)}; see "
+            "`waggle members`"
         )
-    for replica, why in one.beats.refused.items():
-        yield f"beats refused: {printable(replica, 12)}: {printable(why)}"
-    if one.beats.trouble is not None:
-        yield f"{name}: beats: {one.beats.trouble.kind}: {printable(one.beats.trouble.text)}"
-    for finding in one.findings:
-        where = f"{finding.replica[:12]} seq {finding.seq}: " if finding.replica else ""
-        yield f"{finding.kind}: {where}{printable(finding.what)}"
+    if result.waiting is not None:
+        yield f"not sent: {format_withheld_candidates(result.waiting)}"
+        yield f"  {UNPUSHED_HINT}"
+    if result.doubles:
+        from waggle.work.doubles import describe_removed_duplicates
+
+        yield describe_removed_duplicates(result.doubles)
+    if result.large is not None:
+        yield f"not sent: the Git LFS content of {format_truncated_list(result.large.files, 3)}"
+        yield f"  Other devices need it to apply the candidates. Run `{result.large.command}`"
+
+
+def _format_remote(exchanged: Exchanged, report: Report) -> Iterator[str]:
+    name = sanitize_line(exchanged.remote, 80)
+    if exchanged.fetched:
+        received = sum(exchanged.received.values())
+        relayed_count = len([replica for replica in exchanged.pushed if replica != report.replica])
+        relayed = (
+            f", and {format_count(relayed_count, 'other log')} relayed" if relayed_count else ""
+        )
+        push_summary = f"it has {exchanged.own} of {report.head} local entries{relayed}"
+        if not exchanged.takes:
+            push_summary = "fetch only: waggle pushes to git's push URL"
+        devices = format_count(len(exchanged.received), "device")
+        yield f"{name}: {format_count(received, 'new entry')} from {devices}; {push_summary}"
+    if exchanged.trouble is not None:
+        yield f"{name}: {exchanged.trouble.kind}: {sanitize_line(exchanged.trouble.text)}"
+        yield f"  {exchanged.trouble.next_step}"
+    for replica in exchanged.untaken:
+        yield (
+            f"{name}: its copy of the log of {shorten_id(replica)} failed verification and was "
+            "ignored"
+        )
+        yield (
+            "  To repair it, sync on the device that writes it. If you do not know that device, "
+            f"exclude it with `waggle members distrust {shorten_id(replica)}`."
+        )
+    for replica, reason in exchanged.beats.refused.items():
+        yield f"heartbeats rejected: {sanitize_line(replica, 12)}: {sanitize_line(reason)}"
+    if exchanged.beats.trouble is not None:
+        yield (
+            f"{name}: heartbeats: {exchanged.beats.trouble.kind}: "
+            f"{sanitize_line(exchanged.beats.trouble.text)}"
+        )
+    for finding in exchanged.findings:
+        location = f"{finding.replica[:12]} seq {finding.seq}: " if finding.replica else ""
+        yield f"{finding.kind}: {location}{sanitize_line(finding.what)}"

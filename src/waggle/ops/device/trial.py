@@ -1,4 +1,4 @@
-"""`doctor --minutes`: what a trial of a git host means for a ledger there."""
+"""`doctor --minutes`, which tests whether a git host is safe for the ledger."""
 
 from __future__ import annotations
 
@@ -7,76 +7,116 @@ import os
 from waggle.base.errors import WaggleError
 from waggle.git.host import Transport
 from waggle.git.remote import Remote
-from waggle.ledger.trial import HostTrial, Tried, clear
-from waggle.ops.call import Call
-from waggle.ops.device.checkup import Found, error, note, warning, well
+from waggle.ledger.trial import HostProbe, ProbeResult, delete_scratch_refs
+from waggle.ops.call import Context
+from waggle.ops.device.checkup import Diagnoses, make_error, make_note, make_ok, make_warning
 from waggle.ops.device.sync import TIMEOUT_S
 
-MET_MIN = 10
-"""Races that a host has to have decided before one that did well is trusted."""
-_MOVE = "Keep the ledger elsewhere: `waggle ledger move` takes another remote, or an etcd."
+MIN_CONTENDED_PUSHES = 10
+"""The number of contended pushes that a host must handle correctly to be trusted."""
+_MOVE_LEDGER_HINT = (
+    "Host the ledger elsewhere: `waggle ledger move` accepts another remote or etcd."
+)
 
 
-def try_host(call: Call, remote: Remote, seconds: float) -> Found:
-    """Let writers race at a remote; say what follows for a ledger there."""
-    space, folder = call.space, call.repository.common_dir
-    transport = Transport(folder, call.environ, TIMEOUT_S)
-    call.stopping(transport.cancel)
-    trial = HostTrial(
+def probe_host(context: Context, remote: Remote, seconds: float) -> Diagnoses:
+    """Run concurrent writers against `remote`, and report whether it can host a ledger."""
+    space, directory = context.space, context.repository.common_dir
+    transport = Transport(directory, context.environ, TIMEOUT_S)
+    context.register_stop(transport.cancel)
+    trial = HostProbe(
         space.store_dir,
         remote,
         transport,
         space.objects,
-        call.outside.now_ms,
-        call.outside.entropy,
+        context.runtime.now_ms,
+        context.runtime.entropy,
     )
-    left: Found = iter(())
+    cleanup_findings: Diagnoses = iter(())
     try:
-        found = trial.run(seconds, lambda said: call.tell("remote", f"{remote.name}: {said}"))
+        outcome = trial.run(
+            seconds, lambda message: context.emit("remote", f"{remote.name}: {message}")
+        )
     finally:
-        left = iter([*clear_trial(call)])
-    yield from _judged(remote.name, found)
-    yield from left
-    yield well("trial", f"{found.history} has each operation, for a bug report")
+        cleanup_findings = iter([*clean_up_probe(context)])
+    yield from _diagnose_probe(remote.name, outcome)
+    yield from cleanup_findings
+    yield make_ok("trial", f"every operation is recorded in {outcome.history}, for bug reports")
 
 
-def _judged(name: str, found: Tried) -> Found:
-    if found.trouble is not None:
-        yield error("trial", f"{name}: {found.trouble.text}", found.trouble.next_step)
+def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
+    if outcome.error is not None:
+        yield make_error("trial", f"{name}: {outcome.error.text}", outcome.error.next_step)
         return
-    asked = f"{found.met} races of {found.races} met at the host, {found.reads} reads"
-    if found.both_won:
-        what = f"{name}: of two pushes at once, both won {found.both_won} times ({asked})"
-        yield error("trial", f"{what}: what has to happen once could happen twice", _MOVE)
-    if found.vanished:
-        what = f"{name}: refs that it had taken vanished {found.vanished} times ({asked})"
-        yield error("trial", f"{what}: a ledger would stop each time", _MOVE)
-    elif found.late_ms:
-        what = f"{name}: reads were up to {found.late_ms / 1000:.1f} s old ({asked})"
-        step = "A ledger there waits for newer ones. `waggle ledger move` takes another place."
-        yield warning("trial", what, step)
-    elif not found.both_won:
-        yield well("trial", f"{name}: one of two pushes won, none vanished, no read was old")
-        if found.met < MET_MIN:
-            yield note("trial", f"{name}: that says little: {asked}", "Give it more --minutes.")
+    statistics = (
+        f"{outcome.overlapping_races} of {outcome.races} push pairs overlapped at the host, "
+        f"{outcome.reads} reads"
+    )
+    if outcome.both_won:
+        message = (
+            f"{name}: two conflicting pushes both succeeded {outcome.both_won} times ({statistics})"
+        )
+        yield make_error(
+            "trial", f"{message}: a run-once command could run twice", _MOVE_LEDGER_HINT
+        )
+    if outcome.vanished:
+        message = (
+            f"{name}: refs that it had accepted disappeared {outcome.vanished} times ({statistics})"
+        )
+        yield make_error("trial", f"{message}: a ledger would stop each time", _MOVE_LEDGER_HINT)
+    elif outcome.late_ms:
+        message = f"{name}: reads were stale by up to {outcome.late_ms / 1000:.1f} s ({statistics})"
+        hint = (
+            "A ledger there has to wait for fresh reads. `waggle ledger move` moves it elsewhere."
+        )
+        yield make_warning("trial", message, hint)
+    elif not outcome.both_won:
+        yield make_ok(
+            "trial",
+            f"{name}: only one of two conflicting pushes succeeded, no ref disappeared, no read "
+            "was stale",
+        )
+        if outcome.overlapping_races < MIN_CONTENDED_PUSHES:
+            yield make_note(
+                "trial",
+                f"{name}: too few samples to be sure: {statistics}",
+                "Repeat with a higher --minutes.",
+            )
         else:
-            yield well("trial", f"{name} can have the ledger: {asked}")
-    if found.limited or found.unanswered:
-        what = f"{found.unanswered} answers were lost, {found.limited} times it asked for a pause"
-        yield note("trial", f"{name}: {what}", "Judge by more --minutes, when it is less busy.")
+            yield make_ok("trial", f"{name} can host the ledger: {statistics}")
+    if outcome.rate_limited or outcome.unanswered:
+        message = (
+            f"{outcome.unanswered} responses were lost and {outcome.rate_limited} requests were "
+            "rate-limited"
+        )
+        yield make_note(
+            "trial",
+            f"{name}: {message}",
+            "Repeat with a higher --minutes when the host is less busy.",
+        )
 
 
-def clear_trial(call: Call) -> Found:
-    """Delete the refs of a trial that was killed."""
-    store_dir = call.repository.store_dir
+def clean_up_probe(context: Context) -> Diagnoses:
+    """Delete the refs left behind by an interrupted probe."""
+    store_dir = context.repository.store_dir
     if not os.path.exists(store_dir):
         return
     try:
-        left = clear(store_dir, Transport(call.repository.common_dir, call.environ, TIMEOUT_S))
+        leftovers = delete_scratch_refs(
+            store_dir, Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+        )
     except WaggleError as caught:
-        if caught.code != "busy":  # else a trial runs, and its refs are in use
+        if caught.code != "busy":  # "busy" means that a probe is running and using its refs.
             raise
         return
-    for ref, why in left.items():
-        step = "`waggle doctor` tries again." if why.again else "Delete it on the host's own pages."
-        yield warning("trial", f"{ref} of a trial stays at the remote: {why.text}", step)
+    for ref, failure in leftovers.items():
+        hint = (
+            "Run `waggle doctor` to try again."
+            if failure.again
+            else "Delete it in the host's web interface."
+        )
+        yield make_warning(
+            "trial",
+            f"the probe ref {ref} could not be deleted from the remote: {failure.text}",
+            hint,
+        )

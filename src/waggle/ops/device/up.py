@@ -1,4 +1,4 @@
-"""`up`: run this replica's node in the foreground, until Ctrl-C or SIGTERM."""
+"""The `up` command, which runs the sync daemon in the foreground until Ctrl-C or SIGTERM."""
 
 from __future__ import annotations
 
@@ -10,109 +10,126 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from waggle.base.process import ending, heeded
-from waggle.base.words import counted, printable
-from waggle.ops.call import MAIN, Call
+from waggle.base.process import get_termination_signals, schedule_on_signal
+from waggle.base.words import format_count, sanitize_line
+from waggle.ops.call import DEFAULT_SPACE, Context
 from waggle.ops.device.sync import TIMEOUT_S, RemotesArg, TimeoutOpt
 from waggle.ops.operation import operation, opt
-from waggle.sync.conversation import NodeEvent
-from waggle.sync.node import open_node
+from waggle.sync.conversation import DaemonEvent
+from waggle.sync.node import create_daemon
 
 
 class WentDown(Struct, frozen=True, kw_only=True):
-    """The node has stopped."""
+    """The sync daemon has stopped."""
 
     stopped: bool = True
     entries: int = 0
-    """Entries that counted here in the end."""
+    """The number of accepted entries when it stopped."""
 
 
-def _show_ended(result: WentDown) -> Iterator[str]:
-    entries = counted(result.entries, "entry")
-    yield f"stopped; {entries} here. Every command goes on working without the node."
+def _format_stopped(result: WentDown) -> Iterator[str]:
+    entries = format_count(result.entries, "entry")
+    yield f"stopped with {entries}. All commands keep working without the sync daemon."
 
 
 @operation(
     "up",
     example="waggle up",
-    show=_show_ended,
-    tells="events",
-    not_in_race="the race's owner decides what leaves this device",
+    show=_format_stopped,
+    progress_style="events",
+    race_refusal="only the user who started the race decides what leaves this device",
 )
 def up(
-    call: Call,
+    context: Context,
     remotes: RemotesArg = (),
     *,
-    offline: Annotated[bool, opt("use the live path only, and no git remote")] = False,
+    offline: Annotated[bool, opt("sync only over direct connections, without git remotes")] = False,
     timeout: TimeoutOpt = TIMEOUT_S,
 ) -> WentDown:
-    """Run this device's node: entries go out at once, others' come in, git syncs beside."""
-    return asyncio.run(_run(call, remotes, offline=offline, timeout_s=timeout))
+    """Run the sync daemon in the foreground.
+
+    New entries are sent to and received from other devices immediately. Git remotes are synced in
+    the background.
+    """
+    return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
 
 
-async def _run(
-    call: Call, remotes: tuple[str, ...], *, offline: bool, timeout_s: float
+async def _run_daemon(
+    context: Context, remotes: tuple[str, ...], *, offline: bool, timeout_s: float
 ) -> WentDown:
-    stop, spaces = asyncio.Event(), call.carried
+    stop, spaces = asyncio.Event(), context.spaces_to_sync
 
-    def tell(happened: NodeEvent) -> None:
-        where = f"{happened.space}: " if len(spaces) > 1 and happened.space else ""
-        call.tell(happened.what, where + _words(happened))
+    def report_event(event: DaemonEvent) -> None:
+        prefix = f"{event.space}: " if len(spaces) > 1 and event.space else ""
+        context.emit(event.kind, prefix + _format_daemon_event(event))
 
-    node = open_node(
-        call.open_space,
+    daemon = create_daemon(
+        context.open_space,
         spaces,
-        call.cwd,
-        call.environ,
-        named=remotes,
+        context.cwd,
+        context.environ,
+        remote_names=remotes,
         offline=offline,
         timeout_s=timeout_s,
-        tell=tell,
+        report=report_event,
     )
 
-    def say(words: str) -> None:
-        call.tell("effect", printable(words, 400))
+    def report_effect(message: str) -> None:
+        context.emit("effect", sanitize_line(message, 400))
 
-    ends = [*_coordinate(call, spaces, say), _share(call, say)]
-    with heeded((signal.SIGINT, *ending()), stop.set):
-        async with node.running():
+    stop_functions = [
+        *_start_request_handlers(context, spaces, report_effect),
+        _start_file_watcher(context, report_effect),
+    ]
+    with schedule_on_signal((signal.SIGINT, *get_termination_signals()), stop.set):
+        async with daemon.serve():
             await stop.wait()
-            for end in ends:
-                await asyncio.to_thread(end)
-            views = [one.space.view for one in node.conversations.values()]
-            entries = sum(head.seq for view in views for head in view.admitted().values())
+            for stop_function in stop_functions:
+                await asyncio.to_thread(stop_function)
+            views = [session.space.view for session in daemon.sessions.values()]
+            entries = sum(head.seq for view in views for head in view.get_accepted_heads().values())
     return WentDown(entries=entries)
 
 
-def _coordinate(
-    call: Call, spaces: Sequence[str], say: Callable[[str], None]
+def _start_request_handlers(
+    context: Context, spaces: Sequence[str], report: Callable[[str], None]
 ) -> list[Callable[[], None]]:
-    """Carry out what others ask for, once this device offers anything; give what ends that."""
-    from waggle.ledger import requests  # here, since a sync needs no ledger
+    """Start running the effects that others request, if any are offered; return stop functions."""
+    from waggle.ledger import requests  # imported lazily: a plain sync needs no ledger
 
-    store_dir = call.repository.store_dir
+    store_dir = context.repository.store_dir
     return [
-        requests.carry_out(store_dir, partial(call.open_space, one), call.environ, say)
-        for one in spaces
+        requests.start_coordinator(
+            store_dir, partial(context.open_space, space_name), context.environ, report
+        )
+        for space_name in spaces
     ]
 
 
-def _share(call: Call, say: Callable[[str], None]) -> Callable[[], None]:
-    """Look after shared files, once there are any; give what ends that."""
-    from waggle.sharing.watching import watch
+def _start_file_watcher(context: Context, report: Callable[[str], None]) -> Callable[[], None]:
+    """Start watching shared files, if there are any; return a function that stops it."""
+    from waggle.sharing.watching import start_watcher
 
-    return watch(call.repository.store_dir, partial(call.open_space, MAIN), say)
+    return start_watcher(
+        context.repository.store_dir, partial(context.open_space, DEFAULT_SPACE), report
+    )
 
 
-def _words(happened: NodeEvent) -> str:
-    if happened.report is None:
-        return printable(happened.text)
+def _format_daemon_event(event: DaemonEvent) -> str:
+    if event.report is None:
+        return sanitize_line(event.text)
     parts = []
-    for one in happened.report.remotes:
-        if one.trouble is not None:
-            parts.append(f"{one.remote}: {one.trouble.kind}: {one.trouble.text}")
-        elif one.fetched:
-            new = sum(one.received.values())
-            parts.append(f"{one.remote}: {new} new, it has {one.own} of {happened.report.head}")
-        parts += [f"{found.kind}: {found.replica[:12]}: {found.what}" for found in one.findings]
-    return printable("; ".join(parts), 400)
+    for exchanged in event.report.remotes:
+        if exchanged.trouble is not None:
+            parts.append(f"{exchanged.remote}: {exchanged.trouble.kind}: {exchanged.trouble.text}")
+        elif exchanged.fetched:
+            received = sum(exchanged.received.values())
+            parts.append(
+                f"{exchanged.remote}: {received} received; it has {exchanged.own} of "
+                f"{event.report.head} local entries"
+            )
+        parts += [
+            f"{finding.kind}: {finding.replica[:12]}: {finding.what}"
+            for finding in exchanged.findings
+        ]
+    return sanitize_line("; ".join(parts), 400)

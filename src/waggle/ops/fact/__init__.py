@@ -1,1 +1,1 @@
-"""Operations on facts, one by one and as files."""
+"""Commands for facts, individually and as files."""

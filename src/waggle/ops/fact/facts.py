@@ -1,4 +1,4 @@
-"""`fact add`, `fact retract` and the reads: what agents know, and where they disagree."""
+"""The `fact` commands, which record and query what agents know and where they disagree."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
-from waggle.base.clock import MILLIS_MAX, stamp
+from waggle.base.clock import MILLIS_MAX, make_timestamp
 from waggle.base.errors import WaggleError
-from waggle.base.ids import check_prefix
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short, when
-from waggle.log.entry import called
-from waggle.ops.call import Call, Durable
+from waggle.base.ids import normalize_id_prefix
+from waggle.base.shape import Model
+from waggle.base.words import format_timestamp, sanitize_line, shorten_id
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context, Durable
 from waggle.ops.operation import Arg, LimitOpt, Tool, arg, operation, opt
 from waggle.state import facts
 from waggle.state.facts import (
@@ -24,26 +24,26 @@ from waggle.state.facts import (
     FactAssert,
     FactBody,
     FactRetract,
-    check_term,
+    validate_term,
 )
 from waggle.state.registers import ALWAYS, Register
 
-# --- shapes --------------------------------------------------------------------------------------
-# Facts as results carry them, as people read them, and the command that settles a conflict.
+# --- --- result types --------------------------------------------------------------------------------
+# Result types for facts, their text output, and the command that resolves a conflict.
 
-SEEN_CHARS = 12
-"""How much of each head's id a `seen` holds."""
+SEEN_ID_CHARS = 12
+"""The length of each head's id prefix in `seen`."""
 VALUE_CHARS_SHOWN = 400
-"""How much of a value people are shown on one line; `--json` gives all of it."""
+"""How much of a value is printed on one line; `--json` gives all of it."""
 QUOTED_CHARS_MAX = 200
-"""Longer values stand for themselves in no suggested command."""
-_TIME = re.compile(r"\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{1,6})?)?)?")
-_LAST = "9999-12-31T23:59:59.999"
-"""From it a time has what it does not say, up to its end."""
+"""Longer values are not repeated in a suggested command."""
+_ISO_TIME = re.compile(r"\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{1,6})?)?)?")
+_LATEST_TIME = "9999-12-31T23:59:59.999"
+"""Supplies the missing parts of a partial time, so that it means the end of that period."""
 
 
-class FactShape(Shape, frozen=True, kw_only=True):
-    """One fact; its value is null where it retracts what was known."""
+class FactShape(Model, frozen=True, kw_only=True):
+    """One fact. A null value is a retraction."""
 
     id: str
     entity: str
@@ -51,27 +51,27 @@ class FactShape(Shape, frozen=True, kw_only=True):
     value: str | None
     source: str | None
     by: str
-    """`replica/agent`."""
+    """The writer, as `replica/agent`."""
     at: str
     stamp: str
-    """The same time exactly, as `--as-of` takes it; a text, since it takes 63 bits."""
+    """The exact time, in the form `--as-of` accepts. It is a string because it needs 63 bits."""
     supersedes: list[str]
 
 
-class RegisterShape(Shape, frozen=True, kw_only=True):
-    """What is known of one attribute: the value that is shown, and all heads, the latest first."""
+class RegisterShape(Model, frozen=True, kw_only=True):
+    """The state of one attribute: the displayed value and all heads, newest first."""
 
     entity: str
     attribute: str
     value: str | None
     conflict: bool
     heads: list[FactShape]
-    """At most as many as one write can supersede."""
+    """Limited to the number that one write can supersede."""
     seen: str
-    """What `--supersedes` takes to replace exactly these heads."""
+    """The value to pass to `--supersedes` to replace exactly these heads."""
 
 
-def fact_shape(fact: Fact) -> FactShape:
+def build_fact_model(fact: Fact) -> FactShape:
     return FactShape(
         id=fact.id,
         entity=fact.entity,
@@ -79,407 +79,442 @@ def fact_shape(fact: Fact) -> FactShape:
         value=fact.value,
         source=fact.source,
         by=fact.writer,
-        at=when(fact.at),
+        at=format_timestamp(fact.at),
         stamp=str(fact.at),
         supersedes=list(fact.supersedes),
     )
 
 
-def register_shape(register: Register[Fact]) -> RegisterShape:
-    heads, shown = register.heads[:SUPERSEDES_MAX], register.shown
+def build_register_model(register: Register[Fact]) -> RegisterShape:
+    heads, current = register.heads[:SUPERSEDES_MAX], register.latest_head
     return RegisterShape(
-        entity=shown.entity,
-        attribute=shown.attribute,
-        value=shown.value,
-        conflict=register.conflict,
-        heads=[fact_shape(head) for head in heads],
-        seen=",".join(head.id[:SEEN_CHARS] for head in heads),
+        entity=current.entity,
+        attribute=current.attribute,
+        value=current.value,
+        conflict=register.has_conflict,
+        heads=[build_fact_model(head) for head in heads],
+        seen=",".join(head.id[:SEEN_ID_CHARS] for head in heads),
     )
 
 
-def settling(register: RegisterShape) -> Iterator[str]:
-    """What to tell of a register whose heads differ, with the command that settles it."""
-    yield f"conflict: {len(register.heads)} facts stand side by side; the latest is shown"
-    words = [register.entity, register.attribute]
-    words += [] if register.value is None else [register.value]
+def format_conflict_help(register: RegisterShape) -> Iterator[str]:
+    """Describe a register whose heads differ, with the command that resolves the conflict."""
+    yield f"conflict: {len(register.heads)} concurrent facts; the newest is shown"
+    arguments = [register.entity, register.attribute]
+    arguments += [] if register.value is None else [register.value]
     verb = "retract" if register.value is None else "add"
-    dashes = "-- " if any(word.startswith("-") for word in words) else ""
-    if all(map(_quotable, words)):
-        quoted = " ".join(map(shlex.quote, words))
-        yield "once you know that the value shown is right (give another if it is not), settle it:"
+    dashes = "-- " if any(argument.startswith("-") for argument in arguments) else ""
+    if all(map(_is_quotable, arguments)):
+        quoted = " ".join(map(shlex.quote, arguments))
+        yield "check which value is correct, then resolve it (change the value if necessary):"
         yield f"  waggle fact {verb} --supersedes {register.seen} {dashes}{quoted}"
     else:
-        yield f"settle it by `waggle fact {verb}` with --supersedes {register.seen}"
+        yield f"resolve it with `waggle fact {verb}` and --supersedes {register.seen}"
 
 
-def _quotable(text: str) -> bool:
-    """Tell whether a text can stand in single quotes in any shell, and is short."""
+def _is_quotable(text: str) -> bool:
+    """Return whether `text` is short and safe inside single quotes in any shell."""
     return text.isprintable() and "'" not in text and len(text) <= QUOTED_CHARS_MAX
 
 
-def show_register(register: RegisterShape) -> Iterator[str]:
-    shown, *others = register.heads
-    yield f"{printable(register.attribute)}: {said(shown)}"
+def format_register(register: RegisterShape) -> Iterator[str]:
+    current, *others = register.heads
+    yield f"{sanitize_line(register.attribute)}: {format_fact_value(current)}"
     for head in others:
-        word = "the same" if head.value == shown.value else "but"
-        yield f"  {word}: {said(head)}"
+        relation = "same" if head.value == current.value else "but"
+        yield f"  {relation}: {format_fact_value(head)}"
     if register.conflict:
-        yield from (f"  {row}" for row in settling(register))
+        yield from (f"  {line}" for line in format_conflict_help(register))
 
 
-def said(fact: FactShape) -> str:
-    """Value with who said it, when, and from what."""
-    value = "(retracted)" if fact.value is None else printable(fact.value, VALUE_CHARS_SHOWN)
-    who = printable(called(fact.by))
-    source = f", from {printable(fact.source)}" if fact.source else ""
-    return f"{value}  [{short(fact.id)} {who} {fact.at}{source}]"
+def format_fact_value(fact: FactShape) -> str:
+    """Format a fact's value with its writer, time and source."""
+    value = "(retracted)" if fact.value is None else sanitize_line(fact.value, VALUE_CHARS_SHOWN)
+    writer = sanitize_line(format_writer(fact.by))
+    source = f", from {sanitize_line(fact.source)}" if fact.source else ""
+    return f"{value}  [{shorten_id(fact.id)} {writer} {fact.at}{source}]"
 
 
-def stamp_of(text: str) -> int:
-    """The last stamp of a time: a stamp as results carry it, or UTC in ISO 8601.
+def parse_timestamp(text: str) -> int:
+    """Return the last timestamp within `text`, which is a fact's `stamp` or UTC in ISO 8601.
 
-    A time means all of what it names: a day, a minute, a second, a millisecond. So the time that is
-    shown of a fact takes in that fact. Raises `invalid`.
+    A time covers the whole day, minute, second or millisecond that it names, so the time displayed
+    for a fact includes that fact. Raises `invalid`.
     """
     if text.isascii() and text.isdecimal() and len(text) > len("20260101"):
-        return min(int(text), stamp(MILLIS_MAX, 0xFFFF))
-    said = text.removesuffix("Z")
+        return min(int(text), make_timestamp(MILLIS_MAX, 0xFFFF))
+    iso_time = text.removesuffix("Z")
     try:
-        if not _TIME.fullmatch(said):
-            raise ValueError(said)
-        last = datetime.fromisoformat(said if "." in said else said + _LAST[len(said) :])
+        if not _ISO_TIME.fullmatch(iso_time):
+            raise ValueError(iso_time)
+        period_end = datetime.fromisoformat(
+            iso_time if "." in iso_time else iso_time + _LATEST_TIME[len(iso_time) :]
+        )
     except ValueError as error:
         raise WaggleError(
             "invalid",
-            f"{text!r} is no time",
-            "Give it in UTC, e.g. 2026-01-31, '2026-01-31 12:00:05Z', or a fact's `stamp`.",
+            f"{text!r} is not a valid time",
+            "Use UTC, such as 2026-01-31 or '2026-01-31 12:00:05Z', or a fact's `stamp`.",
         ) from error
-    elapsed = last.replace(tzinfo=UTC) - datetime(1970, 1, 1, tzinfo=UTC)
-    return stamp(max(0, elapsed // timedelta(milliseconds=1)), 0xFFFF)
+    elapsed = period_end.replace(tzinfo=UTC) - datetime(1970, 1, 1, tzinfo=UTC)
+    return make_timestamp(max(0, elapsed // timedelta(milliseconds=1)), 0xFFFF)
 
 
-EntityArg = Annotated[str, arg("ENTITY", "what it is known of, one line")]
-AttributeArg = Annotated[str, arg("ATTRIBUTE", "what about it, one line")]
-SomeAttributeArg = Annotated[str | None, arg("[ATTRIBUTE]", "what about it; default all")]
-SourceOpt = Annotated[str | None, opt("from what you know it: a URL, path@commit, words", "TEXT")]
+EntityArg = Annotated[str, arg("ENTITY", "the subject of the fact (one line)")]
+AttributeArg = Annotated[str, arg("ATTRIBUTE", "the property of the entity (one line)")]
+SomeAttributeArg = Annotated[
+    str | None, arg("[ATTRIBUTE]", "the property of the entity (default: all)")
+]
+SourceOpt = Annotated[
+    str | None, opt("where the fact comes from: a URL, path@commit or free text", "TEXT")
+]
 SupersedesOpt = Annotated[
     tuple[str, ...],
-    opt("what you saw and replace: ids, a `seen` of `fact get`, or 'all' shown now", "IDS"),
+    opt("the facts to replace: ids, the `seen` value from `fact get`, or 'all'", "IDS"),
 ]
 
 
-class FactWritten(Shape, frozen=True, kw_only=True):
-    """The fact that was written, and what its register comes to."""
+class FactWritten(Model, frozen=True, kw_only=True):
+    """The new fact and the resulting state of its register."""
 
     fact: FactShape
     register: RegisterShape | None
-    """None where this store's log does not count here."""
+    """None if this device's own log is not accepted here."""
     notes: list[str]
     durable: Durable = Durable()
 
 
-def superseded(
+def select_superseded(
     register: Register[Fact] | None, writer: str, names: Iterable[str]
 ) -> tuple[str, ...]:
-    """What a write supersedes: what it names, and the writer's own heads, the latest first.
+    """Return the ids that a write supersedes: `names`, then the writer's own heads, newest first.
 
-    Another agent's head is superseded only by name: who did not see it has not judged it. Raises
-    `limit` where more is named than an entry can hold.
+    Another agent's head is superseded only by name, because a writer that has not seen it cannot
+    have judged it. Raises `limit` if there are more names than an entry can hold.
     """
-    own = [head.id for head in register.heads if head.writer == writer] if register else []
+    own_heads = [head.id for head in register.heads if head.writer == writer] if register else []
     chosen = list(dict.fromkeys(names))
     if len(chosen) > SUPERSEDES_MAX:
         raise WaggleError(
             "limit",
-            f"{len(chosen)} facts are named; one entry supersedes at most {SUPERSEDES_MAX}",
-            "Name some of them, and the rest in a second write.",
+            f"cannot supersede {len(chosen)} facts: the limit per entry is {SUPERSEDES_MAX}",
+            "Supersede some of them now, and the rest in a second command.",
         )
-    return tuple(dict.fromkeys([*chosen, *own]))[:SUPERSEDES_MAX]
+    return tuple(dict.fromkeys([*chosen, *own_heads]))[:SUPERSEDES_MAX]
 
 
-def _superseded(
-    call: Call, entity: str, attribute: str, supersedes: Iterable[str]
+def _resolve_superseded(
+    context: Context, entity: str, attribute: str, supersedes: Iterable[str]
 ) -> tuple[str, ...]:
-    check_term("entity", entity)
-    check_term("attribute", attribute)
-    names = list(_named(call, entity, attribute, supersedes))
-    return superseded(_register(call, entity, attribute), call.writer, names)
+    validate_term("entity", entity)
+    validate_term("attribute", attribute)
+    names = list(_resolve_fact_ids(context, entity, attribute, supersedes))
+    return select_superseded(_load_register(context, entity, attribute), context.writer, names)
 
 
-def _unknown(entity: str, attribute: str | None) -> WaggleError:
-    what = entity if attribute is None else f"{entity} {attribute}"
+def _build_not_found_error(entity: str, attribute: str | None) -> WaggleError:
+    subject = entity if attribute is None else f"{entity} {attribute}"
     return WaggleError(
         "not_found",
-        f"nothing is known of {what}",
-        "Names are taken letter by letter: look with `waggle fact search WORDS`.",
+        f"there are no facts about {subject}",
+        "Names must match exactly. Search with `waggle fact search WORDS`.",
     )
 
 
-def _named(call: Call, entity: str, attribute: str, words: Iterable[str]) -> Iterator[str]:
-    """The whole ids of what a caller names; raise `invalid`, `not_found`, `ambiguous`."""
-    for word in words:
-        for part in filter(None, (part.strip() for part in word.split(","))):
+def _resolve_fact_ids(
+    context: Context, entity: str, attribute: str, arguments: Iterable[str]
+) -> Iterator[str]:
+    """Yield the full ids that `arguments` name; raise `invalid`, `not_found`, `ambiguous`."""
+    for argument in arguments:
+        for part in filter(None, (part.strip() for part in argument.split(","))):
             if part == "all":
-                register = _register(call, entity, attribute)
+                register = _load_register(context, entity, attribute)
                 yield from (head.id for head in register.heads) if register else ()
             else:
-                prefix = check_prefix(part)
-                yield facts.named(call.space.fresh(), entity, attribute, prefix)
+                prefix = normalize_id_prefix(part)
+                yield facts.resolve_fact_id(context.space.refresh_view(), entity, attribute, prefix)
 
 
-def _register(call: Call, entity: str, attribute: str) -> Register[Fact] | None:
-    return FACTS.of(call.space.fresh(), entity, attribute).get(attribute)
+def _load_register(context: Context, entity: str, attribute: str) -> Register[Fact] | None:
+    return FACTS.read_registers(context.space.refresh_view(), entity, attribute).get(attribute)
 
 
-def _write(call: Call, body: FactBody) -> FactWritten:
-    """Append a fact and tell what it comes to; a repeated key tells of the first one."""
-    written, body = call.append(body)
-    found = _register(call, body.entity, body.attribute)
-    register = None if found is None else register_shape(found)
+def _write_fact(context: Context, body: FactBody) -> FactWritten:
+    """Append a fact and return the result. A repeated idempotency key returns the first one."""
+    written, body = context.append(body)
+    stored = _load_register(context, body.entity, body.attribute)
+    register = None if stored is None else build_register_model(stored)
     fact = Fact(
         id=written.id,
         entity=body.entity,
         attribute=body.attribute,
         value=body.value if isinstance(body, FactAssert) else None,
         source=body.source,
-        writer=call.writer,
+        writer=context.writer,
         at=written.at,
         until=ALWAYS,
         supersedes=body.supersedes,
     )
     return FactWritten(
-        fact=fact_shape(fact),
+        fact=build_fact_model(fact),
         register=register,
-        notes=list(settling(register)) if register and register.conflict else [],
+        notes=list(format_conflict_help(register)) if register and register.conflict else [],
     )
 
 
-def _show_written(result: FactWritten) -> Iterator[str]:
+def _format_written_fact(result: FactWritten) -> Iterator[str]:
     fact = result.fact
-    what = "retracted" if fact.value is None else f"= {printable(fact.value)}"
-    yield f"fact {short(fact.id)}: {printable(fact.entity)} {printable(fact.attribute)} {what}"
+    outcome = "retracted" if fact.value is None else f"= {sanitize_line(fact.value)}"
+    yield (
+        f"fact {shorten_id(fact.id)}: {sanitize_line(fact.entity)} "
+        f"{sanitize_line(fact.attribute)} {outcome}"
+    )
     yield from result.notes
 
 
 @operation(
     "fact add",
     example='waggle fact add "staging db" host db-2.internal --source deploy/hosts.md@4f2a9c1',
-    show=_show_written,
+    show=_format_written_fact,
     writes=True,
     tool=Tool(
-        "Remember a fact for all. It replaces your own last value, and others' only where "
-        "`supersedes` names it.",
-        takes=(
-            Arg("entity", "what it is known of"),
-            Arg("attribute", "what about it"),
+        "Record a shared fact. Replaces your last value, and others' only if named in "
+        "`supersedes`.",
+        arguments=(
+            Arg("entity", "the subject"),
+            Arg("attribute", "its property"),
             Arg("value"),
-            Arg("source", "from what you know it"),
-            Arg("supersedes", "what you saw and replace: `seen` of fact_get"),
+            Arg("source", "where it comes from"),
+            Arg("supersedes", "facts to replace: `seen` from fact_get"),
         ),
     ),
     in_race="freely",
 )
 def fact_add(
-    call: Call,
+    context: Context,
     entity: EntityArg,
     attribute: AttributeArg,
-    value: Annotated[str, arg("VALUE", "the value, a text")],
+    value: Annotated[str, arg("VALUE", "the value, as text")],
     *,
     source: SourceOpt = None,
     supersedes: SupersedesOpt = (),
 ) -> FactWritten:
-    """Write down a fact. It replaces your own last value, and others' only where you name it."""
+    """Record a fact.
+
+    It replaces your own previous value. Other agents' values are replaced only if you name them
+    with --supersedes.
+    """
     body = FactAssert(
         entity=entity,
         attribute=attribute,
         value=value,
         source=source,
-        supersedes=_superseded(call, entity, attribute, supersedes),
+        supersedes=_resolve_superseded(context, entity, attribute, supersedes),
     )
-    return _write(call, body)
+    return _write_fact(context, body)
 
 
 @operation(
     "fact retract",
     example='waggle fact retract "staging db" host --source "it was switched off"',
-    show=_show_written,
+    show=_format_written_fact,
     writes=True,
     in_race="freely",
 )
 def fact_retract(
-    call: Call,
+    context: Context,
     entity: EntityArg,
     attribute: AttributeArg,
     *,
     source: SourceOpt = None,
     supersedes: SupersedesOpt = (),
 ) -> FactWritten:
-    """Take a fact back: your own, and others' only where you name it. Nothing is erased."""
-    chosen = _superseded(call, entity, attribute, supersedes)
-    if _register(call, entity, attribute) is None:
-        raise _unknown(entity, attribute)
+    """Retract a fact.
+
+    Retracts your own value, and other agents' values only if you name them with --supersedes. The
+    history is kept.
+    """
+    chosen = _resolve_superseded(context, entity, attribute, supersedes)
+    if _load_register(context, entity, attribute) is None:
+        raise _build_not_found_error(entity, attribute)
     body = FactRetract(entity=entity, attribute=attribute, source=source, supersedes=chosen)
-    return _write(call, body)
+    return _write_fact(context, body)
 
 
-class FactsKnown(Shape, frozen=True, kw_only=True):
-    """What is known of an entity, an attribute each, or what was known at a time."""
+class FactsKnown(Model, frozen=True, kw_only=True):
+    """The facts about an entity, one register per attribute, now or at a given time."""
 
     entity: str
     as_of: str | None
     registers: list[RegisterShape]
 
 
-def _show_known(result: FactsKnown) -> Iterator[str]:
+def _format_entity(result: FactsKnown) -> Iterator[str]:
     as_of = f" as of {result.as_of}" if result.as_of else ""
-    yield f"{printable(result.entity)}{as_of}"
+    yield f"{sanitize_line(result.entity)}{as_of}"
     for register in result.registers:
-        yield from show_register(register)
+        yield from format_register(register)
 
 
 @operation(
     "fact get",
     example='waggle fact get "staging db" host --as-of 2026-01-31T12:00Z',
-    show=_show_known,
+    show=_format_entity,
     reads=True,
     tool=Tool(
-        "Recall what is known of an entity, who says so, and where they disagree.",
-        takes=(
+        "Get an entity's facts, their authors and any conflicts.",
+        arguments=(
             Arg("entity"),
             Arg("attribute", "default all"),
-            Arg("as_of", "what was known then, UTC"),
+            Arg("as_of", "a past time, UTC"),
         ),
         depth=1,
     ),
     in_race="freely",
 )
 def fact_get(
-    call: Call,
+    context: Context,
     entity: EntityArg,
     attribute: SomeAttributeArg = None,
     *,
-    as_of: Annotated[str | None, opt("what was known at a time: UTC, or a stamp", "TIME")] = None,
+    as_of: Annotated[
+        str | None, opt("show the facts as of this time (UTC or a fact's stamp)", "TIME")
+    ] = None,
 ) -> FactsKnown:
-    """Show what is known of an entity, who says so, since when, and where they disagree."""
-    at = None if as_of is None else stamp_of(as_of)
-    found = FACTS.of(call.space.fresh(), entity, attribute, at)
-    # What was only retracted is known no longer; asked for by name, it is told who did that.
-    known = [
-        one for one in found.values() if attribute or one.conflict or one.shown.value is not None
+    """Show the facts about an entity.
+
+    Includes who recorded each fact, when, and any conflicts.
+    """
+    at = None if as_of is None else parse_timestamp(as_of)
+    registers = FACTS.read_registers(context.space.refresh_view(), entity, attribute, at)
+    # Retracted attributes are hidden unless requested by name, which shows who retracted them.
+    visible = [
+        register
+        for register in registers.values()
+        if attribute or register.has_conflict or register.latest_head.value is not None
     ]
-    if not known:
-        raise _unknown(entity, attribute)
+    if not visible:
+        raise _build_not_found_error(entity, attribute)
     return FactsKnown(
         entity=entity,
-        as_of=None if at is None else when(at),
-        registers=[register_shape(one) for one in known],
+        as_of=None if at is None else format_timestamp(at),
+        registers=[build_register_model(register) for register in visible],
     )
 
 
-class FactHistory(Shape, frozen=True, kw_only=True):
-    """Facts, the latest first, whether they were superseded or not."""
+class FactHistory(Model, frozen=True, kw_only=True):
+    """Facts, newest first, including superseded ones."""
 
     facts: list[FactShape]
 
 
-def _show_facts(result: FactHistory) -> Iterator[str]:
+def _format_history(result: FactHistory) -> Iterator[str]:
     for fact in result.facts:
-        yield f"{printable(fact.entity)} {printable(fact.attribute)}: {said(fact)}"
+        yield (
+            f"{sanitize_line(fact.entity)} {sanitize_line(fact.attribute)}: "
+            f"{format_fact_value(fact)}"
+        )
         if fact.supersedes:
-            yield f"  over {', '.join(map(short, fact.supersedes[:5]))}"
+            yield f"  supersedes {', '.join(map(shorten_id, fact.supersedes[:5]))}"
 
 
 @operation(
     "fact history",
     example='waggle fact history "staging db" host',
-    show=_show_facts,
+    show=_format_history,
     reads=True,
     in_race="freely",
 )
 def fact_history(
-    call: Call, entity: EntityArg, attribute: SomeAttributeArg = None, *, limit: LimitOpt = 50
+    context: Context, entity: EntityArg, attribute: SomeAttributeArg = None, *, limit: LimitOpt = 50
 ) -> FactHistory:
-    """Show every fact that was written of an entity, the latest first."""
-    found = FACTS.history(call.space.fresh(), entity, attribute, limit or -1)
-    if not found:
-        raise _unknown(entity, attribute)
-    return FactHistory(facts=[fact_shape(one) for one in found])
+    """Show an entity's fact history, newest first."""
+    history = FACTS.list_history(context.space.refresh_view(), entity, attribute, limit or -1)
+    if not history:
+        raise _build_not_found_error(entity, attribute)
+    return FactHistory(facts=[build_fact_model(fact) for fact in history])
 
 
-class FactHit(Shape, frozen=True, kw_only=True):
-    """A fact that was found, and whether others differ from it."""
+class FactHit(Model, frozen=True, kw_only=True):
+    """A matching fact, and whether it is in conflict."""
 
     fact: FactShape
     conflict: bool
 
 
-class FactHits(Shape, frozen=True, kw_only=True):
-    """What was found, the best first."""
+class FactHits(Model, frozen=True, kw_only=True):
+    """Search results, best match first."""
 
     hits: list[FactHit]
 
 
-def _show_hits(result: FactHits) -> Iterator[str]:
+def _format_search_hits(result: FactHits) -> Iterator[str]:
     if not result.hits:
-        yield "nothing found; try fewer words, or the beginning of one"
+        yield "no matches; try fewer words or a prefix"
     for hit in result.hits:
         fact = hit.fact
         mark = "  (in conflict)" if hit.conflict else ""
-        yield f"{printable(fact.entity)} {printable(fact.attribute)}: {said(fact)}{mark}"
+        yield (
+            f"{sanitize_line(fact.entity)} {sanitize_line(fact.attribute)}: "
+            f"{format_fact_value(fact)}{mark}"
+        )
 
 
 @operation(
     "fact search",
     example="waggle fact search staging host",
-    show=_show_hits,
+    show=_format_search_hits,
     reads=True,
     tool=Tool(
-        "Search what is known by words; all must occur.",
-        takes=(Arg("words", "words or their beginnings"), Arg("limit", "how many; default 20")),
+        "Search facts; all words must match.",
+        arguments=(Arg("words", "words or prefixes"), Arg("limit", "default 20")),
     ),
     in_race="freely",
 )
 def fact_search(
-    call: Call,
-    words: Annotated[tuple[str, ...], arg("WORDS...", "words, or how they begin; all must occur")],
+    context: Context,
+    words: Annotated[
+        tuple[str, ...], arg("WORDS...", "words or prefixes, all of which must match")
+    ],
     *,
-    limit: Annotated[int, opt("how many, the best first", "N", least=1, most=1000)] = 20,
+    limit: Annotated[int, opt("the maximum number of results", "N", minimum=1, maximum=1000)] = 20,
 ) -> FactHits:
-    """Search what is known, in entities, attributes and values."""
-    found = facts.search(call.space.fresh(), " ".join(words), limit)
+    """Search facts by entity, attribute and value."""
+    hits = facts.search_facts(context.space.refresh_view(), " ".join(words), limit)
     return FactHits(
-        hits=[FactHit(fact=fact_shape(one.fact), conflict=one.conflict) for one in found]
+        hits=[FactHit(fact=build_fact_model(hit.fact), conflict=hit.conflict) for hit in hits]
     )
 
 
-class FactConflicts(Shape, frozen=True, kw_only=True):
-    """What is in conflict, and how much of that there is in all."""
+class FactConflicts(Model, frozen=True, kw_only=True):
+    """Registers with conflicting facts, and their total number."""
 
     total: int
     registers: list[RegisterShape]
 
 
-def _show_conflicts(result: FactConflicts) -> Iterator[str]:
+def _format_conflicts(result: FactConflicts) -> Iterator[str]:
     if not result.registers:
-        yield "no conflict"
+        yield "no conflicts"
     for register in result.registers:
-        yield printable(register.entity)
-        yield from show_register(register)
+        yield sanitize_line(register.entity)
+        yield from format_register(register)
     if result.total > len(result.registers):
-        yield f"and {result.total - len(result.registers)} more: --limit 0"
+        yield f"and {result.total - len(result.registers)} more; show all with --limit 0"
 
 
 @operation(
     "fact conflicts",
     example="waggle fact conflicts",
-    show=_show_conflicts,
+    show=_format_conflicts,
     reads=True,
     in_race="freely",
 )
-def fact_conflicts(call: Call, *, limit: LimitOpt = 20) -> FactConflicts:
-    """List what agents disagree on, with the command that settles each."""
-    db = call.space.fresh()
-    found = FACTS.conflicts(db, limit or -1)
+def fact_conflicts(context: Context, *, limit: LimitOpt = 20) -> FactConflicts:
+    """List conflicting facts and how to resolve them."""
+    db = context.space.refresh_view()
+    registers = FACTS.list_conflicts(db, limit or -1)
     return FactConflicts(
-        total=FACTS.count_conflicts(db), registers=[register_shape(one) for one in found]
+        total=FACTS.count_conflicts(db),
+        registers=[build_register_model(register) for register in registers],
     )

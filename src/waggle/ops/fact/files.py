@@ -1,10 +1,10 @@
-"""`fact import` and `fact export`: facts as lines of JSON.
+"""The `fact import` and `fact export` commands, which read and write JSON Lines.
 
-Each line is one object. `entity`, `attribute` and `value` are texts; `source` may be left out. An
-export gives besides `id`, `by` (`replica/agent`) and `at` (UTC): who imports becomes the author, so
-these say only where a line came from. Other fields are passed over. A number stands for its text.
+Each line is one object with the strings `entity`, `attribute` and `value`, and optionally `source`.
+An export adds `id`, `by` (`replica/agent`) and `at` (UTC). These only show where a line came from,
+because the importer becomes the author. Other fields are ignored, and numbers are read as strings.
 
-What `fact export --json` gives is read, too, and any list of such objects.
+Import also accepts the output of `fact export --json`, and any JSON array of such objects.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.base.errors import PARTLY, WaggleError
-from waggle.base.files import decoded, replacing
-from waggle.base.shape import Shape
-from waggle.base.words import counted, mistake, when
+from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.files import decode_text, open_atomic_write
+from waggle.base.shape import Model
+from waggle.base.words import describe_validation_error, format_count, format_timestamp
 from waggle.log.entry import Id
-from waggle.ops.call import Call, Durable
-from waggle.ops.fact.facts import superseded
+from waggle.ops.call import Context, Durable
+from waggle.ops.fact.facts import select_superseded
 from waggle.ops.operation import arg, operation
 from waggle.space import Draft
 from waggle.state.facts import FACTS, FactAssert, Source, Term, Value
@@ -39,8 +39,8 @@ from waggle.state.registers import Register
 from waggle.store.journal import Written
 
 
-class FactLine(Shape, frozen=True, kw_only=True, omit_defaults=True):
-    """One line, as it is read and written."""
+class FactLine(Model, frozen=True, kw_only=True, omit_defaults=True):
+    """One line of an import or export."""
 
     entity: Term
     attribute: Term
@@ -52,201 +52,218 @@ class FactLine(Shape, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def key(self) -> str:
-        """A digest that names this line: importing it again is a repeat of the same write."""
+        """A digest of this line, used as an idempotency key so that reimports add nothing."""
         parts = (self.entity, self.attribute, self.value, self.source, self.id)
         return blake2b(msgspec.json.encode(parts), digest_size=16).hexdigest()
 
 
-class BadLine(Shape, frozen=True, kw_only=True):
-    """A line that could not be taken, and why."""
+class BadLine(Model, frozen=True, kw_only=True):
+    """A line that could not be imported, and why."""
 
     line: int
-    """Its number in the file; the first is 1."""
+    """The line number, starting at 1."""
     reason: str
 
 
-class _Whole(Struct, frozen=True):
-    """What `fact export --json` prints."""
+class _ExportDocument(Struct, frozen=True):
+    """The output of `fact export --json`."""
 
     facts: list[msgspec.Raw]
 
 
-_WHOLE = re.compile(rb'\s*(?:\[|\{\s*(?:"ok"\s*:|\Z))')
-"""How a file begins that has no line for each fact, but one JSON text or several on many lines."""
+_JSON_DOCUMENT_START = re.compile(rb'\s*(?:\[|\{\s*(?:"ok"\s*:|\Z))')
+"""Matches the start of a file that holds JSON documents rather than one fact per line."""
 _decode = msgspec.json.Decoder(FactLine).decode
 
 
-def read_lines(raw: Iterable[bytes]) -> Iterator[tuple[int, FactLine | BadLine]]:
-    """Each line with its number, read or with the reason why not; empty ones are left out."""
-    for number, line in enumerate(raw, 1):
+def parse_fact_lines(raw_lines: Iterable[bytes]) -> Iterator[tuple[int, FactLine | BadLine]]:
+    """Yield each non-empty line's number with its fact, or the reason why it is invalid."""
+    for number, line in enumerate(raw_lines, 1):
         if not line.strip():
             continue
         if len(line) > ENTRY_BYTES_MAX:
-            reason = f"it has {len(line)} bytes; at most {ENTRY_BYTES_MAX} can be"
+            reason = f"the line has {len(line)} bytes; the limit is {ENTRY_BYTES_MAX}"
             yield number, BadLine(line=number, reason=reason)
             continue
         try:
-            yield number, _read(line)
+            yield number, _parse_fact_line(line)
         except (ValueError, RecursionError) as error:
-            reason = mistake(error) if isinstance(error, ValueError) else "it is nested too deeply"
+            reason = (
+                describe_validation_error(error)
+                if isinstance(error, ValueError)
+                else "the JSON is nested too deeply"
+            )
             yield number, BadLine(line=number, reason=reason)
 
 
-def _read(line: bytes) -> FactLine:
-    """Read a line; raise ValueError. Numbers and truth values become texts as they are written."""
+def _parse_fact_line(line: bytes) -> FactLine:
+    """Parse a line; raise ValueError. Numbers and booleans become strings, as written."""
     try:
         return _decode(line)
     except msgspec.ValidationError:
-        found = json.loads(line, parse_int=str, parse_float=str)
-        if not isinstance(found, dict):
-            raise ValueError("it is no JSON object") from None  # noqa: TRY004 - of the text
-        texts = {True: "true", False: "false"}
-        plain = {
-            key: texts[value] if isinstance(value, bool) else value for key, value in found.items()
+        parsed = json.loads(line, parse_int=str, parse_float=str)
+        if not isinstance(parsed, dict):
+            raise ValueError("the line is not a JSON object") from None  # noqa: TRY004 - invalid data
+        boolean_names = {True: "true", False: "false"}
+        normalized = {
+            key: boolean_names[value] if isinstance(value, bool) else value
+            for key, value in parsed.items()
         }
-        return msgspec.convert(plain, FactLine)
+        return msgspec.convert(normalized, FactLine)
 
 
-def write_line(line: FactLine) -> str:
-    """A line of JSON in printable ASCII, which no terminal and no transport changes."""
+def format_fact_line(line: FactLine) -> str:
+    """Return `line` as JSON in printable ASCII, which terminals and transports preserve."""
     return json.dumps(msgspec.to_builtins(line)).replace("\x7f", "\\u007f")
 
 
 BATCH_LINES = 500
-"""Lines that become durable in one transaction."""
-_REFUSED = frozenset({"invalid", "limit", "held"})
-"""What is wrong with a line; anything else is wrong with the place, and stops the import."""
+"""The number of lines written in one transaction."""
+_LINE_ERROR_CODES = frozenset({"invalid", "limit", "held"})
+"""Errors caused by one line. Any other error is about the store and stops the import."""
 
 
-class FactsImported(Shape, frozen=True, kw_only=True):
-    """What became of the lines of a file."""
+class FactsImported(Model, frozen=True, kw_only=True):
+    """The outcome of an import."""
 
     added: int
     known: int
-    """Lines whose value stands already, or that were imported before."""
+    """Lines whose value is already current, or that were imported before."""
     bad: list[BadLine]
     durable: Durable = Durable()
 
 
-class _FactImport:
-    """One import: the lines of a file know nothing of one another, only of what stood before."""
+class _FactImporter:
+    """One import. Lines supersede only facts that existed before it, never each other."""
 
-    def __init__(self, call: Call) -> None:
-        self.call = call
-        self.writer = call.writer
-        self.written: set[str] = set()
-        self.added = self.known = 0
-        self.bad: list[BadLine] = []
+    def __init__(self, context: Context) -> None:
+        self.call = context
+        self.writer = context.writer
+        self.written_ids: set[str] = set()
+        self.added = self.existing = 0
+        self.bad_lines: list[BadLine] = []
 
-    def take(self, lines: Iterable[tuple[int, FactLine | BadLine]]) -> None:
+    def import_batch(self, lines: Iterable[tuple[int, FactLine | BadLine]]) -> None:
         """Import a batch of lines."""
         drafts: list[tuple[int, Draft]] = []
         for number, line in lines:
             if isinstance(line, BadLine):
-                self.bad.append(line)
-            elif (draft := self._draft(line)) is None:
-                self.known += 1
+                self.bad_lines.append(line)
+            elif (draft := self._build_draft(line)) is None:
+                self.existing += 1
             else:
                 drafts.append((number, draft))
         try:
-            self._note(self._append([draft for _, draft in drafts]))
+            self._count_writes(self._append_drafts([draft for _, draft in drafts]))
         except WaggleError as error:
-            if error.code not in _REFUSED:
+            if error.code not in _LINE_ERROR_CODES:
                 raise
-            self._one_by_one(drafts)
+            self._append_individually(drafts)
 
-    def _one_by_one(self, drafts: Iterable[tuple[int, Draft]]) -> None:
+    def _append_individually(self, drafts: Iterable[tuple[int, Draft]]) -> None:
         for number, draft in drafts:
             try:
-                self._note(self._append([draft]))
+                self._count_writes(self._append_drafts([draft]))
             except WaggleError as error:
-                if error.code not in _REFUSED:
+                if error.code not in _LINE_ERROR_CODES:
                     raise
                 reason = f"{error.message}. {error.next_step}"
-                self.bad.append(BadLine(line=number, reason=reason))
+                self.bad_lines.append(BadLine(line=number, reason=reason))
 
-    def _append(self, drafts: list[Draft]) -> list[Written]:
-        return self.call.space.append_all(drafts, self.call.by)
+    def _append_drafts(self, drafts: list[Draft]) -> list[Written]:
+        return self.call.space.append_all(drafts, self.call.agent)
 
-    def _draft(self, line: FactLine) -> Draft | None:
-        """What a line comes to; None where its value stands already."""
-        found = FACTS.of(self.call.space.view.db, line.entity, line.attribute)
-        register = found.get(line.attribute)
+    def _build_draft(self, line: FactLine) -> Draft | None:
+        """Return the draft for `line`, or None if its value is already current."""
+        registers = FACTS.read_registers(self.call.space.view.db, line.entity, line.attribute)
+        register = registers.get(line.attribute)
         if register is not None:
-            before = tuple(head for head in register.heads if head.id not in self.written)
-            if line.value in {head.value for head in before}:
+            earlier_heads = tuple(
+                head for head in register.heads if head.id not in self.written_ids
+            )
+            if line.value in {head.value for head in earlier_heads}:
                 return None
-            register = Register(before)
+            register = Register(earlier_heads)
         body = FactAssert(
             entity=line.entity,
             attribute=line.attribute,
             value=line.value,
             source=line.source,
-            supersedes=superseded(register, self.writer, ()),
+            supersedes=select_superseded(register, self.writer, ()),
         )
-        return Draft(body=body, key=self.call.own_key(line.key) or f"fact.import/{line.key}")
+        return Draft(
+            body=body, key=self.call.get_journal_key(line.key) or f"fact.import/{line.key}"
+        )
 
-    def _note(self, written: Iterable[Written]) -> None:
-        for one in written:
-            self.written.add(one.id)
-            self.added += one.fresh
-            self.known += not one.fresh
+    def _count_writes(self, writes: Iterable[Written]) -> None:
+        for write in writes:
+            self.written_ids.add(write.id)
+            self.added += write.fresh
+            self.existing += not write.fresh
 
 
-def _show_imported(result: FactsImported) -> Iterator[str]:
-    bad = counted(len(result.bad), "bad line")
-    yield f"{counted(result.added, 'fact')} added, {result.known} known before, {bad}"
-    for one in result.bad:
-        yield f"line {one.line}: {one.reason}"
+def _format_imported(result: FactsImported) -> Iterator[str]:
+    invalid = format_count(len(result.bad), "invalid line")
+    yield f"{format_count(result.added, 'fact')} added, {result.known} already present, {invalid}"
+    for bad_line in result.bad:
+        yield f"line {bad_line.line}: {bad_line.reason}"
 
 
 @operation(
     "fact import",
     example="waggle fact import facts.jsonl",
-    show=_show_imported,
+    show=_format_imported,
     writes=True,
-    status=lambda result: PARTLY if result.bad else 0,
+    status=lambda result: EXIT_PARTIAL if result.bad else 0,
 )
 def fact_import(
-    call: Call,
-    file: Annotated[str, arg("FILE", "lines of JSON, as `fact export` writes them; - reads stdin")],
+    context: Context,
+    file: Annotated[
+        str, arg("FILE", "a JSON Lines file as written by `fact export`, or - for stdin")
+    ],
 ) -> FactsImported:
-    """Import facts from lines of JSON. Bad lines are told; a repeat adds nothing."""
-    with _reading(call, file) as source:
-        call.space.fresh()  # the view is brought up to date once: it shows what stood before
-        work = _FactImport(call)
-        lines = read_lines(_lines(source))
+    """Import facts from a JSON Lines file.
+
+    Invalid lines are reported and skipped. Importing the same file again adds nothing.
+    """
+    with _open_input(context, file) as source:
+        # Refresh the view only once, so that it shows the state before the import.
+        context.space.refresh_view()
+        importer = _FactImporter(context)
+        lines = parse_fact_lines(_read_lines(source))
         while batch := list(islice(lines, BATCH_LINES)):
-            work.take(batch)
-    bad = sorted(work.bad, key=lambda one: one.line)
-    return FactsImported(added=work.added, known=work.known, bad=bad)
+            importer.import_batch(batch)
+    bad_lines = sorted(importer.bad_lines, key=lambda bad_line: bad_line.line)
+    return FactsImported(added=importer.added, known=importer.existing, bad=bad_lines)
 
 
 @contextmanager
-def _reading(call: Call, name: str) -> Iterator[BinaryIO]:
-    """Open a file, or standard input; raise `not_found` where it cannot be read."""
+def _open_input(context: Context, name: str) -> Iterator[BinaryIO]:
+    """Open a file, or stdin for `-`; raise `not_found` if it cannot be read."""
     if name == "-":
         yield sys.stdin.buffer
         return
     try:
-        file = open(os.path.join(call.cwd, name), "rb")  # noqa: SIM115 - closed below
+        file = open(os.path.join(context.cwd, name), "rb")  # noqa: SIM115 - closed below
     except OSError as error:
         raise WaggleError(
-            "not_found", f"cannot read {name}: {error.strerror}", "Name a file, or - for stdin."
+            "not_found",
+            f"cannot read {name}: {error.strerror}",
+            "Specify a readable file, or - for stdin.",
         ) from error
     with file:
         yield file
 
 
-def _lines(file: BinaryIO) -> Iterator[bytes]:
-    """A file's lines; of one that is too long only so much that this can be seen."""
+def _read_lines(file: BinaryIO) -> Iterator[bytes]:
+    """Yield a file's lines. An overlong line is cut just past the limit."""
     line = file.readline(ENTRY_BYTES_MAX + 1)
     if line.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        file = io.BytesIO(decoded(line + file.read()).encode())
+        file = io.BytesIO(decode_text(line + file.read()).encode())
         line = file.readline(ENTRY_BYTES_MAX + 1)
     line = line.removeprefix(codecs.BOM_UTF8)
-    if _WHOLE.match(line):
-        yield from _listed(line + file.read())
+    if _JSON_DOCUMENT_START.match(line):
+        yield from _split_json_document(line + file.read())
         return
     while line:
         yield line
@@ -255,58 +272,66 @@ def _lines(file: BinaryIO) -> Iterator[bytes]:
         line = file.readline(ENTRY_BYTES_MAX + 1)
 
 
-def _listed(text: bytes) -> Iterator[bytes]:
-    """Facts of one JSON text, or of several on many lines, as lines; raise `invalid`."""
+def _split_json_document(text: bytes) -> Iterator[bytes]:
+    """Yield each fact of one or more multi-line JSON documents; raise `invalid`."""
     try:
-        if text.lstrip().startswith(b"{") and not _WHOLE.match(text):
-            found: Iterable[bytes] = list(_indented(text.decode()))
+        if text.lstrip().startswith(b"{") and not _JSON_DOCUMENT_START.match(text):
+            items: Iterable[bytes] = list(_split_concatenated_json(text.decode()))
         else:
-            whole = msgspec.json.decode(text, type=list[msgspec.Raw] | _Whole)
-            found = map(bytes, whole.facts if isinstance(whole, _Whole) else whole)
+            document = msgspec.json.decode(text, type=list[msgspec.Raw] | _ExportDocument)
+            items = map(
+                bytes, document.facts if isinstance(document, _ExportDocument) else document
+            )
     except ValueError as error:
         raise WaggleError(
             "invalid",
-            f"this is no list of facts: {mistake(error)}; nothing was changed",
-            "Give lines of JSON, as `waggle fact export` writes them.",
+            f"the file is not a list of facts: {describe_validation_error(error)}; nothing was "
+            "changed",
+            "Use JSON Lines, as written by `waggle fact export`.",
         ) from error
-    yield from found
+    yield from items
 
 
-def _indented(text: str) -> Iterator[bytes]:
-    """JSON texts that stand one behind the other, each as it is written."""
-    at, read = 0, json.JSONDecoder().raw_decode
-    while at < len(text):
-        end = read(text, at)[1]
-        yield text[at:end].encode()
-        at = end + len(text[end:]) - len(text[end:].lstrip())
+def _split_concatenated_json(text: str) -> Iterator[bytes]:
+    """Yield the source text of each JSON value in a sequence of them."""
+    offset, raw_decode = 0, json.JSONDecoder().raw_decode
+    while offset < len(text):
+        end = raw_decode(text, offset)[1]
+        yield text[offset:end].encode()
+        offset = end + len(text[end:]) - len(text[end:].lstrip())
 
 
-class FactsExported(Shape, frozen=True, kw_only=True):
-    """What was exported, and to where; without a file, the lines themselves."""
+class FactsExported(Model, frozen=True, kw_only=True):
+    """The number of exported facts and their file, or the facts themselves without a file."""
 
     file: str | None
     count: int
     facts: list[FactLine]
 
 
-def _show_exported(result: FactsExported) -> Iterator[str]:
+def _format_exported(result: FactsExported) -> Iterator[str]:
     if result.file is not None:
-        yield f"{counted(result.count, 'fact')} written to {result.file}"
-    yield from map(write_line, result.facts)
+        yield f"{format_count(result.count, 'fact')} written to {result.file}"
+    yield from map(format_fact_line, result.facts)
 
 
 @operation(
     "fact export",
     example="waggle fact export facts.jsonl",
-    show=_show_exported,
+    show=_format_exported,
     reads=True,
-    prints="as it is",
+    output_style="as it is",
 )
 def fact_export(
-    call: Call,
-    file: Annotated[str | None, arg("[FILE]", "where to; default -, standard output")] = None,
+    context: Context,
+    file: Annotated[
+        str | None, arg("[FILE]", "the output file (default: -, standard output)")
+    ] = None,
 ) -> FactsExported:
-    """Write every current value as a line of JSON; what is in conflict has a line each."""
+    """Export current facts as JSON Lines.
+
+    Conflicting values get one line each.
+    """
     lines = (
         FactLine(
             entity=fact.entity,
@@ -315,16 +340,16 @@ def fact_export(
             source=fact.source,
             id=fact.id,
             by=fact.writer,
-            at=when(fact.at),
+            at=format_timestamp(fact.at),
         )
-        for fact in FACTS.values(call.space.fresh())
+        for fact in FACTS.iter_head_values(context.space.refresh_view())
     )
     if file is None or file == "-":
         facts = list(lines)
         return FactsExported(file=None, count=len(facts), facts=facts)
-    path, count = os.path.join(call.cwd, file), 0
-    with replacing(path) as written:
+    path, count = os.path.join(context.cwd, file), 0
+    with open_atomic_write(path) as output:
         for line in lines:
-            written.write(f"{write_line(line)}\n".encode())
+            output.write(f"{format_fact_line(line)}\n".encode())
             count += 1
     return FactsExported(file=path, count=count, facts=[])

@@ -1,1 +1,1 @@
-"""Files that several devices share: which ones, their saves, and a look from other commands."""
+"""Commands for files that several devices share, and the scan that other commands trigger."""

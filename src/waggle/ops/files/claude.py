@@ -1,4 +1,4 @@
-"""`share --claude`: Claude Code's own memory of a repository becomes a shared folder, and back."""
+"""`share --claude`, which moves Claude Code's memory into a shared directory and back."""
 
 from __future__ import annotations
 
@@ -6,73 +6,81 @@ import contextlib
 import os
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import replacing
+from waggle.base.files import open_atomic_write
 from waggle.git.program import Git
 from waggle.onboarding import memory
-from waggle.onboarding.parts import PartError
-from waggle.ops.call import Call
-from waggle.texts.merging import merge
+from waggle.onboarding.parts import UnsafeEditError
+from waggle.ops.call import Context
+from waggle.texts.merging import merge_text
 
 
-def check(call: Call) -> None:
-    """Raise `invalid` where its settings say otherwise, or cannot be edited."""
-    tree = call.repository.work_tree or ""
+def check_settings(context: Context) -> None:
+    """Raise `invalid` if Claude Code's settings conflict with sharing or cannot be edited."""
+    work_tree = context.repository.work_tree or ""
     try:
-        named = memory.named_folder(tree)
-    except PartError as error:
-        step = "Put it right, and repeat the command."
-        raise WaggleError("invalid", f"{memory.SETTINGS}: {error}", step) from error
-    if named and os.path.basename(os.path.normpath(named)) != memory.FOLDER:
+        configured_dir = memory.read_configured_memory_dir(work_tree)
+    except UnsafeEditError as error:
+        hint = "Fix the file and try again."
+        raise WaggleError("invalid", f"{memory.SETTINGS_FILE}: {error}", hint) from error
+    if configured_dir and os.path.basename(os.path.normpath(configured_dir)) != memory.MEMORY_DIR:
         raise WaggleError(
             "invalid",
-            f"{memory.SETTINGS} says that Claude Code's memory is in {named}",
-            f"Take `autoMemoryDirectory` out of it, and move the files to {memory.FOLDER}/.",
+            f"{memory.SETTINGS_FILE} already sets Claude Code's memory directory to "
+            f"{configured_dir}",
+            f"Remove `autoMemoryDirectory` from it, and move the files to {memory.MEMORY_DIR}/.",
         )
-    if Git(call.repository.git_dir, tree).run("ls-files", "-z", "--", memory.SETTINGS):
+    if Git(context.repository.git_dir, work_tree).run("ls-files", "-z", "--", memory.SETTINGS_FILE):
         raise WaggleError(
             "invalid",
-            f"git tracks {memory.SETTINGS}, where this device's own folder has to be named",
-            "Take that file out of git's index, and keep it here; then repeat this.",
+            f"git tracks {memory.SETTINGS_FILE}, but it has to hold a path that is specific to "
+            "this device",
+            "Remove the file from git's index with `git rm --cached`, then try again.",
         )
 
 
-def begin(call: Call) -> None:
-    """Let Claude Code keep its memory in the shared folder, with all that it has."""
-    tree = call.repository.work_tree or ""
-    memory.point(tree, call.repository.common_dir, away=False)
-    os.makedirs(os.path.join(tree, memory.FOLDER), exist_ok=True)
-    _move(memory.own_folder(tree, call.environ), os.path.join(tree, memory.FOLDER))
+def start_sharing(context: Context) -> None:
+    """Point Claude Code at the shared directory, and move its existing memory there."""
+    work_tree = context.repository.work_tree or ""
+    memory.configure_memory_dir(work_tree, context.repository.common_dir, remove=False)
+    os.makedirs(os.path.join(work_tree, memory.MEMORY_DIR), exist_ok=True)
+    _move_files(
+        memory.get_default_memory_dir(work_tree, context.environ),
+        os.path.join(work_tree, memory.MEMORY_DIR),
+    )
 
 
-def end(call: Call) -> None:
-    """Let it have a folder of its own again, with all files."""
-    tree = call.repository.work_tree or ""
-    memory.point(tree, call.repository.common_dir, away=True)
-    _move(os.path.join(tree, memory.FOLDER), memory.own_folder(tree, call.environ))
+def stop_sharing(context: Context) -> None:
+    """Point Claude Code back at its own directory, and move all files there."""
+    work_tree = context.repository.work_tree or ""
+    memory.configure_memory_dir(work_tree, context.repository.common_dir, remove=True)
+    _move_files(
+        os.path.join(work_tree, memory.MEMORY_DIR),
+        memory.get_default_memory_dir(work_tree, context.environ),
+    )
 
 
-def _move(source: str, target: str) -> None:
-    """Move all files of a folder into another one; what both have becomes their union."""
-    for folder, _, names in os.walk(source, topdown=False):
+def _move_files(source: str, target: str) -> None:
+    """Move all files from `source` to `target`, merging files that exist in both."""
+    for directory, _, names in os.walk(source, topdown=False):
         for name in names:
-            path = os.path.join(folder, name)
+            path = os.path.join(directory, name)
             if not os.path.islink(path):
                 _move_file(path, os.path.join(target, os.path.relpath(path, source)))
-        with contextlib.suppress(OSError):  # something is left in it
-            os.rmdir(folder)
+        with contextlib.suppress(OSError):  # The directory is not empty.
+            os.rmdir(directory)
 
 
-def _move_file(path: str, place: str) -> None:
+def _move_file(path: str, destination: str) -> None:
     with open(path, "rb") as file:
         data = file.read()
-    os.makedirs(os.path.dirname(place), exist_ok=True)
-    if os.path.exists(place):
-        with open(place, "rb") as file:
-            there = file.read()
+    os.makedirs(os.path.dirname(destination), exist_ok=True)
+    if os.path.exists(destination):
+        with open(destination, "rb") as file:
+            existing = file.read()
         try:
-            data = (merge(None, there.decode(), data.decode()) or "").encode()
-        except UnicodeDecodeError:  # neither is a text: both stay where they are
+            data = (merge_text(None, existing.decode(), data.decode()) or "").encode()
+        except UnicodeDecodeError:  # Binary files cannot be merged, so both stay.
             return
-    with replacing(place) as file:
+    with open_atomic_write(destination) as file:
         file.write(data)
     os.remove(path)

@@ -1,4 +1,4 @@
-"""`share`, `files`, `files log`, `files restore`: ordinary files that several devices write."""
+"""The `share` and `files` commands, for ordinary files that several devices edit."""
 
 from __future__ import annotations
 
@@ -9,237 +9,294 @@ from contextlib import closing, suppress
 from typing import Annotated
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import check_prefix, unique
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short, when, when_ms
-from waggle.onboarding.memory import FOLDER
-from waggle.ops.call import MAIN, Call, Durable
+from waggle.base.ids import normalize_id_prefix, require_unique_match
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.onboarding.memory import MEMORY_DIR
+from waggle.ops.call import DEFAULT_SPACE, Context, Durable
 from waggle.ops.files import claude as memory
-from waggle.ops.files.looking import look
+from waggle.ops.files.looking import sync_shared_files
 from waggle.ops.operation import LimitOpt, arg, operation, opt
-from waggle.sharing.disk import UnfitFileError, belongs, is_shareable, read_file
-from waggle.sharing.folded import UnreadableTextError, read_text, text_after, text_of
-from waggle.sharing.known import KnownTexts
+from waggle.sharing.disk import UnshareableFileError, find_shared_root, is_shareable, read_text_file
+from waggle.sharing.folded import (
+    UnreadableTextError,
+    compute_merged_text,
+    read_blob_text,
+    replay_saves,
+)
+from waggle.sharing.known import VersionStore
 from waggle.space import Draft
-from waggle.state.shared_texts import FileSave, StoredSave, saved_paths, saves
-from waggle.store.bell import is_claimed
+from waggle.state.shared_texts import FileSave, StoredSave, list_file_saves, list_saved_paths
+from waggle.store.bell import is_daemon_running
 from waggle.texts.merging import Text
-from waggle.texts.twice import SavedChange, both_stand
+from waggle.texts.twice import SavedChange, find_line_conflicts
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
-SHOWN = 20
-RECENT = 50
-"""Saves among which it is looked for lines that two changed at once."""
+MAX_ROWS_SHOWN = 20
+RECENT_SAVES = 50
+"""How many recent saves are searched for concurrent edits of a line."""
 
 
-class SharedItems(Shape, frozen=True, kw_only=True):
-    """What this device shares now."""
+class SharedItems(Model, frozen=True, kw_only=True):
+    """The paths that this device shares."""
 
     items: tuple[str, ...]
     node: bool
-    """Whether a node watches them."""
+    """Whether a sync daemon is watching them."""
 
 
-def _show_items(result: SharedItems) -> Iterator[str]:
-    yield f"shared: {few(result.items, 9)}" if result.items else "no files are shared here"
+def _format_shared_items(result: SharedItems) -> Iterator[str]:
+    yield (
+        f"shared: {format_truncated_list(result.items, 9)}"
+        if result.items
+        else "no files are shared on this device"
+    )
     if result.items and not result.node:
-        yield "`waggle up` watches them; without it, `waggle sync` and `waggle files` look."
+        yield (
+            "Run `waggle up` to watch them. Otherwise `waggle sync` and `waggle files` pick up "
+            "changes."
+        )
 
 
 @operation(
     "share",
     example="waggle share MEMORY.md notes/",
-    show=_show_items,
-    not_in_race="the race's owner decides what leaves this device",
+    show=_format_shared_items,
+    race_refusal="only the user who started the race decides what leaves this device",
 )
 def share(
-    call: Call,
+    context: Context,
     paths: Annotated[
-        tuple[str, ...], arg("[PATH]...", "files (.md, .txt) and folders of such")
+        tuple[str, ...], arg("[PATH]...", ".md and .txt files, or directories of them")
     ] = (),
     *,
-    claude: Annotated[bool, opt("Claude Code's own memory of this repository, too")] = False,
-    stop: Annotated[bool, opt("share them no longer; the files stay")] = False,
+    claude: Annotated[bool, opt("also share Claude Code's memory for this repository")] = False,
+    stop: Annotated[bool, opt("stop sharing the paths, but keep the files")] = False,
 ) -> SharedItems:
-    """Share ordinary files: whoever writes one changes only what they changed, on all devices."""
-    if call.space_name != MAIN:
-        raise WaggleError("invalid", "files are shared in the space main", "Leave `--space` out.")
-    own = (os.path.join(call.repository.work_tree or "", FOLDER),) if claude else ()
-    given = [_inside(call, path) for path in (*paths, *own)]
-    for path in () if stop else given:
-        _check(call, path)
-    if claude:
-        memory.check(call)
-    if claude and not stop:
-        memory.begin(call)
-    with closing(KnownTexts(call.space.store_dir)) as known:
-        for path in given:
-            if not stop:
-                known.share(path)
-            elif not known.stop(path):
-                raise WaggleError("not_found", f"{path} is not shared", "See `waggle files`.")
-        items = known.items()
-    if claude and stop:
-        memory.end(call)
-    look(call, patient=True)
-    return SharedItems(items=tuple(items), node=is_claimed(call.space.store_dir))
+    """Share text files between devices.
 
-
-def _inside(call: Call, path: str) -> str:
-    """A path as it is below the work tree; raise `invalid`."""
-    top = call.repository.work_tree
-    if top is None or call.here.work_tree != top:
+    Edits are merged line by line, so writing a file changes only the lines that were edited, on all
+    devices.
+    """
+    if context.space_name != DEFAULT_SPACE:
         raise WaggleError(
-            "invalid", "files are shared in the main work tree alone", "Go there, and repeat it."
+            "invalid", "files can only be shared in the space main", "Omit `--space`."
         )
-    folder = os.path.realpath(os.path.join(call.cwd, os.path.dirname(path.rstrip("/"))))
-    place = os.path.join(folder, os.path.basename(path.rstrip("/")))
-    inside = os.path.relpath(place, os.path.realpath(top)).replace(os.sep, "/")
-    if inside.startswith("..") or inside == "." or not is_shareable(f"{inside}/a.md"):
+    memory_paths = (os.path.join(context.repository.work_tree or "", MEMORY_DIR),) if claude else ()
+    relative_paths = [_to_work_tree_path(context, path) for path in (*paths, *memory_paths)]
+    for path in () if stop else relative_paths:
+        _check_shareable(context, path)
+    if claude:
+        memory.check_settings(context)
+    if claude and not stop:
+        memory.start_sharing(context)
+    with closing(VersionStore(context.space.store_dir)) as known_texts:
+        for path in relative_paths:
+            if not stop:
+                known_texts.add_shared_path(path)
+            elif not known_texts.remove_shared_path(path):
+                raise WaggleError(
+                    "not_found",
+                    f"{path} is not shared",
+                    "Run `waggle files` to list the shared files.",
+                )
+        items = known_texts.list_shared_paths()
+    if claude and stop:
+        memory.stop_sharing(context)
+    sync_shared_files(context, wait_until_stable=True)
+    return SharedItems(items=tuple(items), node=is_daemon_running(context.space.store_dir))
+
+
+def _to_work_tree_path(context: Context, path: str) -> str:
+    """Return `path` relative to the working tree's root; raise `invalid`."""
+    root = context.repository.work_tree
+    if root is None or context.current_repository.work_tree != root:
         raise WaggleError(
             "invalid",
-            f"{path} cannot be shared: it is hidden, or not below {top}",
-            "Share files and folders of the repository.",
+            "files can only be shared from the main working tree",
+            "Run the command there.",
         )
-    return inside
+    directory = os.path.realpath(os.path.join(context.cwd, os.path.dirname(path.rstrip("/"))))
+    full_path = os.path.join(directory, os.path.basename(path.rstrip("/")))
+    relative = os.path.relpath(full_path, os.path.realpath(root)).replace(os.sep, "/")
+    if relative.startswith("..") or relative == "." or not is_shareable(f"{relative}/a.md"):
+        raise WaggleError(
+            "invalid",
+            f"{path} cannot be shared: it is hidden or outside {root}",
+            "Specify files or directories inside the repository.",
+        )
+    return relative
 
 
-def _check(call: Call, path: str) -> None:
-    """Raise `invalid` for what would not go well."""
-    place = os.path.join(call.repository.work_tree or "", path)
-    if os.path.islink(place):
-        raise WaggleError("invalid", f"{path} is a link", "Share what it leads to.")
-    if not os.path.isdir(place):
-        if not is_shareable(path) and os.path.exists(place):
+def _check_shareable(context: Context, path: str) -> None:
+    """Raise `invalid` if `path` cannot be shared safely."""
+    full_path = os.path.join(context.repository.work_tree or "", path)
+    if os.path.islink(full_path):
+        raise WaggleError("invalid", f"{path} is a symbolic link", "Share its target instead.")
+    if not os.path.isdir(full_path):
+        if not is_shareable(path) and os.path.exists(full_path):
             raise WaggleError(
                 "invalid",
-                f"{path} is neither .md nor .txt; merging lines would break other files",
-                "Share notes and lists.",
+                f"{path} is not a .md or .txt file, and line-based merging could corrupt it",
+                "Share only notes and lists.",
             )
         try:
-            read_file(place)
-        except UnfitFileError as error:
-            step = "Share notes and lists; pages that waggle renders are read by `waggle import`."
-            raise WaggleError("invalid", f"{path} cannot be shared: {error}", step) from error
+            read_text_file(full_path)
+        except UnshareableFileError as error:
+            hint = "Share only notes and lists. Use `waggle import` for files that waggle renders."
+            raise WaggleError("invalid", f"{path} cannot be shared: {error}", hint) from error
     from waggle.git.program import Git
 
-    git = Git(call.repository.git_dir, call.repository.work_tree, call.environ)
+    git = Git(context.repository.git_dir, context.repository.work_tree, context.environ)
     if git.run("ls-files", "-z", "--", f":(literal){path}"):
         raise WaggleError(
             "invalid",
-            f"git tracks {path}, so a change of branch would look like an edit; "
-            f"`git rm -r --cached {path}` ends that, and keeps the files",
-            f"Do so, add `/{path}` to .gitignore, and repeat it.",
+            f"git tracks {path}, so switching branches would look like an edit; `git rm -r "
+            f"--cached {path}` untracks it and keeps the files",
+            f"Untrack it, add `/{path}` to .gitignore, and try again.",
         )
 
 
-class FileRow(Shape, frozen=True, kw_only=True):
-    """A shared file, and how it stands."""
+class FileRow(Model, frozen=True, kw_only=True):
+    """A shared file and its sync state."""
 
     path: str
     state: str
-    """`same`, `changed` (not saved yet), `behind` (others changed it), `waiting`."""
+    """`same`, `changed` (not saved yet), `behind` (others changed it) or `waiting`."""
     waits: str = ""
-    """For what."""
+    """What it is waiting for."""
     saves: int = 0
 
 
-class FileNews(Shape, frozen=True, kw_only=True):
-    """What happened to a file that a person should know."""
+class FileNews(Model, frozen=True, kw_only=True):
+    """A notice about a shared file."""
 
     path: str
     at: str
     words: str
 
 
-class LineAtOnce(Shape, frozen=True, kw_only=True):
-    """Lines that are versions of one, and whose they are."""
+class LineAtOnce(Model, frozen=True, kw_only=True):
+    """Concurrent versions of one line, and the devices that wrote them."""
 
     path: str
     lines: tuple[int, ...]
     devices: tuple[str, ...]
 
 
-class SharedList(Shape, frozen=True, kw_only=True):
+class SharedList(Model, frozen=True, kw_only=True):
     """The files that this device shares."""
 
     items: tuple[str, ...]
     files: tuple[FileRow, ...]
     twice: tuple[LineAtOnce, ...]
-    """Lines that several devices changed at once: all versions stand."""
+    """Lines that several devices changed concurrently. All versions are kept."""
     news: tuple[FileNews, ...]
     node: bool
 
 
-def _show_files(result: SharedList) -> Iterator[str]:
+def _format_files(result: SharedList) -> Iterator[str]:
     if not result.items:
-        yield "no files are shared here: `waggle share MEMORY.md`"
+        yield "no files are shared on this device; try `waggle share MEMORY.md`"
         return
-    for one in result.files:
-        why = f": {printable(one.waits)}" if one.waits else ""
-        yield f"{printable(one.path)}  {one.state}{why}, {one.saves} saves"
-    for pair in result.twice:
-        numbers, devices = ", ".join(map(str, pair.lines)), few([*map(short, pair.devices)], 3)
-        yield (
-            f"{printable(pair.path)}  line {numbers}: one line, changed at once by {devices}."
-            " Delete the wrong one."
+    for row in result.files:
+        reason = f": {sanitize_line(row.waits)}" if row.waits else ""
+        yield f"{sanitize_line(row.path)}  {row.state}{reason}, {row.saves} saves"
+    for conflict in result.twice:
+        numbers, devices = (
+            ", ".join(map(str, conflict.lines)),
+            format_truncated_list([*map(shorten_id, conflict.devices)], 3),
         )
-    for news in result.news[-SHOWN:]:
-        yield f"{news.at}  {printable(news.path)}: {printable(news.words)}"
+        yield (
+            f"{sanitize_line(conflict.path)}  line {numbers}: versions of one line, edited "
+            f"concurrently by {devices}. Delete the wrong one."
+        )
+    for notice in result.news[-MAX_ROWS_SHOWN:]:
+        yield f"{notice.at}  {sanitize_line(notice.path)}: {sanitize_line(notice.words)}"
     if not result.node:
-        yield "no node watches them (`waggle up`): of two writes between commands, one is seen"
+        yield (
+            "the sync daemon (`waggle up`) is not running, so only the last write between "
+            "commands is seen"
+        )
 
 
-@operation("files", example="waggle files", show=_show_files, reads=True)
-def files(call: Call) -> SharedList:
-    """List shared files, and what became of old copies that were written over newer ones."""
-    look(call, patient=True)
-    db = call.space.fresh()
-    with closing(KnownTexts(call.space.store_dir)) as known:
-        items, seen, pending, told = known.items(), known.files(), known.readings(), known.told()
-        rows, twice = [], list[LineAtOnce]()
-        for path in sorted({*seen, *saved_paths(db)}):
-            if not belongs(path, items):
+@operation("files", example="waggle files", show=_format_files, reads=True)
+def files(context: Context) -> SharedList:
+    """List shared files and their sync state.
+
+    Also reports what happened when a stale copy was written over a newer one.
+    """
+    sync_shared_files(context, wait_until_stable=True)
+    db = context.space.refresh_view()
+    with closing(VersionStore(context.space.store_dir)) as known_texts:
+        items, local_files, pending, notices = (
+            known_texts.list_shared_paths(),
+            known_texts.load_file_states(),
+            known_texts.load_readings(),
+            known_texts.list_notices(),
+        )
+        rows, concurrent_edits = [], list[LineAtOnce]()
+        for path in sorted({*local_files, *list_saved_paths(db)}):
+            if not find_shared_root(path, items):
                 continue
-            here, text = seen.get(path), text_of(call.space, known, path)
-            if text is None and (here is None or not (here.text or here.waits)):
+            local_file, text = (
+                local_files.get(path),
+                compute_merged_text(context.space, known_texts, path),
+            )
+            if text is None and (
+                local_file is None or not (local_file.text or local_file.blocked_reason)
+            ):
                 continue
-            twice += _twice(call, path, text)
-            waits = here.waits if here else ""
-            behind = here is None or here.text != text
-            state = "waiting" if waits else "changed" if path in pending else "same"
+            concurrent_edits += _find_concurrent_edits(context, path, text)
+            wait_reason = local_file.blocked_reason if local_file else ""
+            behind = local_file is None or local_file.text != text
+            state = "waiting" if wait_reason else "changed" if path in pending else "same"
             rows.append(
                 FileRow(
                     path=path,
                     state="behind" if behind and state == "same" else state,
-                    waits=waits,
-                    saves=len(saves(db, path)),
+                    waits=wait_reason,
+                    saves=len(list_file_saves(db, path)),
                 )
             )
     return SharedList(
         items=tuple(items),
         files=tuple(rows),
-        twice=tuple(twice),
+        twice=tuple(concurrent_edits),
         news=tuple(
-            FileNews(path=one.path, at=when_ms(int(one.at * 1000)), words=one.words) for one in told
+            FileNews(
+                path=notice.path,
+                at=format_epoch_ms(int(notice.timestamp * 1000)),
+                words=notice.message,
+            )
+            for notice in notices
         ),
-        node=is_claimed(call.space.store_dir),
+        node=is_daemon_running(context.space.store_dir),
     )
 
 
-def _twice(call: Call, path: str, text: Text) -> Iterator[LineAtOnce]:
-    """Lines of a file that several devices changed at once, by its latest saves."""
+def _find_concurrent_edits(context: Context, path: str, text: Text) -> Iterator[LineAtOnce]:
+    """Yield the lines that several devices changed concurrently in a file's recent saves."""
     changes = []
-    for one in saves(call.space.fresh(), path)[-RECENT:]:
-        with suppress(UnreadableTextError):  # it counts for nothing yet
-            texts = read_text(call.space, one.base), read_text(call.space, one.text)
-            changes.append(SavedChange(one.replica, *texts))
-    for found in both_stand(text, changes):
-        yield LineAtOnce(path=path, lines=found.lines, devices=found.by)
+    for save in list_file_saves(context.space.refresh_view(), path)[-RECENT_SAVES:]:
+        with suppress(UnreadableTextError):  # Such a save has no effect yet.
+            texts = (
+                read_blob_text(context.space, save.base),
+                read_blob_text(context.space, save.text),
+            )
+            changes.append(SavedChange(save.replica, *texts))
+    for conflict in find_line_conflicts(text, changes):
+        yield LineAtOnce(path=path, lines=conflict.lines, devices=conflict.by)
 
 
-class SaveRow(Shape, frozen=True, kw_only=True):
-    """A save: who changed a file, when, and how much."""
+class SaveRow(Model, frozen=True, kw_only=True):
+    """One save: which device changed a file, when, and by how much."""
 
     id: str
     at: str
@@ -247,64 +304,73 @@ class SaveRow(Shape, frozen=True, kw_only=True):
     added: int
     removed: int
     lines: tuple[str, ...]
-    """The first of them, with + and -."""
+    """The first changed lines, prefixed with + or -."""
 
 
-class SaveList(Shape, frozen=True, kw_only=True):
-    """A file's saves, the newest first."""
+class SaveList(Model, frozen=True, kw_only=True):
+    """A file's saves, newest first."""
 
     path: str
     saves: tuple[SaveRow, ...]
 
 
-LINES = 6
+MAX_LINES_SHOWN = 6
 
 
-def _show_saves(result: SaveList) -> Iterator[str]:
-    for one in result.saves:
-        yield f"{short(one.id)}  {one.at}  {short(one.device)}  +{one.added} -{one.removed}"
-        yield from (f"  {printable(line, 160)}" for line in one.lines)
+def _format_saves(result: SaveList) -> Iterator[str]:
+    for save in result.saves:
+        yield (
+            f"{shorten_id(save.id)}  {save.at}  {shorten_id(save.device)}  +{save.added} "
+            f"-{save.removed}"
+        )
+        yield from (f"  {sanitize_line(line, 160)}" for line in save.lines)
 
 
-@operation("files log", example="waggle files log MEMORY.md", show=_show_saves, reads=True)
-def files_log(call: Call, file: FileArg, *, limit: LimitOpt = SHOWN) -> SaveList:
-    """Show who (which device) changed a shared file, when, and what."""
-    look(call)
-    path, found = _saves(call, file)
-    newest = found[-limit:] if limit else found
-    return SaveList(path=path, saves=tuple(_row(call, one) for one in reversed(newest)))
+@operation("files log", example="waggle files log MEMORY.md", show=_format_saves, reads=True)
+def files_log(context: Context, file: FileArg, *, limit: LimitOpt = MAX_ROWS_SHOWN) -> SaveList:
+    """Show the history of a shared file."""
+    sync_shared_files(context)
+    path, history = _load_saves(context, file)
+    newest = history[-limit:] if limit else history
+    return SaveList(
+        path=path, saves=tuple(_build_save_row(context, save) for save in reversed(newest))
+    )
 
 
-def _saves(call: Call, file: str) -> tuple[str, list[StoredSave]]:
-    path = _inside(call, file)
-    found = saves(call.space.fresh(), path)
-    if not found:
-        raise WaggleError("not_found", f"{path} has no saves", "See `waggle files`.")
-    return path, found
+def _load_saves(context: Context, file: str) -> tuple[str, list[StoredSave]]:
+    path = _to_work_tree_path(context, file)
+    history = list_file_saves(context.space.refresh_view(), path)
+    if not history:
+        raise WaggleError(
+            "not_found",
+            f"{path} has no saved versions",
+            "Run `waggle files` to list the shared files.",
+        )
+    return path, history
 
 
-def _row(call: Call, save: StoredSave) -> SaveRow:
+def _build_save_row(context: Context, save: StoredSave) -> SaveRow:
     try:
         old, new = (
-            Counter((read_text(call.space, oid) or "").splitlines())
+            Counter((read_blob_text(context.space, oid) or "").splitlines())
             for oid in (save.base, save.text)
         )
     except UnreadableTextError:
         old = new = Counter()
     added, removed = [*(new - old).elements()], [*(old - new).elements()]
-    lines = [*(f"- {one}" for one in removed), *(f"+ {one}" for one in added)]
+    lines = [*(f"- {line}" for line in removed), *(f"+ {line}" for line in added)]
     return SaveRow(
         id=save.id,
-        at=when(save.at),
+        at=format_timestamp(save.at),
         device=save.replica,
         added=len(added),
         removed=len(removed),
-        lines=tuple(lines[:LINES]),
+        lines=tuple(lines[:MAX_LINES_SHOWN]),
     )
 
 
-class RestoredFile(Shape, frozen=True, kw_only=True):
-    """A file that holds again what it held after a save."""
+class RestoredFile(Model, frozen=True, kw_only=True):
+    """A file that was restored to an earlier save."""
 
     path: str
     at: str
@@ -312,38 +378,48 @@ class RestoredFile(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _show_restored(result: RestoredFile) -> Iterator[str]:
-    how = "is as it was after" if result.changed else "is still as after"
-    yield f"{result.path} {how} save {short(result.at)}; nothing was erased: `waggle files log`"
+def _format_restored(result: RestoredFile) -> Iterator[str]:
+    outcome = "was restored to" if result.changed else "already matches"
+    yield (
+        f"{result.path} {outcome} save {shorten_id(result.at)}; `waggle files log` still has "
+        "every version"
+    )
 
 
 @operation(
     "files restore",
     example="waggle files restore MEMORY.md --at 8c1d22aa",
-    show=_show_restored,
+    show=_format_restored,
     writes=True,
-    not_in_race="the race's owner decides what the files hold",
+    race_refusal="only the user who started the race can restore shared files",
 )
 def files_restore(
-    call: Call,
+    context: Context,
     file: FileArg,
     *,
-    at: Annotated[str, opt("the save; see `waggle files log`", "SAVE")],
+    at: Annotated[str, opt("the id of the save (see `waggle files log`)", "SAVE")],
 ) -> RestoredFile:
-    """Let a shared file hold what it held after a save; that is a new save, and erases nothing."""
-    look(call, patient=True)
-    path, found = _saves(call, file)
-    ids = [one.id for one in found]
-    listing = f"See `waggle files log {printable(path)}`."
-    wanted = unique(check_prefix(at), [one for one in ids if one.startswith(at)], "save", listing)
-    text = text_after(call.space, found[: ids.index(wanted) + 1])
-    with closing(KnownTexts(call.space.store_dir)) as known:
-        present = text_of(call.space, known, path)
-    if text != present:
-        texts: dict[str, Text] = {"base": present, "text": text}
-        content = {name: one.encode() for name, one in texts.items() if one is not None}
-        oids = {name: call.space.objects.blob(data) for name, data in content.items()}
+    """Restore a shared file to an earlier save.
+
+    The restore is recorded as a new save, so no history is lost.
+    """
+    sync_shared_files(context, wait_until_stable=True)
+    path, history = _load_saves(context, file)
+    ids = [item.id for item in history]
+    hint = f"See `waggle files log {sanitize_line(path)}`."
+    save_id = require_unique_match(
+        normalize_id_prefix(at), [item for item in ids if item.startswith(at)], "save", hint
+    )
+    text = replay_saves(context.space, history[: ids.index(save_id) + 1])
+    with closing(VersionStore(context.space.store_dir)) as known_texts:
+        current_text = compute_merged_text(context.space, known_texts, path)
+    if text != current_text:
+        texts: dict[str, Text] = {"base": current_text, "text": text}
+        content = {name: item.encode() for name, item in texts.items() if item is not None}
+        oids = {name: context.space.objects.write_blob(data) for name, data in content.items()}
         body = FileSave(path=path, **oids)
-        call.space.append(Draft(body=body, key=call.own_key(), content=content), call.by)
-        look(call, patient=True)
-    return RestoredFile(path=path, at=wanted, changed=text != present)
+        context.space.append(
+            Draft(body=body, key=context.get_journal_key(), content=content), context.agent
+        )
+        sync_shared_files(context, wait_until_stable=True)
+    return RestoredFile(path=path, at=save_id, changed=text != current_text)

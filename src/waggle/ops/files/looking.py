@@ -1,4 +1,4 @@
-"""A look at shared files from commands: without a node they are saved and written back here."""
+"""Scans shared files from a command, so that they stay in sync without the sync daemon."""
 
 from __future__ import annotations
 
@@ -8,43 +8,45 @@ import time
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
-from waggle.ops.call import MAIN, Call
+from waggle.ops.call import DEFAULT_SPACE, Context
 
 if TYPE_CHECKING:
-    from waggle.sharing.sharer import Sharer
+    from waggle.sharing.sharer import FileSynchronizer
 
-FILE = "files.db"
-"""As sharing/known.py has it, which most calls do not load."""
-PATIENCE_S = 3.0
-"""How long a command waits at most until a file that was just written is quiet."""
-_LOOK_S = 0.1
+DATABASE_FILE = "files.db"
+"""Copied from the shared_files package, which most commands do not import."""
+SETTLE_TIMEOUT_S = 3.0
+"""The longest that a command waits for a recently written file to stop changing."""
+_POLL_INTERVAL_S = 0.1
 
 
-def look(call: Call, *, patient: bool = False) -> None:
-    """Save what changed in shared files, and write back what came; most devices share none.
+def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> None:
+    """Save local edits to shared files and write incoming ones, if any files are shared.
 
-    Where a node runs it does so. `patient` waits for a file that was written just now. Trouble is
-    told of, and is none of the command's.
+    If the sync daemon is running, it does this instead. `wait_until_stable` waits for files that
+    were just written. Errors become warnings and do not fail the command.
     """
-    if call.racing or call.space_name != MAIN:
+    if context.in_race or context.space_name != DEFAULT_SPACE:
         return
-    if not os.path.exists(os.path.join(call.repository.store_dir, FILE)):
+    if not os.path.exists(os.path.join(context.repository.store_dir, DATABASE_FILE)):
         return
-    from waggle.sharing.watching import sharing
+    from waggle.sharing.watching import open_synchronizer
 
     try:
-        with sharing(call.space, stays=False) as sharer:
-            look_once(call, sharer, patient=patient)
+        with open_synchronizer(context.space, long_running=False) as sharer:
+            scan_shared_files(context, sharer, wait_until_stable=wait_until_stable)
     except (WaggleError, OSError, sqlite3.Error) as error:
         if not isinstance(error, WaggleError) or error.code != "busy":
-            call.tell("warning", f"shared files are as they were: {error}")
+            context.emit("warning", f"shared files were not updated: {error}")
 
 
-def look_once(call: Call, sharer: Sharer, *, patient: bool) -> None:
-    """Read all shared files once, or until they are quiet."""
-    for _ in range(int(PATIENCE_S / _LOOK_S) if patient else 1):
-        sharer.reader.look(sharer.known.items())
-        sharer.tick(call.outside.now_ms() / 1000)
-        if not (patient and sharer.is_unsettled):
+def scan_shared_files(
+    context: Context, sharer: FileSynchronizer, *, wait_until_stable: bool
+) -> None:
+    """Scan all shared files once, or repeatedly until they stop changing."""
+    for _ in range(int(SETTLE_TIMEOUT_S / _POLL_INTERVAL_S) if wait_until_stable else 1):
+        sharer.reader.scan(sharer.store.list_shared_paths())
+        sharer.sync_files(context.runtime.now_ms() / 1000)
+        if not (wait_until_stable and sharer.is_unsettled):
             return
-        time.sleep(_LOOK_S)
+        time.sleep(_POLL_INTERVAL_S)

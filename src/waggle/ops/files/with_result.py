@@ -1,24 +1,24 @@
-"""What a result's author wrote in shared files comes in with the result, and goes with it."""
+"""Applies and reverts the edits that a candidate's author made to shared files."""
 
 from __future__ import annotations
 
 from waggle.base.errors import WaggleError
-from waggle.ops.call import Call
-from waggle.ops.files.looking import look
+from waggle.ops.call import Context
+from waggle.ops.files.looking import sync_shared_files
 from waggle.sharing import offered
 from waggle.state.shared_texts import has_offers
 
 
-def with_result(call: Call, candidate: str, *, back: bool = False) -> list[str]:
-    """Save it, or take it `back`; give the files. The result stands whatever becomes of these."""
-    if not has_offers(call.space.fresh(), candidate):
+def apply_shared_edits(context: Context, candidate: str, *, revert: bool = False) -> list[str]:
+    """Apply or revert a candidate's shared edits and return the paths. Errors only warn."""
+    if not has_offers(context.space.refresh_view(), candidate):
         return []
-    look(call, patient=True)  # what the files hold was there before
+    sync_shared_files(context, wait_until_stable=True)  # Save pending local edits first.
     try:
-        found = offered.take(call.space, candidate, call.by, back=back)
+        changed_paths = offered.apply_edits(context.space, candidate, context.agent, revert=revert)
     except WaggleError as error:
-        call.tell("warning", f"shared files are as they were: {error}")
+        context.emit("warning", f"shared files were not updated: {error}")
         return []
-    if found:
-        look(call, patient=True)
-    return found
+    if changed_paths:
+        sync_shared_files(context, wait_until_stable=True)
+    return changed_paths

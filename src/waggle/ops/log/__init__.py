@@ -1,1 +1,1 @@
-"""The log, and what is proved of it."""
+"""Commands that show, commit and verify the log."""

@@ -1,4 +1,4 @@
-"""`log`, `seal`, `verify`, `rebuild`, `digest`; and `held`, `release`: what stays out."""
+"""The log commands: `log`, `seal`, `verify`, `rebuild`, `digest`, `held` and `release`."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ from typing import Annotated
 
 import msgspec
 
-from waggle.base.errors import KINDS
-from waggle.base.shape import Shape
-from waggle.base.words import counted, printable, short, when
-from waggle.history.seal import ref_name
-from waggle.log.entry import called
-from waggle.ops.call import Call, Durable
+from waggle.base.errors import ERROR_KINDS
+from waggle.base.shape import Model
+from waggle.base.words import format_count, format_timestamp, sanitize_line, shorten_id
+from waggle.history.seal import format_log_ref
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context, Durable
 from waggle.ops.log.verify import Audit
-from waggle.ops.log.verify import verify as verify_space
+from waggle.ops.log.verify import verify_logs as verify_space
 from waggle.ops.operation import LimitOpt, arg, operation, opt
-from waggle.state.replicas import members
+from waggle.state.replicas import list_replicas
 from waggle.store import operator
-from waggle.store.held_drafts import listing
+from waggle.store.held_drafts import list_quarantined
 
 
-class EntryShape(Shape, frozen=True, kw_only=True):
+class EntryShape(Model, frozen=True, kw_only=True):
     """One entry."""
 
     id: str
@@ -33,168 +33,196 @@ class EntryShape(Shape, frozen=True, kw_only=True):
     line: str
 
 
-class EntryList(Shape, frozen=True, kw_only=True):
+class EntryList(Model, frozen=True, kw_only=True):
     """Entries, newest first."""
 
     entries: list[EntryShape]
     raw: bool = False
 
 
-def said(entry: EntryShape) -> str:
-    """What an entry says besides who wrote it, when and of what kind; ids are cut."""
+def format_entry_fields(entry: EntryShape) -> str:
+    """Format an entry's fields, without its envelope and with shortened ids."""
     fields = msgspec.json.decode(entry.line)
     for name in ("at", "by", "kind", "key", "was"):
         fields.pop(name, None)
     return ", ".join(
-        f"{name}={short(value) if len(str(value)) == 64 else value}"
+        f"{name}={shorten_id(value) if len(str(value)) == 64 else value}"
         for name, value in fields.items()
     )
 
 
-def _show_log(result: EntryList) -> Iterator[str]:
-    for one in result.entries:
+def _format_log(result: EntryList) -> Iterator[str]:
+    for entry in result.entries:
         if result.raw:
-            yield printable(one.line, 1 << 20)
+            yield sanitize_line(entry.line, 1 << 20)
             continue
-        who = printable(called(f"{one.replica}/{one.by}"))
-        yield f"{short(one.id)}  {one.at}  {who:<26} {one.kind:<18} {printable(said(one), 90)}"
+        writer = sanitize_line(format_writer(f"{entry.replica}/{entry.by}"))
+        yield (
+            f"{shorten_id(entry.id)}  {entry.at}  {writer:<26} {entry.kind:<18} "
+            f"{sanitize_line(format_entry_fields(entry), 90)}"
+        )
 
 
-@operation("log", example="waggle log --limit 50", show=_show_log, reads=True, prints="as it is")
+@operation(
+    "log", example="waggle log --limit 50", show=_format_log, reads=True, output_style="as it is"
+)
 def log(
-    call: Call,
+    context: Context,
     *,
     limit: LimitOpt = 20,
-    raw: Annotated[bool, opt("print the lines as they are stored")] = False,
+    raw: Annotated[bool, opt("print the entries exactly as stored")] = False,
 ) -> EntryList:
-    """Show the entries of all logs of the space, newest first."""
-    counted = call.space.counted()
-    found = [
+    """Show log entries from all devices, newest first."""
+    accepted = context.space.get_accepted_entries()
+    links = [
         (link.envelope.at, replica, link)
-        for replica in call.space.folding.ends()
-        for link in (counted.newest(replica, limit) if limit else counted.every(replica))
+        for replica in context.space.updater.get_log_ends()
+        for link in (
+            accepted.read_latest(replica, limit) if limit else accepted.iter_links(replica)
+        )
     ]
-    found.sort(key=lambda one: one[:2], reverse=True)
-    shapes = [
+    links.sort(key=lambda item: item[:2], reverse=True)
+    entries = [
         EntryShape(
             id=link.id,
             replica=replica,
             seq=link.seq,
-            at=when(at),
+            at=format_timestamp(at),
             by=link.envelope.by.name,
             kind=link.envelope.kind,
             line=link.line.decode(errors="replace"),
         )
-        for at, replica, link in (found[:limit] if limit else found)
+        for at, replica, link in (links[:limit] if limit else links)
     ]
-    return EntryList(entries=shapes, raw=raw)
+    return EntryList(entries=entries, raw=raw)
 
 
-class SealResult(Shape, frozen=True, kw_only=True):
-    """The frames that were made."""
+class SealResult(Model, frozen=True, kw_only=True):
+    """The log segments that were committed."""
 
     frames: list[str]
     entries: int
     ref: str
 
 
-def _show_seal(result: SealResult) -> Iterator[str]:
-    yield f"committed {counted(result.entries, 'entry')} in {counted(len(result.frames), 'commit')}"
-    yield f"read them: git log --first-parent -p {result.ref}"
+def _format_commit_result(result: SealResult) -> Iterator[str]:
+    yield (
+        f"committed {format_count(result.entries, 'entry')} in "
+        f"{format_count(len(result.frames), 'commit')}"
+    )
+    yield f"view them with: git log --first-parent -p {result.ref}"
 
 
-@operation("seal", example="waggle seal", show=_show_seal)
-def seal(call: Call) -> SealResult:
-    """Commit what is journalled to git, signed."""
-    space = call.space
-    sealed = space.seal()
+@operation("seal", example="waggle seal", show=_format_commit_result)
+def seal(context: Context) -> SealResult:
+    """Commit pending log entries to git.
+
+    Entries that are only in the journal are written to git in signed commits.
+    """
+    space = context.space
+    segments = space.commit_journal()
     return SealResult(
-        frames=[one.oid for one in sealed],
-        entries=sum(one.last - one.first + 1 for one in sealed),
-        ref=ref_name(space.name, space.replica),
+        frames=[segment.oid for segment in segments],
+        entries=sum(segment.last - segment.first + 1 for segment in segments),
+        ref=format_log_ref(space.name, space.replica),
     )
 
 
-class Verified(Shape, frozen=True, kw_only=True):
-    """What verification found."""
+class Verified(Model, frozen=True, kw_only=True):
+    """The result of verification."""
 
     verified: bool
-    """Nothing is lost, forged or broken, and no fork is left that the operator has not settled."""
+    """Whether nothing is lost, forged or damaged, and the operator has resolved every fork."""
     settled: tuple[str, ...]
-    """Replicas that wrote two histories of which the operator admitted one."""
+    """Replicas whose log forked, and for which the operator has accepted one history."""
     report: Audit
 
 
-def _show_verify(result: Verified) -> Iterator[str]:
+def _format_verification(result: Verified) -> Iterator[str]:
     report = result.report
     yield (
-        f"{counted(report.entries, 'entry')} in {counted(report.frames, 'commit')}"
-        f" of {counted(report.logs, 'log')}"
+        f"{format_count(report.entries, 'entry')} in {format_count(report.frames, 'commit')}"
+        f" of {format_count(report.logs, 'log')}"
         f" ({report.bytes} bytes), {report.unsealed} not committed yet"
     )
-    for one in report.problems:
-        yield f"{one.harm}: {one.replica[:12]} seq {one.seq}: {printable(one.reason)}"
+    for problem in report.problems:
+        yield (
+            f"{problem.harm}: {problem.replica[:12]} seq {problem.seq}: "
+            f"{sanitize_line(problem.reason)}"
+        )
     for fork in report.forks:
         ids = " and ".join(fork.ids)
-        after = "; the operator has settled it" if fork.replica in result.settled else ""
-        yield f"fork: {fork.replica[:12]} wrote two entries {fork.seq}: {ids}{after}"
-    yield "everything verifies" if result.verified else "NOT everything verifies"
+        suffix = "; resolved by the operator" if fork.replica in result.settled else ""
+        yield f"fork: {fork.replica[:12]} wrote two entries with seq {fork.seq}: {ids}{suffix}"
+    yield "verification passed" if result.verified else "verification FAILED"
 
 
 @operation(
     "verify",
     example="waggle verify",
-    show=_show_verify,
+    show=_format_verification,
     reads=True,
-    status=lambda result: 0 if result.verified else KINDS["damaged"].status,
+    status=lambda result: 0 if result.verified else ERROR_KINDS["damaged"].status,
 )
-def verify(call: Call) -> Verified:
-    """Verify every log from its first entry: signatures, hashes, order, content."""
-    call.space.find_logs()
-    report = verify_space(call.space)
-    settled: tuple[str, ...] = ()
-    if report.forks and report.whole:  # what is not whole cannot be folded to tell
-        settled = tuple(one.replica for one in members(call.space) if one.forked == "settled")
-    odds = {fork.replica for fork in report.forks}.difference(settled)
-    return Verified(verified=report.whole and not odds, settled=settled, report=report)
+def verify(context: Context) -> Verified:
+    """Verify the integrity of all logs.
+
+    Checks signatures, hashes, order and content, starting at each log's first entry.
+    """
+    context.space.discover_logs()
+    report = verify_space(context.space)
+    resolved: tuple[str, ...] = ()
+    if report.forks and report.whole:  # A damaged log cannot be folded to find out.
+        resolved = tuple(
+            member.replica for member in list_replicas(context.space) if member.forked == "settled"
+        )
+    unresolved = {fork.replica for fork in report.forks}.difference(resolved)
+    return Verified(verified=report.whole and not unresolved, settled=resolved, report=report)
 
 
-class Rebuilt(Shape, frozen=True, kw_only=True):
-    """The view was folded anew."""
+class Rebuilt(Model, frozen=True, kw_only=True):
+    """The rebuilt view."""
 
     entries: int
     digest: str
 
 
-def _show_rebuilt(result: Rebuilt) -> Iterator[str]:
-    yield f"folded {counted(result.entries, 'entry')}; digest {result.digest}"
+def _format_rebuilt(result: Rebuilt) -> Iterator[str]:
+    yield f"rebuilt the view from {format_count(result.entries, 'entry')}; digest {result.digest}"
 
 
-@operation("rebuild", example="waggle rebuild", show=_show_rebuilt)
-def rebuild(call: Call) -> Rebuilt:
-    """Fold the view anew from logs and journal. It is disposable; nothing is lost."""
-    entries = call.space.rebuild()
-    return Rebuilt(entries=entries, digest=call.space.digest()[2])
+@operation("rebuild", example="waggle rebuild", show=_format_rebuilt)
+def rebuild(context: Context) -> Rebuilt:
+    """Rebuild the view from the logs.
+
+    The view is a cache of the logs and the journal, so nothing is lost.
+    """
+    entries = context.space.rebuild_view()
+    return Rebuilt(entries=entries, digest=context.space.compute_digest()[2])
 
 
-class Digest(Shape, frozen=True, kw_only=True):
-    """The view's version, the admitted vector, and the digest of its rows."""
+class Digest(Model, frozen=True, kw_only=True):
+    """The view's version, the accepted position in each log, and a digest of its rows."""
 
     version: str
     admitted: dict[str, int]
     digest: str
 
 
-def _show_digest(result: Digest) -> Iterator[str]:
+def _format_digest(result: Digest) -> Iterator[str]:
     yield f"version {result.version}"
     yield from (f"{replica} {seq}" for replica, seq in result.admitted.items())
     yield result.digest
 
 
-@operation("digest", example="waggle digest", show=_show_digest, reads=True)
-def digest(call: Call) -> Digest:
-    """Print the admitted vector and the view's digest: equal vectors, equal digests."""
-    version, admitted, digest = call.space.digest()
+@operation("digest", example="waggle digest", show=_format_digest, reads=True)
+def digest(context: Context) -> Digest:
+    """Print a digest of this device's state.
+
+    Also prints the accepted position in each log. Devices with the same positions have the same
+    digest.
+    """
+    version, admitted, digest = context.space.compute_digest()
     return Digest(
         version=version,
         admitted={replica: head.seq for replica, head in sorted(admitted.items())},
@@ -202,63 +230,71 @@ def digest(call: Call) -> Digest:
     )
 
 
-# --- what looks like a secret waits here for the operator ----------------------------------------
+# --- --- quarantined entries: possible secrets that wait for the operator ----------------------------
 
 
-class HeldShape(Shape, frozen=True, kw_only=True):
-    """A held draft: where its suspects stand, never what they are."""
+class HeldShape(Model, frozen=True, kw_only=True):
+    """A quarantined entry, with the locations of suspected secrets but never their values."""
 
     id: str
     findings: list[str]
 
 
-class HeldList(Shape, frozen=True, kw_only=True):
-    """What is held."""
+class HeldList(Model, frozen=True, kw_only=True):
+    """The quarantined entries."""
 
     held: list[HeldShape]
 
 
-def _show_held(result: HeldList) -> Iterator[str]:
+def _format_quarantined(result: HeldList) -> Iterator[str]:
     if not result.held:
-        yield "nothing is held"
-    for one in result.held:
-        yield one.id[:12]
-        yield from (f"  {finding}" for finding in one.findings)
+        yield "no entries are quarantined"
+    for entry in result.held:
+        yield entry.id[:12]
+        yield from (f"  {finding}" for finding in entry.findings)
 
 
-@operation("held", example="waggle held", show=_show_held)
-def held(call: Call) -> HeldList:
-    """List what looked like a secret and was kept out of the log."""
-    found = listing(call.space.objects, call.space.name)
-    shapes = [
-        HeldShape(id=one.id, findings=[f"{f.place}:{f.line} {f.rule}" for f in one.draft.findings])
-        for one in found
+@operation("held", example="waggle held", show=_format_quarantined)
+def held(context: Context) -> HeldList:
+    """List entries quarantined as possible secrets."""
+    quarantined = list_quarantined(context.space.objects, context.space.name)
+    entries = [
+        HeldShape(
+            id=entry.id,
+            findings=[
+                f"{finding.place}:{finding.line} {finding.rule}" for finding in entry.draft.findings
+            ],
+        )
+        for entry in quarantined
     ]
-    return HeldList(held=shapes)
+    return HeldList(held=entries)
 
 
-class LetGo(Shape, frozen=True, kw_only=True):
-    """The entry that the draft became."""
+class LetGo(Model, frozen=True, kw_only=True):
+    """The log entry that was created from the quarantined one."""
 
     entry: str
     durable: Durable = Durable()
 
 
-def _show_released(result: LetGo) -> Iterator[str]:
-    yield f"released as entry {short(result.entry)}"
+def _format_released(result: LetGo) -> Iterator[str]:
+    yield f"released as entry {shorten_id(result.entry)}"
 
 
-@operation("release", example="waggle release 0a1b2c3d4e5f", show=_show_released, writes=True)
-def release(call: Call, id_: Annotated[str, arg("HELD", "the held draft's id")]) -> LetGo:
-    """Append a held draft as it is: you looked, and it is no secret.
+@operation("release", example="waggle release 0a1b2c3d4e5f", show=_format_released, writes=True)
+def release(
+    context: Context, id_: Annotated[str, arg("HELD", "the id of the quarantined entry")]
+) -> LetGo:
+    """Add a quarantined entry to the log.
 
-    Operator only. A task that you took is given back by `waggle task release`.
+    Use this after checking that it contains no secret. Only the operator can do this. To release
+    your claim on a task, use `waggle task release` instead.
     """
-    operator.load(call.environ, call.ask_secret)
-    written, key = call.first_write, call.own_key()
+    operator.load_private_key(context.environ, context.ask_secret)
+    written, key = context.previous_write, context.get_journal_key()
     if written is None:
-        written = call.space.release(id_.lower())
-        if key is not None:  # the draft has a key of its own already
-            call.space.journal.note_key(call.space.name, key, written)
-    call.space.seal()
+        written = context.space.release_quarantined(id_.lower())
+        if key is not None:  # The entry already has its own key.
+            context.space.journal.record_key(context.space.name, key, written)
+    context.space.commit_journal()
     return LetGo(entry=written.id, durable=Durable(frame=True))

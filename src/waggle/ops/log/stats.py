@@ -1,4 +1,4 @@
-"""`stats`: how often things went wrong here that a layer of waggle is there for."""
+"""The `stats` command, which counts the coordination failures that waggle guards against."""
 
 from __future__ import annotations
 
@@ -9,92 +9,99 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.clock import millis
+from waggle.base.clock import timestamp_to_millis
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
+from waggle.base.shape import Model
 from waggle.choice import rulings
 from waggle.choice.candidates import Candidate
 from waggle.ledger import effects, opening
 from waggle.log.entry import Body
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.operation import operation
 from waggle.space import LocalSpace
 from waggle.state import branch
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.effects import EffectEnd
 from waggle.state.facts import FACTS
-from waggle.state.fields import edits_at_odds
-from waggle.view.trust import believed
+from waggle.state.fields import count_concurrent_edits
+from waggle.view.trust import get_trusted_replicas
 
-_KINDS = {one.KIND: one for one in (TaskClaim, TaskRenew, TaskRelease, Candidate, EffectEnd)}
+_KINDS = {event.KIND: event for event in (TaskClaim, TaskRenew, TaskRelease, Candidate, EffectEnd)}
 
 
-class FailureRate(Shape, frozen=True, kw_only=True):
-    """How often one thing went wrong."""
+class FailureRate(Model, frozen=True, kw_only=True):
+    """How often one kind of failure occurred."""
 
     what: str
     count: int
     of: int
-    """How often it could have."""
+    """The number of opportunities for it."""
     per_1000: float
     layer: str
-    """What keeps it from doing harm."""
+    """The mechanism that keeps it from causing harm."""
 
 
-class Stats(Shape, frozen=True, kw_only=True):
-    """What went wrong in this project, by its log."""
+class Stats(Model, frozen=True, kw_only=True):
+    """The failure rates in this project's log."""
 
     rates: list[FailureRate]
 
 
-def _show(result: Stats) -> Iterator[str]:
-    wide = max(len(one.what) for one in result.rates)
-    yield f"{'':{wide}}  per 1,000"
-    for one in result.rates:
-        share = f"{one.per_1000:9,.1f}" if one.of else f"{'-':>9}"
-        yield f"{one.what:{wide}}  {share}  ({one.count:,} of {one.of:,}) {one.layer}"
+def _format_stats(result: Stats) -> Iterator[str]:
+    width = max(len(rate.what) for rate in result.rates)
+    yield f"{'':{width}}  per 1,000"
+    for rate in result.rates:
+        share = f"{rate.per_1000:9,.1f}" if rate.of else f"{'-':>9}"
+        yield f"{rate.what:{width}}  {share}  ({rate.count:,} of {rate.of:,}) {rate.layer}"
 
 
-@operation("stats", example="waggle stats", show=_show, reads=True)
-def stats(call: Call) -> Stats:
-    """Show how often things went wrong here by the log, beside what keeps each from doing harm."""
-    space = call.space
-    db = space.fresh()
-    said = _read(space)
+@operation("stats", example="waggle stats", show=_format_stats, reads=True)
+def stats(context: Context) -> Stats:
+    """Show how often coordination failures occurred.
+
+    Counts them in the log, and names the mechanism that handles each.
+    """
+    space = context.space
+    db = space.refresh_view()
+    events = _read_events(space)
     rates = [
         (
-            "edits at odds",
-            _sum(edits_at_odds(db), FACTS.at_odds(db)),
-            "both stay until one settles it",
+            "conflicting edits",
+            _sum_counts(count_concurrent_edits(db), FACTS.count_concurrent_writes(db)),
+            "both are kept until someone resolves the conflict",
         ),
         (
-            "tasks taken by two",
-            taken_by_two(said),
-            "`waggle task take --exclusive` asks the ledger",
+            "tasks claimed twice",
+            count_double_claims(events),
+            "`waggle task take --exclusive` checks the ledger",
         ),
         (
-            "results that lost what they stood on",
-            _stranded(space, db, said),
-            "the branch is laid anew",
+            "candidates that lost a dependency",
+            _count_orphaned_candidates(space, db, events),
+            "the integration branch is rebuilt",
         ),
-        ("effects in doubt", _doubtful(space, said), "the ledger: none runs again by itself"),
+        (
+            "effects in doubt",
+            _count_effects_in_doubt(space, events),
+            "the ledger prevents automatic retries",
+        ),
     ]
     return Stats(
         rates=[
             FailureRate(
-                what=what,
+                what=label,
                 count=count,
-                of=of,
-                per_1000=round(1000 * count / max(of, 1), 1),
-                layer=layer,
+                of=total,
+                per_1000=round(1000 * count / max(total, 1), 1),
+                layer=safeguard,
             )
-            for what, (count, of), layer in rates
+            for label, (count, total), safeguard in rates
         ]
     )
 
 
-class _Happening(Struct, frozen=True, gc=False):
-    """An entry that matters here."""
+class _LogEvent(Struct, frozen=True, gc=False):
+    """A log entry that the statistics use."""
 
     at: int
     replica: str
@@ -103,87 +110,92 @@ class _Happening(Struct, frozen=True, gc=False):
     body: Body
 
 
-def _read(space: LocalSpace) -> list[_Happening]:
-    """What counts of all logs, of the kinds that matter, by its time."""
-    counted = space.counted()
-    found = [
-        _Happening(
-            link.envelope.at, replica, link.envelope.by.name, link.id, _decoded(kind, link.line)
+def _read_events(space: LocalSpace) -> list[_LogEvent]:
+    """Return the accepted entries of the relevant kinds from all logs, in time order."""
+    accepted = space.get_accepted_entries()
+    events = [
+        _LogEvent(
+            link.envelope.at, replica, link.envelope.by.name, link.id, _decode_body(kind, link.line)
         )
-        for replica in space.folding.ends()
-        for link in counted.every(replica)
+        for replica in space.updater.get_log_ends()
+        for link in accepted.iter_links(replica)
         if (kind := _KINDS.get(link.envelope.kind)) is not None
     ]
-    found.sort(key=lambda one: (one.at, one.replica, one.id))
-    return found
+    events.sort(key=lambda event: (event.at, event.replica, event.id))
+    return events
 
 
-def _decoded(kind: type[Body], line: bytes) -> Body:
+def _decode_body(kind: type[Body], line: bytes) -> Body:
     return msgspec.json.decode(line, type=kind)
 
 
-def _sum(*parts: tuple[int, int]) -> tuple[int, int]:
+def _sum_counts(*parts: tuple[int, int]) -> tuple[int, int]:
     return sum(part[0] for part in parts), sum(part[1] for part in parts)
 
 
-def taken_by_two(said: Iterable[_Happening]) -> tuple[int, int]:
-    """Claims on tasks that another device held, not knowing it; and all claims.
+def count_double_claims(events: Iterable[_LogEvent]) -> tuple[int, int]:
+    """Return the number of claims on tasks that another device held, and of all claims.
 
-    Two agents of one device never hold one: who comes second gives way in the same moment.
+    Two agents on one device never hold the same task, because the second yields immediately.
     """
-    held: dict[str, dict[str, tuple[str, str, int]]] = defaultdict(dict)
-    tasks: dict[str, str] = {}
-    twice = claims = 0
-    for one in said:
-        body, now_ms = one.body, millis(one.at)
+    claims_by_task: dict[str, dict[str, tuple[str, str, int]]] = defaultdict(dict)
+    task_by_claim: dict[str, str] = {}
+    double_claims = claims = 0
+    for event in events:
+        body, now_ms = event.body, timestamp_to_millis(event.at)
         if isinstance(body, TaskClaim):
-            there = held[body.task]
-            for over in body.over:
-                there.pop(over, None)
-            twice += any(
-                replica != one.replica and ends_ms > now_ms
-                for replica, _, ends_ms in there.values()
+            active = claims_by_task[body.task]
+            for replaced in body.over:
+                active.pop(replaced, None)
+            double_claims += any(
+                replica != event.replica and ends_ms > now_ms
+                for replica, _, ends_ms in active.values()
             )
-            there[one.id] = (one.replica, one.by, now_ms + body.lease_s * 1000)
-            tasks[one.id] = body.task
+            active[event.id] = (event.replica, event.by, now_ms + body.lease_s * 1000)
+            task_by_claim[event.id] = body.task
             claims += 1
         elif isinstance(body, TaskRenew | TaskRelease):
-            named = (body.claim,) if isinstance(body, TaskRenew) else body.claims
-            for claim in named:
-                there = held[tasks.get(claim, "")]
-                if there.get(claim, ("", ""))[:2] != (one.replica, one.by):
-                    continue  # nobody else's word counts for a claim
-                del there[claim]
+            claim_ids = (body.claim,) if isinstance(body, TaskRenew) else body.claims
+            for claim in claim_ids:
+                active = claims_by_task[task_by_claim.get(claim, "")]
+                if active.get(claim, ("", ""))[:2] != (event.replica, event.by):
+                    continue  # Only a claim's holder can renew or release it.
+                del active[claim]
                 if isinstance(body, TaskRenew):
-                    there[claim] = (one.replica, one.by, now_ms + body.lease_s * 1000)
-    return twice, claims
+                    active[claim] = (event.replica, event.by, now_ms + body.lease_s * 1000)
+    return double_claims, claims
 
 
-def _stranded(
-    space: LocalSpace, db: sqlite3.Connection, said: Sequence[_Happening]
+def _count_orphaned_candidates(
+    space: LocalSpace, db: sqlite3.Connection, events: Sequence[_LogEvent]
 ) -> tuple[int, int]:
-    """Results built on others of which one does not count any more; and all that are."""
-    results = [one.body for one in said if isinstance(one.body, Candidate)]
-    gone = {*rulings.rejected(db), *branch.breaking(db, believed(db, space.replica))}
-    gone |= {one.supersedes for one in results if one.supersedes}
-    built = [one.on for one in results if one.on]
-    return sum(not gone.isdisjoint(on) for on in built), len(built)
+    """Return how many candidates lost a dependency, and how many have dependencies."""
+    candidates = [item.body for item in events if isinstance(item.body, Candidate)]
+    dropped = {
+        *rulings.get_rejection_times(db),
+        *branch.read_breaking_candidates(db, get_trusted_replicas(db, space.replica)),
+    }
+    dropped |= {item.supersedes for item in candidates if item.supersedes}
+    dependency_lists = [item.on for item in candidates if item.on]
+    return sum(not dropped.isdisjoint(dependencies) for dependencies in dependency_lists), len(
+        dependency_lists
+    )
 
 
-def _doubtful(space: LocalSpace, said: Iterable[_Happening]) -> tuple[int, int]:
-    """Effects of which nobody knew whether they happened; and all that are known here."""
-    ended = [one.body for one in said if isinstance(one.body, EffectEnd)]
-    known, doubt = (
-        {one.effect for one in ended},
-        {one.effect for one in ended if one.state == "in doubt"},
+def _count_effects_in_doubt(space: LocalSpace, events: Iterable[_LogEvent]) -> tuple[int, int]:
+    """Return the number of effects whose outcome was ever unknown, and of all effects."""
+    ended = [item.body for item in events if isinstance(item.body, EffectEnd)]
+    all_effects, in_doubt = (
+        {item.effect for item in ended},
+        {item.effect for item in ended if item.state == "in doubt"},
     )
     try:
-        kept = opening.find(space).remembered(effects.PREFIX)
-    except WaggleError:  # without a ledger there are no more
-        kept = {}
-    for key, value in kept.items():
-        name, effect = key.removeprefix(effects.PREFIX), effects.read(value)
-        known.add(name)
+        ledger_values = opening.open_ledger(space).get_cached_values(effects.PREFIX)
+    except WaggleError:  # There is no ledger.
+        ledger_values = {}
+    for key, value in ledger_values.items():
+        name, effect = key.removeprefix(effects.PREFIX), effects.decode_optional_effect(value)
+        all_effects.add(name)
         if effect is not None and effect.state == "in doubt":
-            doubt.add(name)
-    return len(doubt), len(known)
+            in_doubt.add(name)
+    return len(in_doubt), len(all_effects)

@@ -1,1 +1,1 @@
-"""Who takes part (`beats`), and whose logs count (`members`)."""
+"""Commands for membership (`heartbeat`) and for deciding whose logs are accepted (`trust`)."""

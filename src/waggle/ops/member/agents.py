@@ -1,35 +1,35 @@
-"""Agents as `members`, `status` and `prime` show them: who is alive, and since when."""
+"""The result type and text output for agents in `members`, `status` and `prime`."""
 
 from __future__ import annotations
 
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short, when_ms
-from waggle.log.entry import called
-from waggle.ops.call import Call
-from waggle.state.members import Membership, memberships
-from waggle.state.presence import Presence, presences
-from waggle.store.beats import Beats
-from waggle.store.bell import is_claimed
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, sanitize_line, shorten_id
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
+from waggle.state.members import Membership, list_memberships
+from waggle.state.presence import Presence, compute_presences
+from waggle.store.beats import HeartbeatStore
+from waggle.store.bell import is_daemon_running
 
 
-class AgentShape(Shape, frozen=True, kw_only=True):
-    """An agent that joined, and whether it is alive."""
+class AgentShape(Model, frozen=True, kw_only=True):
+    """An agent that has joined, and whether it is alive."""
 
     replica: str
     name: str
     state: str
-    """alive, suspect, lapsed or left; nobody is ever called dead."""
+    """`alive`, `suspect`, `lapsed` or `left`. An agent is never declared dead."""
     since: str | None
     back: bool
-    """Whether it is alive again after its membership had lapsed."""
+    """Whether it is alive again after its membership expired."""
     level: int
-    """How strong a suspicion is, 1 to 3."""
+    """The level of suspicion, from 1 to 3."""
     phi: float | None
-    """The failure detector's figure; None where no running node hears the agent."""
+    """The failure detector's value; None if no running sync daemon monitors the agent."""
     seen: str | None
-    """When it last gave a sign of life."""
+    """The time of its last heartbeat."""
     until: str | None
-    """When its lease ends, or ended."""
+    """When its lease expires or expired."""
     lease: int
     """In seconds."""
     session: str | None
@@ -38,65 +38,70 @@ class AgentShape(Shape, frozen=True, kw_only=True):
     roles: tuple[str, ...]
     note: str
     doing: str | None
-    """The task that it works on."""
+    """The task that it is working on."""
     reason: str
     """Why it left."""
 
 
-def present_agents(call: Call) -> list[AgentShape]:
-    """Agents that joined or beat; only a running node suspects anybody."""
-    space = call.space
-    beats = Beats(space.store_dir, space.name)
-    watched = beats.watched() if is_claimed(space.store_dir) else []
-    hidden = space.distrusted()
-    heard = [one for one in beats.heard() if one.replica not in hidden]
-    found = presences(memberships(space.fresh()), heard, watched, call.outside.now_ms())
-    return [_agent_shape(one) for one in found]
+def list_agents(context: Context) -> list[AgentShape]:
+    """Return the agents that joined or sent heartbeats. Only a sync daemon suspects any."""
+    space = context.space
+    heartbeats = HeartbeatStore(space.store_dir, space.name)
+    watched = heartbeats.load_detector_states() if is_daemon_running(space.store_dir) else []
+    distrusted = space.get_distrusted_replicas()
+    received = [item for item in heartbeats.list_heartbeats() if item.replica not in distrusted]
+    agents = compute_presences(
+        list_memberships(space.refresh_view()), received, watched, context.runtime.now_ms()
+    )
+    return [_build_agent_model(item) for item in agents]
 
 
-def _agent_shape(one: Presence) -> AgentShape:
-    member, beat = one.member or Membership(replica=one.replica, name=one.name), one.beat
+def _build_agent_model(presence: Presence) -> AgentShape:
+    member, heartbeat = (
+        presence.member or Membership(replica=presence.replica, name=presence.name),
+        presence.heartbeat,
+    )
     return AgentShape(
-        replica=one.replica,
-        name=one.name,
-        state=one.state,
-        since=_moment(one.since),
-        back=one.back,
-        level=one.level,
-        phi=None if one.phi_milli is None else one.phi_milli / 1000,
-        seen=_moment(one.seen),
-        until=_moment(one.until),
-        lease=beat.lease if beat else member.lease,
+        replica=presence.replica,
+        name=presence.name,
+        state=presence.state,
+        since=_format_optional_time(presence.since),
+        back=presence.has_returned,
+        level=presence.level,
+        phi=None if presence.phi_milli is None else presence.phi_milli / 1000,
+        seen=_format_optional_time(presence.last_seen),
+        until=_format_optional_time(presence.until),
+        lease=heartbeat.lease if heartbeat else member.lease,
         session=member.session,
         model=member.model,
         vendor=member.vendor,
         roles=member.roles,
-        note=beat.note if beat else "",
-        doing=beat.doing if beat else None,
-        reason=member.reason if one.state == "left" else "",
+        note=heartbeat.note if heartbeat else "",
+        doing=heartbeat.doing if heartbeat else None,
+        reason=member.reason if presence.state == "left" else "",
     )
 
 
-def _moment(at_ms: int) -> str | None:
-    return when_ms(at_ms) if at_ms else None
+def _format_optional_time(at_ms: int) -> str | None:
+    return format_epoch_ms(at_ms) if at_ms else None
 
 
-def agent_words(one: AgentShape, below: str = "") -> str:
-    """One line about an agent, such as `ann: alive since ..., lease until ...`.
+def format_agent(agent: AgentShape, parent_replica: str = "") -> str:
+    """Return one line about an agent, such as `ann: alive since ..., lease until ...`.
 
-    It says on which device, unless it stands `below` that one.
+    The line names the agent's device unless that is `parent_replica`.
     """
-    name = printable(called(f"{one.replica}/{one.name}", below))
-    words = [f"{name}: {one.state}{', back' * one.back} since {one.since}"]
-    if one.level:
-        words.append(f"suspicion {one.level} of 3 (phi {one.phi})")
-    if one.state in {"alive", "suspect"}:
-        words.append(f"lease until {one.until}")
-    if one.state != "left":
-        words.append(f"last seen {one.seen or 'never'}")
-    if one.roles:
-        words.append(f"roles {' '.join(one.roles)}")
-    if one.doing:
-        words.append(f"doing {short(one.doing)}")
-    said = one.reason or one.note
-    return ", ".join(words) + (f": {printable(said)}" if said else "")
+    name = sanitize_line(format_writer(f"{agent.replica}/{agent.name}", parent_replica))
+    parts = [f"{name}: {agent.state}{' again' * agent.back} since {agent.since}"]
+    if agent.level:
+        parts.append(f"suspicion {agent.level} of 3 (phi {agent.phi})")
+    if agent.state in {"alive", "suspect"}:
+        parts.append(f"lease until {agent.until}")
+    if agent.state != "left":
+        parts.append(f"last seen {agent.seen or 'never'}")
+    if agent.roles:
+        parts.append(f"roles {' '.join(agent.roles)}")
+    if agent.doing:
+        parts.append(f"working on {shorten_id(agent.doing)}")
+    comment = agent.reason or agent.note
+    return ", ".join(parts) + (f": {sanitize_line(comment)}" if comment else "")

@@ -1,8 +1,8 @@
-"""`join`, `beat`, `leave`: taking part, and staying a member.
+"""The `join`, `beat` and `leave` commands, which manage an agent's membership.
 
-`beat` is what agents do hundreds of times an hour. It writes one row of a small file and wakes the
-node, if there is one; whoever carries beats signs them. So it loads neither libgit2, Zenoh nor
-cryptography, and folds nothing unless it has to join or to look up a task.
+Agents run `beat` hundreds of times an hour. It writes one row to a small file and wakes the sync
+daemon, if there is one; heartbeats are signed when they are sent. It therefore imports neither
+libgit2, Zenoh nor cryptography, and folds nothing unless it has to join or look up a task.
 """
 
 from __future__ import annotations
@@ -12,18 +12,18 @@ from typing import Annotated
 
 from waggle.base.clock import LEASE_S, LEASE_S_MAX, LEASE_S_MIN
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short, when_ms
-from waggle.log.beat import NOTE_CHARS_MAX, Beat
-from waggle.ops.call import Call, Durable
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, sanitize_line, shorten_id
+from waggle.log.beat import NOTE_CHARS_MAX, Heartbeat
+from waggle.ops.call import Context, Durable
 from waggle.ops.operation import Arg, ReasonOpt, Tool, operation, opt
-from waggle.state.members import Join, Leave, Membership, membership
+from waggle.state.members import Join, Leave, Membership, find_membership
 from waggle.store import bell
-from waggle.store.beats import Beats, RenewalResult
+from waggle.store.beats import HeartbeatStore, RenewalResult
 
 
-class Joined(Shape, frozen=True, kw_only=True):
-    """An agent takes part."""
+class Joined(Model, frozen=True, kw_only=True):
+    """An agent has joined."""
 
     join: str
     """The id of its entry."""
@@ -32,26 +32,26 @@ class Joined(Shape, frozen=True, kw_only=True):
     lease: int
     """In seconds."""
     until: str
-    """When the membership lapses, unless a beat renews it."""
+    """When the membership expires unless a heartbeat renews it."""
     durable: Durable = Durable()
 
 
-class Beaten(Shape, frozen=True, kw_only=True):
-    """A sign of life; it is no entry, and travels with the next sync or by the node."""
+class Beaten(Model, frozen=True, kw_only=True):
+    """A heartbeat. It is not a log entry, and is sent by the next sync or the sync daemon."""
 
     agent: str
     joined: str | None
-    """The id of the entry by which it joined just now; None where it was a member."""
+    """The id of the join entry if the agent joined just now; None if it was already a member."""
     back: bool
-    """Whether its membership had lapsed."""
+    """Whether its membership had expired."""
     until: str
     note: str
     doing: str | None
     durable: Durable = Durable()
 
 
-class Left(Shape, frozen=True, kw_only=True):
-    """An agent takes part no longer."""
+class Left(Model, frozen=True, kw_only=True):
+    """An agent has left."""
 
     leave: str
     """The id of its entry."""
@@ -59,126 +59,148 @@ class Left(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _beats(call: Call) -> Beats:
-    return Beats(call.space.store_dir, call.space.name)
+def _open_heartbeats(context: Context) -> HeartbeatStore:
+    return HeartbeatStore(context.space.store_dir, context.space.name)
 
 
-def _until(beat: Beat) -> str:
-    return when_ms(beat.at + beat.lease * 1000)
+def _format_expiry(heartbeat: Heartbeat) -> str:
+    return format_epoch_ms(heartbeat.at + heartbeat.lease * 1000)
 
 
-def _append_join(call: Call, body: Join) -> tuple[str, Join, RenewalResult]:
-    """Append a join and give its id, what it says, and the beat that goes with it."""
-    written, body = call.append(body)
-    renewed = _beats(call).renew(
-        call.space.replica, call.by.name, call.outside.now_ms(), lease=body.lease
+def _append_join(context: Context, body: Join) -> tuple[str, Join, RenewalResult]:
+    """Append a join entry; return its id, its body and the accompanying heartbeat."""
+    written, body = context.append(body)
+    renewed = _open_heartbeats(context).renew_membership(
+        context.space.replica, context.agent.name, context.runtime.now_ms(), lease=body.lease
     )
-    assert renewed is not None  # noqa: S101 - with a lease it always does
-    bell.ring(call.space.store_dir)
+    assert renewed is not None  # noqa: S101 - always succeeds with a lease
+    bell.wake_daemon(context.space.store_dir)
     return written.id, body, renewed
 
 
-def _show_joined(result: Joined) -> Iterator[str]:
-    yield f"join {short(result.join)}: {printable(result.agent)} is a member until {result.until}"
-    yield "a beat renews it"
+def _format_joined(result: Joined) -> Iterator[str]:
+    yield (
+        f"join {shorten_id(result.join)}: {sanitize_line(result.agent)} is a member until "
+        f"{result.until}"
+    )
+    yield "send a heartbeat with `waggle beat` to renew it"
 
 
 @operation(
     "join",
     example="waggle join --role build --lease 600 --as ann",
-    show=_show_joined,
+    show=_format_joined,
     writes=True,
     tool=Tool(
-        "Take part as a member that others see, until the lease lapses; beat renews it.",
-        takes=(Arg("role", "what you are here for, words", name="roles"), Arg("lease", "seconds")),
+        "Join as a visible member until the lease expires; beat renews it.",
+        arguments=(Arg("role", "one word each", name="roles"), Arg("lease", "seconds")),
     ),
     in_race="freely",
 )
 def join(
-    call: Call,
+    context: Context,
     *,
     role: Annotated[
-        tuple[str, ...], opt("what the agent is there for, a word: build", "WORD")
+        tuple[str, ...], opt("the agent's role as one word, such as build", "WORD")
     ] = (),
     lease: Annotated[
-        int, opt("seconds until it lapses unless renewed", "S", least=LEASE_S_MIN, most=LEASE_S_MAX)
+        int,
+        opt(
+            "seconds until the membership expires unless renewed",
+            "S",
+            minimum=LEASE_S_MIN,
+            maximum=LEASE_S_MAX,
+        ),
     ] = LEASE_S,
 ) -> Joined:
-    """Take part as a member that others see, until the lease lapses; `beat` renews it."""
-    entry, body, renewed = _append_join(call, Join(roles=role, lease=lease))
+    """Join as a member that other agents can see.
+
+    The membership lasts until its lease expires. `waggle beat` renews it.
+    """
+    entry, body, renewed = _append_join(context, Join(roles=role, lease=lease))
     return Joined(
         join=entry,
-        agent=call.by.name,
+        agent=context.agent.name,
         roles=body.roles,
         lease=body.lease,
-        until=_until(renewed.beat),
+        until=_format_expiry(renewed.heartbeat),
     )
 
 
-def _show_beaten(result: Beaten) -> Iterator[str]:
+def _format_heartbeat(result: Beaten) -> Iterator[str]:
     if result.joined is not None:
-        yield f"join {short(result.joined)}: {printable(result.agent)} was no member, and joined"
-    back = "back, " if result.back else ""
-    yield f"beat: {printable(result.agent)} is {back}a member until {result.until}"
+        yield (
+            f"join {shorten_id(result.joined)}: {sanitize_line(result.agent)} was not a member, "
+            "and has joined"
+        )
+    again = "again " if result.back else ""
+    yield f"heartbeat: {sanitize_line(result.agent)} is {again}a member until {result.until}"
 
 
 @operation(
     "beat",
     example='waggle beat --note "reading the parser" --as ann',
-    show=_show_beaten,
+    show=_format_heartbeat,
     writes=True,
     tool=Tool(
-        "Give a sign of life, and say what you are at. Leaves no history.",
-        takes=(Arg("note", "what you are at"), Arg("doing", "task id")),
+        "Send a heartbeat with your status. Keeps no history.",
+        arguments=(Arg("note", "what you are doing"), Arg("doing", "task id")),
     ),
     in_race="freely",
 )
-def beat(
-    call: Call,
+def heartbeat(
+    context: Context,
     *,
     note: Annotated[
-        str | None, opt("what the agent is at, for others; empty: nothing", "TEXT")
+        str | None, opt("a status note for other agents (empty to clear it)", "TEXT")
     ] = None,
-    doing: Annotated[str | None, opt("the task it works on; empty: none", "TASK")] = None,
+    doing: Annotated[
+        str | None, opt("the task you are working on (empty to clear it)", "TASK")
+    ] = None,
 ) -> Beaten:
-    """Give a sign of life: renew the membership, and say what you are at. Leaves no history."""
-    note = None if note is None else _note(call, note)
-    doing = call.task(doing).id if doing else doing
-    beats, replica, name = _beats(call), call.space.replica, call.by.name
-    now_ms, joined = call.outside.now_ms(), None
-    renewed = beats.renew(replica, name, now_ms, note=note, doing=doing)
+    """Send a heartbeat to renew your membership.
+
+    It can include what you are working on. Heartbeats leave no history.
+    """
+    note = None if note is None else _validate_note(context, note)
+    doing = context.resolve_task(doing).id if doing else doing
+    heartbeats, replica, name = _open_heartbeats(context), context.space.replica, context.agent.name
+    now_ms, joined = context.runtime.now_ms(), None
+    renewed = heartbeats.renew_membership(replica, name, now_ms, note=note, doing=doing)
     if renewed is None:
-        known = membership(call.space.fresh(), replica, name)
-        if known is None or known.gone:
-            joined, _, _ = _append_join(call, _as_before(known))
-        lease = known.lease if known and joined is None else None
-        renewed = beats.renew(replica, name, now_ms, lease=lease, note=note, doing=doing)
-        assert renewed is not None  # noqa: S101 - it has joined, or does so by its lease
-    bell.ring(call.space.store_dir)
-    beat = renewed.beat
+        member = find_membership(context.space.refresh_view(), replica, name)
+        if member is None or member.has_left:
+            joined, _, _ = _append_join(context, _build_implicit_join(member))
+        lease = member.lease if member and joined is None else None
+        renewed = heartbeats.renew_membership(
+            replica, name, now_ms, lease=lease, note=note, doing=doing
+        )
+        assert renewed is not None  # noqa: S101 - it has joined or has a lease
+    bell.wake_daemon(context.space.store_dir)
+    heartbeat = renewed.heartbeat
     return Beaten(
         agent=name,
         joined=joined,
-        back=renewed.back,
-        until=_until(beat),
-        note=beat.note,
-        doing=beat.doing,
+        back=renewed.had_expired,
+        until=_format_expiry(heartbeat),
+        note=heartbeat.note,
+        doing=heartbeat.doing,
         durable=Durable(journal=joined is not None),
     )
 
 
-def _as_before(known: Membership | None) -> Join:
-    """Join of an agent that did not join itself: as it did last, if it ever did."""
-    return Join(roles=known.roles, lease=known.lease) if known and known.lease else Join()
+def _build_implicit_join(member: Membership | None) -> Join:
+    """Return a join entry that repeats the agent's last roles and lease, if it has any."""
+    return Join(roles=member.roles, lease=member.lease) if member and member.lease else Join()
 
 
-def _note(call: Call, text: str) -> str:
-    """Check a note; raise `limit`, or `invalid` for what should not be sent to others."""
+def _validate_note(context: Context, text: str) -> str:
+    """Return `text`; raise `limit`, `invalid` or `held` if it cannot be sent to others."""
     if len(text) > NOTE_CHARS_MAX:
         raise WaggleError(
             "limit",
             f"the note has {len(text)} characters; the limit is {NOTE_CHARS_MAX}",
-            "Shorten it; what is worth keeping belongs into a task or a fact.",
+            "Shorten it. Put anything worth keeping in a task or a fact.",
         )
     try:
         text.encode()
@@ -186,39 +208,42 @@ def _note(call: Call, text: str) -> str:
         raise WaggleError(
             "invalid", f"the note is not valid Unicode: {error.reason}", "Write it in UTF-8."
         ) from error
-    if found := call.space.suspects(text, place="note"):
+    if findings := context.space.scan_for_secrets(text, location="note"):
         raise WaggleError(
             "held",
-            f"the note looks like {found[0].rule}; nobody was told",
-            "Beat again without it.",
+            f"the note may contain a secret ({findings[0].rule}), so it was not sent",
+            "Send the heartbeat again without it.",
         )
     return text
 
 
-def _show_left(result: Left) -> Iterator[str]:
-    yield f"leave {short(result.leave)}: {printable(result.agent)} is no member any more"
+def _format_left(result: Left) -> Iterator[str]:
+    yield f"leave {shorten_id(result.leave)}: {sanitize_line(result.agent)} is no longer a member"
 
 
 @operation(
     "leave",
     example='waggle leave --reason "the work is done" --as ann',
-    show=_show_left,
+    show=_format_left,
     writes=True,
     in_race="freely",
 )
-def leave(call: Call, *, reason: ReasonOpt = "") -> Left:
-    """Take part no longer; `join` or `beat` makes you a member again."""
-    space, name = call.space, call.by.name
-    known = membership(space.fresh(), space.replica, name)
-    # A repeated key is told what its first call did, though the agent has left by now.
-    if known is None or (known.gone and call.key is None):
+def leave(context: Context, *, reason: ReasonOpt = "") -> Left:
+    """End your membership.
+
+    `waggle join` or `waggle beat` makes you a member again.
+    """
+    space, name = context.space, context.agent.name
+    member = find_membership(space.refresh_view(), space.replica, name)
+    # A repeated idempotency key returns the first result, although the agent has left since.
+    if member is None or (member.has_left and context.key is None):
         raise WaggleError(
             "not_found",
-            f"{name} is no member of this device",
-            "See `waggle members`; `waggle join` makes it one.",
+            f"{name} is not a member on this device",
+            "Run `waggle members` to list the members, or `waggle join` to join.",
         )
-    written, _ = call.append(Leave(reason=reason))
+    written, _ = context.append(Leave(reason=reason))
     if written.fresh:
-        _beats(call).drop(space.replica, name, call.outside.now_ms())
-        bell.ring(space.store_dir)
+        _open_heartbeats(context).remove_agent(space.replica, name, context.runtime.now_ms())
+        bell.wake_daemon(space.store_dir)
     return Left(leave=written.id, agent=name)

@@ -1,4 +1,4 @@
-"""`members`, `members trust`, `members distrust`, `members admit`: whose logs count here."""
+"""The `members` commands, which list devices and decide whose logs are accepted."""
 
 from __future__ import annotations
 
@@ -8,148 +8,173 @@ from typing import Annotated, Any
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import check_prefix, is_replica, unique
-from waggle.base.shape import Shape
-from waggle.base.words import counted, few, printable, short, told_apart, when, when_ms
+from waggle.base.ids import is_replica_id, normalize_id_prefix, require_unique_match
+from waggle.base.shape import Model
+from waggle.base.words import (
+    escape_confusables,
+    format_count,
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.log import statements
-from waggle.ops.call import Call, Durable
-from waggle.ops.member.agents import AgentShape, agent_words, present_agents
+from waggle.ops.call import Context, Durable
+from waggle.ops.member.agents import AgentShape, format_agent, list_agents
 from waggle.ops.operation import ReasonOpt, arg, operation, opt
 from waggle.state.replicas import Replica
-from waggle.state.replicas import members as known_members
+from waggle.state.replicas import list_replicas as known_members
 from waggle.view import trust
-from waggle.view.trust import Admit, Decree, Distrust, Hear, Trust
+from waggle.view.trust import Admit, Distrust, Hear, Trust, TrustDecision
 
-ENTRIES_SEEN = 50
-"""So many of a device's last entries are looked through for signs of life."""
-AGENTS_SHOWN = 6
+RECENT_ENTRIES = 50
+"""How many of a device's newest entries are searched for agent activity."""
+MAX_AGENTS_SHOWN = 6
 
 
-class DecreeShape(Shape, frozen=True, kw_only=True):
-    """The decree in force on a log."""
+class DecreeShape(Model, frozen=True, kw_only=True):
+    """The trust decision that currently applies to a log."""
 
     trusted: bool
     last: int | None
-    """The last seq that counts, where the log is distrusted."""
+    """The last accepted seq, if the log is distrusted."""
     reason: str
     made: str
     operator: str
 
 
-class MemberShape(Shape, frozen=True, kw_only=True):
-    """A replica and how far its log counts."""
+class MemberShape(Model, frozen=True, kw_only=True):
+    """A replica, and how much of its log is accepted."""
 
     id: str
     own: bool
     entries: int
-    """Held here and verified."""
+    """The number of entries that are stored here and verified."""
     admitted: int
-    """How many of them count."""
+    """How many of them are accepted."""
     held_back: str | None
-    """Why the others do not: unlisted, distrusted, future or forked."""
+    """Why the rest are not: `unlisted`, `distrusted`, `future` or `forked`."""
     decree: DecreeShape | None
     forked: str
     future: str | None
-    """When the first entry that is from the future says that it was written."""
+    """The timestamp of the first entry that is dated in the future."""
     last: str | None
     """When its last entry was written."""
     last_id: str | None
     agents: tuple[str, ...]
 
 
-class MemberList(Shape, frozen=True, kw_only=True):
-    """All replicas that are known, this one first, and the agents that joined."""
+class MemberList(Model, frozen=True, kw_only=True):
+    """All known replicas, starting with this one, and the agents that have joined."""
 
     members: list[MemberShape]
     agents: list[AgentShape]
 
 
-def _shape(one: Replica) -> MemberShape:
-    decree = None
-    if one.standing is not None:
-        trusted = one.standing.limit == trust.EVERYTHING
-        decree = DecreeShape(
+def _build_member_model(replica: Replica) -> MemberShape:
+    decision = None
+    if replica.decision is not None:
+        trusted = replica.decision.limit == trust.UNLIMITED_SEQ
+        decision = DecreeShape(
             trusted=trusted,
-            last=None if trusted else one.standing.limit,
-            reason=one.standing.reason,
-            made=when_ms(one.standing.made),
-            operator=one.standing.operator,
+            last=None if trusted else replica.decision.limit,
+            reason=replica.decision.reason,
+            made=format_epoch_ms(replica.decision.made_ms),
+            operator=replica.decision.operator,
         )
     return MemberShape(
-        id=one.replica,
-        own=one.own,
-        entries=one.entries,
-        admitted=one.admitted,
-        held_back=one.held_back,
-        decree=decree,
-        forked=one.forked,
-        future=when(one.future) if one.future else None,
-        last=when(one.at) if one.at else None,
-        last_id=one.last or None,
-        agents=one.agents,
+        id=replica.replica,
+        own=replica.own,
+        entries=replica.entries,
+        admitted=replica.admitted,
+        held_back=replica.held_back,
+        decree=decision,
+        forked=replica.forked,
+        future=format_timestamp(replica.future) if replica.future else None,
+        last=format_timestamp(replica.at) if replica.at else None,
+        last_id=replica.last or None,
+        agents=replica.agents,
     )
 
 
-def _show_list(result: MemberList) -> Iterator[str]:
-    for one in result.members:
-        count = counted(one.entries, "entry")
-        if one.admitted < one.entries:
-            count = f"{one.admitted} of {counted(one.entries, 'entry')} count"
-        who = few([*map(told_apart, one.agents)], AGENTS_SHOWN, 20)
-        own = "  (this store)" if one.own else ""
-        yield f"{short(one.id)}  {count:<28} {one.last or 'nothing yet':<20}  {who}{own}"
-        yield from (f"          {words}" for words in _remarks(one))
+def _format_members(result: MemberList) -> Iterator[str]:
+    for member in result.members:
+        count = format_count(member.entries, "entry")
+        if member.admitted < member.entries:
+            count = f"{member.admitted} of {format_count(member.entries, 'entry')} accepted"
+        agent_names = format_truncated_list(
+            [*map(escape_confusables, member.agents)], MAX_AGENTS_SHOWN, 20
+        )
+        own_marker = "  (this device)" if member.own else ""
+        yield (
+            f"{shorten_id(member.id)}  {count:<28} {member.last or 'nothing yet':<20}  "
+            f"{agent_names}{own_marker}"
+        )
+        yield from (f"          {note}" for note in _format_member_notes(member))
         for agent in result.agents:
-            if agent.replica == one.id:
-                yield f"          {agent_words(agent, one.id)}"
-    known = {one.id for one in result.members}
+            if agent.replica == member.id:
+                yield f"          {format_agent(agent, member.id)}"
+    member_ids = {member.id for member in result.members}
     for agent in result.agents:
-        if agent.replica not in known:
-            yield f"{short(agent.replica)}  no log here yet: {agent_words(agent)}"
+        if agent.replica not in member_ids:
+            yield f"{shorten_id(agent.replica)}  no log here yet: {format_agent(agent)}"
 
 
-@operation("members", example="waggle members", show=_show_list, reads=True)
-def members(call: Call) -> MemberList:
-    """List the devices that are known, how far each one's log counts, and why."""
-    found = sorted(known_members(call.space), key=lambda one: (not one.own, one.replica))
-    agents = [_as_written(call, one) for one in present_agents(call)]
-    return MemberList(members=[_shape(one) for one in found], agents=agents)
+@operation("members", example="waggle members", show=_format_members, reads=True)
+def members(context: Context) -> MemberList:
+    """List known devices and their trust status.
+
+    Shows how much of each device's log is accepted, and why.
+    """
+    replicas = sorted(known_members(context.space), key=lambda item: (not item.own, item.replica))
+    agents = [_update_last_seen(context, item) for item in list_agents(context)]
+    return MemberList(members=[_build_member_model(item) for item in replicas], agents=agents)
 
 
-def _as_written(call: Call, one: AgentShape) -> AgentShape:
-    """An agent whose lease is over with what it wrote since: that is a sign of life, too."""
-    if one.state != "lapsed":
-        return one
-    links = call.space.counted().newest(one.replica, ENTRIES_SEEN)
-    mine = [link.envelope.at for link in links if link.envelope.by.name == one.name]
-    wrote = when(max(mine)) if mine else ""
-    return replace(one, seen=wrote) if wrote > (one.seen or "") else one
+def _update_last_seen(context: Context, agent: AgentShape) -> AgentShape:
+    """Update an expired agent's last activity from its log entries, which also show life."""
+    if agent.state != "lapsed":
+        return agent
+    links = context.space.get_accepted_entries().read_latest(agent.replica, RECENT_ENTRIES)
+    timestamps = [link.envelope.at for link in links if link.envelope.by.name == agent.name]
+    last_write = format_timestamp(max(timestamps)) if timestamps else ""
+    return replace(agent, seen=last_write) if last_write > (agent.seen or "") else agent
 
 
-def _remarks(one: MemberShape) -> Iterator[str]:
-    """What there is to know of a log besides its entries."""
-    if one.own and not one.entries:
-        yield f"others see it once it has written; until then, to trust it there: {one.id}"
-    if one.held_back == "unlisted":
-        yield "not trusted; to let it count: `waggle members trust`"
-    if one.decree is not None:
-        words = "trusted" if one.decree.trusted else "distrusted"
-        if one.decree.last:
-            words += f" after entry {one.decree.last}"
-        yield f"{words} since {one.decree.made}: {printable(one.decree.reason)}"
-    if one.forked == "open":
-        yield "forked: it wrote two histories and counts up to where they part; `waggle verify`"
-    if one.forked == "settled":
-        yield "forked: it wrote two histories; the operator admitted one of them"
-    if one.forked == "heard":
-        yield "forked: it signed two histories; the one that git brought counts; `waggle verify`"
-    if one.future is not None:
-        words = f"`waggle members admit {short(one.id)} {short(one.last_id or '')}`"
-        yield f"from the future: from {one.future} on it waits until then; to admit it: {words}"
+def _format_member_notes(member: MemberShape) -> Iterator[str]:
+    """Yield notes on a log's trust state, forks and future timestamps."""
+    if member.own and not member.entries:
+        yield (
+            "other devices see this one after its first write; to trust it earlier, use its id: "
+            f"{member.id}"
+        )
+    if member.held_back == "unlisted":
+        yield "not trusted; accept its entries with `waggle members trust`"
+    if member.decree is not None:
+        text = "trusted" if member.decree.trusted else "distrusted"
+        if member.decree.last:
+            text += f" after entry {member.decree.last}"
+        yield f"{text} since {member.decree.made}: {sanitize_line(member.decree.reason)}"
+    if member.forked == "open":
+        yield "forked: it wrote two histories and is accepted up to the fork; see `waggle verify`"
+    if member.forked == "settled":
+        yield "forked: it wrote two histories, and the operator accepted one of them"
+    if member.forked == "heard":
+        yield (
+            "forked: it signed two histories, and the one received through git is accepted; see "
+            "`waggle verify`"
+        )
+    if member.future is not None:
+        text = f"`waggle members admit {shorten_id(member.id)} {shorten_id(member.last_id or '')}`"
+        yield (
+            f"entries dated {member.future} or later are deferred until then; to accept them now: "
+            f"{text}"
+        )
 
 
-class Decreed(Shape, frozen=True, kw_only=True):
-    """The decree that was made, and what it comes to here."""
+class Decreed(Model, frozen=True, kw_only=True):
+    """A recorded trust decision and its effect on this device."""
 
     decree: str
     """The id of its entry."""
@@ -159,160 +184,198 @@ class Decreed(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _replica(call: Call, text: str) -> str:
-    """A replica's whole id; one that was never met has to be named in full."""
+def _resolve_replica(context: Context, text: str) -> str:
+    """Return a replica's full id. An unknown replica must be specified in full."""
     prefix = text.lower()
-    if is_replica(prefix):
+    if is_replica_id(prefix):
         return prefix
-    check_prefix(prefix)
-    matches = [one.replica for one in known_members(call.space) if one.replica.startswith(prefix)]
-    listing = (
-        "See `waggle members`. A device that has written nothing yet is not in it: "
-        "`waggle members` there gives the whole id, which is taken here."
+    normalize_id_prefix(prefix)
+    matches = [
+        member.replica
+        for member in known_members(context.space)
+        if member.replica.startswith(prefix)
+    ]
+    hint = (
+        "See `waggle members`. A device that has not written anything is not listed: run `waggle "
+        "members` on it, and use its full id."
     )
-    return unique(prefix, matches, "replica", listing)
+    return require_unique_match(prefix, matches, "replica", hint)
 
 
-def _entry(call: Call, replica: str, text: str) -> str:
-    """The whole id of an entry in a log, on whichever of its histories it stands."""
-    prefix = check_prefix(text)
-    found = {
+def _resolve_entry(context: Context, replica: str, text: str) -> str:
+    """Return the full id of an entry in any of a log's histories."""
+    prefix = normalize_id_prefix(text)
+    matches = {
         link.id
-        for one in call.space.folding.reading.histories(replica)
-        for link in one
+        for history in context.space.updater.reader.read_histories(replica)
+        for link in history
         if link.id.startswith(prefix)
     }
-    listing = "See `waggle log`; `waggle verify` shows both entries of a fork."
-    return unique(prefix, found, "entry of that log", listing)
+    hint = "See `waggle log`; `waggle verify` shows both entries of a fork."
+    return require_unique_match(prefix, matches, "entry in that log", hint)
 
 
-def _decree(
-    call: Call,
-    kind: type[Decree],
+def _record_trust_decision(
+    context: Context,
+    kind: type[TrustDecision],
     replica: str,
     reason: str,
     *,
-    hear: bool = False,
-    **more: str | int,
+    include_operator: bool = False,
+    **extra_fields: str | int,
 ) -> Decreed:
-    """Sign a decree, append it, and give what it comes to; `hear` the replica's operator, too."""
-    space = call.space
-    key = call.operator_key()
-    replica = _replica(call, replica)
-    if "entry" in more:
-        more["entry"] = _entry(call, replica, str(more["entry"]))
-    said: dict[str, Any] = {
+    """Sign and append a trust decision. `include_operator` also trusts the device's operator."""
+    space = context.space
+    key = context.load_operator_key()
+    replica = _resolve_replica(context, replica)
+    if "entry" in extra_fields:
+        extra_fields["entry"] = _resolve_entry(context, replica, str(extra_fields["entry"]))
+    fields: dict[str, Any] = {
         "replica": replica,
         "reason": reason,
-        "made": space.next_operator_time(trust.latest(space.fresh(), replica)),
+        "made": space.next_decision_time(
+            trust.get_last_decision_time(space.refresh_view(), replica)
+        ),
         "operator": "",
         "signature": "",
     }
-    unsigned = [kind(**{**said, **more})]
-    if hear:
-        unsigned.append(Hear(**said, signer=trust.first_signer(space.fresh(), replica)))
+    unsigned = [kind(**{**fields, **extra_fields})]
+    if include_operator:
+        unsigned.append(
+            Hear(**fields, signer=trust.get_first_signer(space.refresh_view(), replica))
+        )
     try:
-        body, *rest = [statements.sign(key, one, one.said(space.name)) for one in unsigned]
+        body, *extra_bodies = [
+            statements.sign_statement(key, item, item.said(space.name)) for item in unsigned
+        ]
     except UnicodeEncodeError as error:
         raise WaggleError(
             "invalid", f"the reason is not valid Unicode: {error.reason}", "Write it in UTF-8."
         ) from error
-    written, body = call.append(body, *rest)
-    space.seal()
-    (member,) = (one for one in known_members(space) if one.replica == body.replica)
-    own = frozenset(space.config.operators)
-    waits = hear and not trust.lent(space.fresh(), own).get(replica)
+    written, body = context.append(body, *extra_bodies)
+    space.commit_journal()
+    (member,) = (item for item in known_members(space) if item.replica == body.replica)
+    own_operators = frozenset(space.config.operators)
+    operator_pending = include_operator and not trust.get_delegated_operators(
+        space.refresh_view(), own_operators
+    ).get(replica)
     return Decreed(
         decree=written.id,
         kind=body.KIND,
-        member=_shape(member),
-        notes=[*_notes(body, member, space.distrusted()), *([_UNHEARD] if waits else [])],
+        member=_build_member_model(member),
+        notes=[
+            *_list_decision_notes(body, member, space.get_distrusted_replicas()),
+            *([_NO_OPERATOR_ENTRIES_NOTE] if operator_pending else []),
+        ],
         durable=Durable(frame=True),
     )
 
 
-_UNHEARD = "nothing that its operator signed is here yet; what comes will count"
-_DONE = {
+_NO_OPERATOR_ENTRIES_NOTE = (
+    "nothing signed by its operator has been synced yet; it will be accepted when it arrives"
+)
+_DECISION_LABELS = {
     Trust.KIND: "trusted",
     Distrust.KIND: "distrusted",
     Admit.KIND: "admitted",
-    Hear.KIND: "its operator counts here",
+    Hear.KIND: "its operator is trusted",
 }
-"""What a decree did, for people."""
+"""The text that is printed for each kind of trust decision."""
 
 
-def _notes(body: Decree, member: Replica, distrusted: frozenset[str]) -> Iterator[str]:
-    """What the operator may not expect."""
+def _list_decision_notes(
+    body: TrustDecision, member: Replica, distrusted: frozenset[str]
+) -> Iterator[str]:
+    """Yield notes on consequences that the operator may not expect."""
     if isinstance(body, Admit) and member.held_back in {"unlisted", "distrusted"}:
         yield f"the log is {member.held_back}, so this changes nothing until you trust it"
     if isinstance(body, Trust) and member.forked == "open":
-        yield "the log is forked: admit an entry of the history that shall count"
+        yield "the log is forked: use `waggle members admit` on an entry of the history to keep"
     if member.own and member.replica in distrusted:
-        yield "others no longer fetch this store's log: make your next decrees in another clone"
-    if member.standing is not None and member.standing.made > body.made:
-        yield "a later decree on this device is in force"
+        yield (
+            "other devices no longer fetch this store's log: make further trust decisions in "
+            "another clone"
+        )
+    if member.decision is not None and member.decision.made_ms > body.made:
+        yield "a later trust decision about this device takes precedence"
 
 
-def _show_decreed(result: Decreed) -> Iterator[str]:
-    one = result.member
-    done = _DONE.get(result.kind, result.kind)
-    yield f"{done}: {one.admitted} of {counted(one.entries, 'entry')} of {short(one.id)} count now"
-    yield from (f"note: {words}" for words in result.notes)
+def _format_trust_decision(result: Decreed) -> Iterator[str]:
+    member = result.member
+    label = _DECISION_LABELS.get(result.kind, result.kind)
+    yield (
+        f"{label}: {member.admitted} of {format_count(member.entries, 'entry')} from "
+        f"{shorten_id(member.id)} now accepted"
+    )
+    yield from (f"note: {note}" for note in result.notes)
 
 
-ReplicaArg = Annotated[str, arg("DEVICE", "the device's id, abbreviated as in git")]
+ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]
 
 
 @operation(
     "members trust",
     example='waggle members trust 8c1d22aa --operator --reason "my laptop"',
-    show=_show_decreed,
+    show=_format_trust_decision,
     writes=True,
 )
 def members_trust(
-    call: Call,
+    context: Context,
     replica: ReplicaArg,
     *,
     reason: ReasonOpt = "",
     operator_: Annotated[
-        bool, opt("let what its operator signs count, too: for another device of yours")
+        bool, opt("also accept what its operator signs (for your own other devices)")
     ] = False,
 ) -> Decreed:
-    """Let a device's whole log count, here and for all whose operator you are."""
+    """Trust a device and accept its log.
+
+    This applies here and on every device that has you as its operator.
+    """
     if not (reason or operator_):
-        raise WaggleError("usage", "why is missing", "Say it: --reason TEXT; others read it.")
-    return _decree(call, Trust, replica, reason, hear=operator_)
+        raise WaggleError(
+            "usage", "a reason is required", "Add --reason TEXT. Other members can read it."
+        )
+    return _record_trust_decision(context, Trust, replica, reason, include_operator=operator_)
 
 
 @operation(
     "members distrust",
     example='waggle members distrust 8c1d22aa --after 120 --reason "the key was stolen"',
-    show=_show_decreed,
+    show=_format_trust_decision,
     writes=True,
 )
 def members_distrust(
-    call: Call,
+    context: Context,
     replica: ReplicaArg,
     *,
     reason: ReasonOpt,
-    after: Annotated[int, opt("the last entry that still counts; 0: none", "SEQ", least=0)] = 0,
+    after: Annotated[
+        int, opt("the last entry to keep accepting (0 for none)", "SEQ", minimum=0)
+    ] = 0,
 ) -> Decreed:
-    """Let a device's log count no further than an entry. Nothing is lost; trust undoes it."""
-    return _decree(call, Distrust, replica, reason, last=after)
+    """Stop accepting a device's log.
+
+    Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this.
+    """
+    return _record_trust_decision(context, Distrust, replica, reason, last=after)
 
 
 @operation(
     "members admit",
     example='waggle members admit 8c1d22aa 3f2a91c4 --reason "its clock ran ahead"',
-    show=_show_decreed,
+    show=_format_trust_decision,
     writes=True,
 )
 def members_admit(
-    call: Call,
+    context: Context,
     replica: ReplicaArg,
-    entry: Annotated[str, arg("ENTRY", "the entry's id, abbreviated as in git")],
+    entry: Annotated[str, arg("ENTRY", "the entry id or a unique prefix")],
     *,
     reason: ReasonOpt,
 ) -> Decreed:
-    """Let a log count through an entry: though from the future, or one of two histories."""
-    return _decree(call, Admit, replica, reason, entry=entry)
+    """Accept a log up to a given entry.
+
+    Use this for entries dated in the future, or to choose one history of a forked log.
+    """
+    return _record_trust_decision(context, Admit, replica, reason, entry=entry)

@@ -1,1 +1,1 @@
-"""Commands and effects that happen at most once, on all devices."""
+"""Commands and effects that run at most once across all devices."""

@@ -1,4 +1,4 @@
-"""`effects`: what runs, is in doubt, or waits for approval; and `ledger`: where that is kept."""
+"""The `effects`, `ask` and `ledger` commands, which manage run-once effects and their ledger."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from collections.abc import Iterator
 from typing import Annotated
 
 from waggle.base.errors import WaggleError
-from waggle.base.ids import ID_CHARS, check_prefix
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short, when_ms
+from waggle.base.ids import ID_CHARS, normalize_id_prefix
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, sanitize_line, shorten_id
 from waggle.ledger import effects as rules
 from waggle.ledger import opening, requests
 from waggle.ledger.effects import PREFIX
-from waggle.ledger.ledger import BeatenError
+from waggle.ledger.ledger import WriteConflictError
 from waggle.log import statements
-from waggle.log.entry import called
-from waggle.ops.call import Call
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
 from waggle.ops.operation import Arg, Tool, arg, operation, opt
 from waggle.state.effects import (
     WITHIN_S_MAX,
@@ -23,15 +23,15 @@ from waggle.state.effects import (
     EffectOutcome,
     EffectRequest,
     State,
-    refusal,
-    told_done,
+    find_first_done_outcome,
+    find_rejection_reason,
 )
 from waggle.state.tasks import find_task
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
 
 
-class EffectRow(Shape, frozen=True, kw_only=True):
+class EffectRow(Model, frozen=True, kw_only=True):
     """One effect."""
 
     key: str
@@ -42,8 +42,8 @@ class EffectRow(Shape, frozen=True, kw_only=True):
     said: str
 
 
-class RequestRow(Shape, frozen=True, kw_only=True):
-    """What somebody asks for."""
+class RequestRow(Model, frozen=True, kw_only=True):
+    """A request for an effect."""
 
     id: str
     key: str
@@ -52,43 +52,49 @@ class RequestRow(Shape, frozen=True, kw_only=True):
     by: str
     until: str
     allowed: bool | None
-    """What an operator said; None: nothing yet."""
+    """The operator's decision; None if there is none yet."""
     refusal: str
-    """Why a device that could carry it out does not."""
+    """Why a device that could run it has declined."""
 
 
-class Effects(Shape, frozen=True, kw_only=True):
-    """Effects, those that need somebody first, and requests that nobody has carried out."""
+class Effects(Model, frozen=True, kw_only=True):
+    """Effects, starting with those that need attention, and requests that have not run."""
 
     at: str
-    """Where the ledger is."""
+    """The address of the ledger."""
     effects: list[EffectRow]
     requests: list[RequestRow]
     done: int
-    """How many are done, and shown if they are asked for."""
+    """The number of completed effects. They are listed only on request."""
 
 
-_ORDER = ("in doubt", "running", "open", "done")
+_STATE_ORDER = ("in doubt", "running", "open", "done")
 
 
-def _show(result: Effects) -> Iterator[str]:
-    for one in result.requests:
-        word = {None: "waits for approval", True: "allowed", False: "refused"}[one.allowed]
-        words = " ".join(map(printable, (one.offer, *one.values)))
-        yield f"{printable(one.key)}  {word}: {words}, asked by {printable(one.by)}"
-        if one.refusal:
-            yield f"  not run: {printable(one.refusal)}"
-        elif one.allowed is None:
-            yield f"  `waggle effects approve {short(one.id)}` allows it, until {one.until}"
+def _format_effects(result: Effects) -> Iterator[str]:
+    for request in result.requests:
+        status = {None: "needs approval", True: "allowed", False: "refused"}[request.allowed]
+        command_line = " ".join(map(sanitize_line, (request.offer, *request.values)))
+        yield (
+            f"{sanitize_line(request.key)}  {status}: {command_line}, requested by "
+            f"{sanitize_line(request.by)}"
+        )
+        if request.refusal:
+            yield f"  not run: {sanitize_line(request.refusal)}"
+        elif request.allowed is None:
+            yield (
+                f"  approve it with `waggle effects approve {shorten_id(request.id)}` before "
+                f"{request.until}"
+            )
     for row in result.effects:
-        key = printable(row.key)
-        yield f"{key}  {row.state}, by {printable(row.by)}, attempt {row.attempt}"
+        key = sanitize_line(row.key)
+        yield f"{key}  {row.state}, by {sanitize_line(row.by)}, attempt {row.attempt}"
         if row.state == "in doubt":
-            yield f"  {printable(row.said.strip()[-200:]) or 'nobody knows how it ended'}"
-            yield f"  look, then: {rules.settling(key)}"
-    shown = [row for row in result.effects if row.state == "done"]
-    if result.done > len(shown):
-        yield f"{result.done} done: `waggle effects --all`"
+            yield f"  {sanitize_line(row.said.strip()[-200:]) or 'nobody knows how it ended'}"
+            yield f"  check whether it happened, then: {rules.format_resolve_commands(key)}"
+    done_rows = [row for row in result.effects if row.state == "done"]
+    if result.done > len(done_rows):
+        yield f"{result.done} done; list them with `waggle effects --all`"
     elif not (result.effects or result.requests):
         yield f"no effects in the ledger at {result.at}"
 
@@ -96,302 +102,340 @@ def _show(result: Effects) -> Iterator[str]:
 @operation(
     "effects",
     example="waggle effects",
-    show=_show,
+    show=_format_effects,
     consistency="strong",
     tool=Tool(
-        "See what was asked for, runs or may have happened.",
-        takes=(Arg("all", "what is done, too"),),
+        "List effects that are requested, running or in doubt.",
+        arguments=(Arg("all", "include completed ones"),),
     ),
 )
 def effects(
-    call: Call,
+    context: Context,
     *,
-    all_: Annotated[bool, opt("those that are done, too")] = False,
+    all_: Annotated[bool, opt("include completed effects")] = False,
 ) -> Effects:
-    """List effects that run, are in doubt, or wait for approval."""
-    space = call.space
-    ledger, asked = opening.find(space), [*requests.open_ones(space)]
+    """List effects that need attention or are running.
+
+    An effect needs attention if it is waiting for approval, or in doubt because its outcome is
+    unknown.
+    """
+    space = context.space
+    ledger, open_requests = opening.open_ledger(space), [*requests.iter_open_requests(space)]
     try:
-        kept = {key: rules.read(value) for key, value in ledger.look(PREFIX).items()}
+        stored = {
+            key: rules.decode_optional_effect(value)
+            for key, value in ledger.fetch_values(PREFIX).items()
+        }
     except WaggleError as error:
-        if error.code != "not_initialised" or not asked:
+        if error.code != "not_initialised" or not open_requests:
             raise
-        kept = {}  # who asked looks here: requests are entries, and wait for the ledger, too
+        stored = {}  # Requests are log entries, so list them even before the ledger exists.
     rows = [
         EffectRow(
             key=key.removeprefix(PREFIX),
-            state=one.state,
-            by=called(one.by),
-            attempt=one.attempt,
-            exit=one.exit,
-            said=one.said,
+            state=item.state,
+            by=format_writer(item.by),
+            attempt=item.attempt,
+            exit=item.exit,
+            said=item.said,
         )
-        for key, one in kept.items()
-        if one is not None and (all_ or one.state != "done")
+        for key, item in stored.items()
+        if item is not None and (all_ or item.state != "done")
     ]
-    waiting = [
+    pending = [
         RequestRow(
-            id=one.id,
-            key=one.asked.effect,
-            offer=one.asked.offer,
-            values=one.asked.values,
-            by=called(one.by),
-            until=when_ms(one.until_ms),
-            allowed=requests.is_allowed(space, one.id),
-            refusal=refusal(space.fresh(), one),
+            id=item.id,
+            key=item.body.effect,
+            offer=item.body.offer,
+            values=item.body.values,
+            by=format_writer(item.by),
+            until=format_epoch_ms(item.until_ms),
+            allowed=requests.is_approved(space, item.id),
+            refusal=find_rejection_reason(space.refresh_view(), item),
         )
-        for one in asked
-        if PREFIX + one.asked.effect not in kept
+        for item in open_requests
+        if PREFIX + item.body.effect not in stored
     ]
-    rows.sort(key=lambda row: (_ORDER.index(row.state), row.key))
-    done = sum(one is not None and one.state == "done" for one in kept.values())
-    return Effects(at=ledger.address, effects=rows, requests=waiting, done=done)
+    rows.sort(key=lambda row: (_STATE_ORDER.index(row.state), row.key))
+    done_count = sum(item is not None and item.state == "done" for item in stored.values())
+    return Effects(at=ledger.address, effects=rows, requests=pending, done=done_count)
 
 
-class Resolved(Shape, frozen=True, kw_only=True):
-    """What somebody said of an effect."""
+class Resolved(Model, frozen=True, kw_only=True):
+    """The state of an effect after it was resolved."""
 
     key: str
     state: State
 
 
-def _show_resolved(result: Resolved) -> Iterator[str]:
-    yield f"{printable(result.key)} is {result.state} now"
+def _format_resolved(result: Resolved) -> Iterator[str]:
+    yield f"{sanitize_line(result.key)} is now {result.state}"
 
 
 @operation(
     "effects resolve",
     example='waggle effects resolve deploy-1.4 --not-done --reason "old version still live"',
-    show=_show_resolved,
+    show=_format_resolved,
     consistency="strong",
-    not_in_race="only a person says whether an effect has happened",
+    race_refusal="only a person can decide whether an effect happened",
 )
 def resolve(
-    call: Call,
+    context: Context,
     effect: KeyArg,
     *,
-    done: Annotated[bool, opt("it has happened")] = False,
-    not_done: Annotated[bool, opt("it has not, and may be run again")] = False,
+    done: Annotated[bool, opt("the effect happened")] = False,
+    not_done: Annotated[bool, opt("the effect did not happen and may be run again")] = False,
     gone: Annotated[
-        bool, opt("its device never comes back, and so it cannot happen later either")
+        bool, opt("its device is permanently gone, so the effect cannot happen later")
     ] = False,
-    reason: Annotated[str, opt("how you know", "TEXT")] = "",
+    reason: Annotated[str, opt("how you verified this", "TEXT")] = "",
 ) -> Resolved:
-    """Say whether an effect in doubt has happened."""
+    """Record whether an effect in doubt happened."""
     if done == not_done:
-        raise WaggleError("usage", "say which it is", "Give `--done` or `--not-done`.")
-    if call.racing:
         raise WaggleError(
-            "not_allowed", "an agent of a race cannot decide this", "Ask the operator."
+            "usage", "specify whether the effect happened", "Use either `--done` or `--not-done`."
         )
-    ledger = opening.find(call.space)
-    value = ledger.look(PREFIX + effect).get(PREFIX + effect)
-    known = rules.read(value)
-    if known is None or known.state in {"done", "open"}:
+    if context.in_race:
         raise WaggleError(
-            "not_found" if known is None else "invalid",
-            f"{effect} is {known.state if known else 'no effect here'}; nothing was changed",
+            "not_allowed", "an agent in a race cannot resolve effects", "Ask the operator."
+        )
+    ledger = opening.open_ledger(context.space)
+    value = ledger.fetch_values(PREFIX + effect).get(PREFIX + effect)
+    stored = rules.decode_optional_effect(value)
+    if stored is None or stored.state in {"done", "open"}:
+        raise WaggleError(
+            "not_found" if stored is None else "invalid",
+            f"{effect} is {stored.state if stored else 'not a known effect'}; nothing was changed",
             "See `waggle effects --all`.",
         )
-    if known.state == "running" and not (done or gone):
+    if stored.state == "running" and not (done or gone):
         raise WaggleError(
             "not_allowed",
-            f"{effect} still runs, as far as the ledger knows: it may happen yet",
-            "Run its `waggle once` again on its device, which finds out; if that never comes back, "
-            "say so by `--gone`.",
+            f"according to the ledger, {effect} is still running and may yet happen",
+            "Repeat its `waggle once` command on its device to find out. If that device is "
+            "permanently gone, add `--gone`.",
         )
     outcome = EffectOutcome(
         state="done" if done else "open",
-        ended_ms=call.outside.now_ms(),
-        said=f"{call.by.name}: {reason or 'no reason given'}",
+        ended_ms=context.runtime.now_ms(),
+        said=f"{context.agent.name}: {reason or 'no reason given'}",
     )
-    after = rules.ended(known, outcome)
+    resolved = rules.apply_outcome(stored, outcome)
     try:
-        ledger.put(PREFIX + effect, rules.written(after), value)
-    except BeatenError as beaten:
+        ledger.put(PREFIX + effect, rules.encode_effect(resolved), value)
+    except WriteConflictError as conflict:
         raise WaggleError(
-            "busy", f"{effect} changed meanwhile", "Look again: `waggle effects`."
-        ) from beaten
-    return Resolved(key=effect, state=after.state)
+            "busy",
+            f"{effect} was changed by someone else",
+            "Check its state with `waggle effects`.",
+        ) from conflict
+    return Resolved(key=effect, state=resolved.state)
 
 
-class AskedFor(Shape, frozen=True, kw_only=True):
-    """A request, as it was made."""
+class AskedFor(Model, frozen=True, kw_only=True):
+    """A recorded request."""
 
     request: str
     key: str
     done: bool
-    """Whether it is done already: then it does not happen again."""
+    """Whether the effect is already done, in which case it does not run again."""
 
 
-def _show_asked(result: AskedFor) -> Iterator[str]:
+def _format_request(result: AskedFor) -> Iterator[str]:
     if result.done:
-        yield f"{printable(result.key)} is done already; to have it once more, give another --key"
+        yield f"{sanitize_line(result.key)} is already done; to run it again, use a different --key"
         return
-    yield f"asked for {printable(result.key)}, request {short(result.request)}"
-    yield "a device that runs `waggle up` with its settings carries it out; see `waggle effects`"
+    yield f"requested {sanitize_line(result.key)} (request {shorten_id(result.request)})"
+    yield "a device that offers this effect and runs `waggle up` will run it; see `waggle effects`"
 
 
 @operation(
     "ask",
     example="waggle ask deploy version=1.4 --key deploy-1.4",
-    show=_show_asked,
+    show=_format_request,
     writes=True,
     tool=Tool(
-        "Ask for what needs secrets that you lack, such as a deployment. The operator allows "
-        "it, and it happens once for each `key`.",
-        takes=(
-            Arg("effect", "its name, as the operator has it"),
+        "Request an action that needs secrets you lack, such as a deployment. The operator "
+        "approves; it runs once per `key`.",
+        arguments=(
+            Arg("effect", "its configured name"),
             Arg("arguments", "each NAME=VALUE", name="values"),
         ),
     ),
-    not_in_race="your result may not be the one that is taken; say in its summary what it needs",
+    race_refusal="your candidate may not be chosen; describe what it needs in its summary",
 )
 def ask(
-    call: Call,
-    effect: Annotated[str, arg("EFFECT", "its name, as the coordinator's effects.toml has it")],
-    arguments: Annotated[tuple[str, ...], arg("[NAME=VALUE]...", "what it needs")] = (),
+    context: Context,
+    effect: Annotated[str, arg("EFFECT", "the effect's name in the coordinator's effects.toml")],
+    arguments: Annotated[tuple[str, ...], arg("[NAME=VALUE]...", "the effect's arguments")] = (),
     *,
     within: Annotated[
-        int, opt("after so long it is not carried out any more", "S", least=1, most=WITHIN_S_MAX)
+        int, opt("seconds until the request expires", "S", minimum=1, maximum=WITHIN_S_MAX)
     ] = 3600,
 ) -> AskedFor:
-    """Ask for an effect that you have no secrets for: whoever has them carries it out once.
+    """Request an effect that needs secrets you lack.
 
-    `--key` names the intention, so that asking again asks for the same. It works offline, too.
+    A device that has the secrets runs it once. `--key` identifies the request, so repeating it does
+    not run the effect twice. This also works offline.
     """
-    _refuse_task(call, effect)
-    wrong = [one for one in arguments if "=" not in one]
-    if wrong:
-        raise WaggleError("usage", f"{wrong[0]!r} has no value", "Write it as NAME=VALUE.")
-    requests.check(call.space.store_dir, effect, arguments)
-    key = call.key or "-".join((effect, *arguments))
+    _reject_task_id(context, effect)
+    malformed = [argument for argument in arguments if "=" not in argument]
+    if malformed:
+        raise WaggleError("usage", f"{malformed[0]!r} has no value", "Write it as NAME=VALUE.")
+    requests.validate_request(context.space.store_dir, effect, arguments)
+    key = context.key or "-".join((effect, *arguments))
     body = EffectRequest(offer=effect, values=arguments, effect=key, within_s=within)
-    written, _ = call.append(body)
-    is_done = told_done(call.space.fresh(), key) is not None
+    written, _ = context.append(body)
+    is_done = find_first_done_outcome(context.space.refresh_view(), key) is not None
     return AskedFor(request=written.id, key=key, done=is_done)
 
 
-def _refuse_task(call: Call, effect: str) -> None:
-    """Raise `usage` for a task's id: `ask TASK` was what `question TASK` is."""
-    if len(effect) < len(short("0" * ID_CHARS)):
-        return  # a word such as `feed` may begin an id
+def _reject_task_id(context: Context, effect: str) -> None:
+    """Raise `usage` if `effect` is a task id: `question TASK` used to be `ask TASK`."""
+    if len(effect) < len(shorten_id("0" * ID_CHARS)):
+        return  # A short word such as `feed` could be an id prefix by accident.
     try:
-        task = find_task(call.space.fresh(), check_prefix(effect))
-    except WaggleError:  # it is an effect's name, as it should be
+        task = find_task(context.space.refresh_view(), normalize_id_prefix(effect))
+    except WaggleError:  # It is not a task id.
         return
-    step = call.command(f"question {short(task.id)}")
+    question_command = context.format_command(f"question {shorten_id(task.id)}")
     raise WaggleError(
         "usage",
-        f"{effect} is a task, and no effect that somebody could carry out",
-        f"`{step}` asks what tells its results apart.",
+        f"{effect} is a task, not an effect",
+        f"To break a tie between its candidates, run `{question_command}`.",
     )
 
 
-class Approved(Shape, frozen=True, kw_only=True):
-    """An operator's word on a request."""
+class Approved(Model, frozen=True, kw_only=True):
+    """The operator's decision on a request."""
 
     request: str
     allowed: bool
 
 
-def _show_approved(result: Approved) -> Iterator[str]:
-    yield f"{short(result.request)} is {'allowed' if result.allowed else 'refused'}"
+def _format_approval(result: Approved) -> Iterator[str]:
+    yield f"{shorten_id(result.request)} is {'allowed' if result.allowed else 'refused'}"
 
 
 @operation(
     "effects approve",
     example="waggle effects approve 3fa2b1c0",
-    show=_show_approved,
+    show=_format_approval,
     writes=True,
-    not_in_race="only the operator allows effects",
+    race_refusal="only the operator can approve effects",
 )
 def approve(
-    call: Call,
-    request: Annotated[str, arg("REQUEST", "its id or its key, as `waggle effects` shows them")],
+    context: Context,
+    request: Annotated[
+        str, arg("REQUEST", "the request's id or key, as shown by `waggle effects`")
+    ],
     *,
-    refuse: Annotated[bool, opt("it must not be carried out")] = False,
+    refuse: Annotated[bool, opt("refuse the request instead")] = False,
 ) -> Approved:
-    """Allow, as the operator, what somebody asked for; signed with your key."""
-    if call.first_write is not None:  # what it allowed is no open request any more
-        said = call.recorded(call.first_write, EffectApproval)
-        return Approved(request=said.request, allowed=not said.refused)
-    found = [
-        one
-        for one in requests.open_ones(call.space)
-        if request in {one.asked.effect, one.id} or one.id.startswith(request)
+    """Approve a requested effect.
+
+    Only the operator can do this. The approval is signed with your key.
+    """
+    if context.previous_write is not None:  # An approved request is no longer open.
+        recorded = context.read_recorded_body(context.previous_write, EffectApproval)
+        return Approved(request=recorded.request, allowed=not recorded.refused)
+    matches = [
+        open_request
+        for open_request in requests.iter_open_requests(context.space)
+        if request in {open_request.body.effect, open_request.id}
+        or open_request.id.startswith(request)
     ]
-    if len(found) != 1:
+    if len(matches) != 1:
         raise WaggleError(
-            "ambiguous" if found else "not_found",
-            f"{request!r} names {len(found) or 'no'} open requests",
-            "See `waggle effects`; a request that is too old has to be made again.",
+            "ambiguous" if matches else "not_found",
+            f"{request!r} matches {len(matches) or 'no'} open requests",
+            "See `waggle effects`. An expired request has to be made again.",
         )
     if not refuse:
-        requests.check(call.space.store_dir, found[0].asked.offer, found[0].asked.values)
-    key = call.operator_key()
+        requests.validate_request(
+            context.space.store_dir, matches[0].body.offer, matches[0].body.values
+        )
+    key = context.load_operator_key()
     body = EffectApproval(
-        request=found[0].id,
+        request=matches[0].id,
         refused=refuse,
-        made=call.space.next_operator_time(requests.last_said(call.space, found[0].id)),
+        made=context.space.next_decision_time(
+            requests.get_last_decision_ms(context.space, matches[0].id)
+        ),
         operator="",
         signature="",
     )
-    call.append(statements.sign(key, body, body.said(call.space.name)))
-    return Approved(request=found[0].id, allowed=not refuse)
+    context.append(statements.sign_statement(key, body, body.said(context.space.name)))
+    return Approved(request=matches[0].id, allowed=not refuse)
 
 
-# --- the ledger itself ---------------------------------------------------------------------------
+# --- --- ledger --------------------------------------------------------------------------------------
 
 
-class LedgerAt(Shape, frozen=True, kw_only=True):
-    """Where the ledger is now."""
+class LedgerAt(Model, frozen=True, kw_only=True):
+    """The current address of the ledger."""
 
     at: str
     note: str
 
 
-def _show_ledger(result: LedgerAt) -> Iterator[str]:
-    yield f"the ledger is at {printable(result.at)}{result.note}"
+def _format_ledger_address(result: LedgerAt) -> Iterator[str]:
+    yield f"the ledger is at {sanitize_line(result.at)}{result.note}"
 
 
-@operation("ledger init", example="waggle ledger init", show=_show_ledger, consistency="strong")
+@operation(
+    "ledger init", example="waggle ledger init", show=_format_ledger_address, consistency="strong"
+)
 def ledger_init(
-    call: Call,
+    context: Context,
     at: Annotated[
-        str, arg("[WHERE]", "a git remote, or etcd://HOST:2379; default: where the logs go")
+        str,
+        arg(
+            "[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that holds the logs)"
+        ),
     ] = "",
 ) -> LedgerAt:
-    """Begin the ledger of this project, once for all devices; safe to repeat.
+    """Create the project's ledger.
 
-    Only effects, locks and final choices need it. Without a remote it lies in this repository, and
-    begins by itself.
+    Run this once for all devices; it is safe to repeat. Only effects, locks and `waggle choose
+    --final` need a ledger. Without a remote, it is created automatically in this repository.
     """
-    return LedgerAt(at=opening.begin(call.space, at).address, note="")
+    return LedgerAt(at=opening.init_ledger(context.space, at).address, note="")
 
 
 @operation(
     "ledger move",
     example="waggle ledger move etcd://10.0.0.5:2379",
-    show=_show_ledger,
+    show=_format_ledger_address,
     consistency="strong",
 )
 def ledger_move(
-    call: Call, to: Annotated[str, arg("WHERE", "a git remote, or etcd://HOST:2379")]
+    context: Context, to: Annotated[str, arg("WHERE", "a git remote or etcd://HOST:2379")]
 ) -> LedgerAt:
-    """Move the ledger; or follow it on this device, where another one moved it."""
-    count = opening.move(call.space, to)
-    return LedgerAt(at=to, note=f", with {count} entries; other devices are told at their next use")
+    """Move the ledger to another location.
+
+    If another device has already moved it, this points this device at the new location.
+    """
+    count = opening.move_ledger(context.space, to)
+    return LedgerAt(
+        at=to, note=f", with {count} entries; other devices are notified when they next use it"
+    )
 
 
 @operation(
-    "ledger restore", example="waggle ledger restore", show=_show_ledger, consistency="strong"
+    "ledger restore",
+    example="waggle ledger restore",
+    show=_format_ledger_address,
+    consistency="strong",
 )
-def ledger_restore(call: Call) -> LedgerAt:
-    """Bring a ledger back that was deleted or went back, from what this device knows of it.
+def ledger_restore(context: Context) -> LedgerAt:
+    """Restore a deleted or rolled-back ledger.
 
-    What is done in either copy is done; all else in which they differ is in doubt.
+    The ledger is restored from this device's copy. An effect that is done in either copy stays
+    done. Any other effect on which the copies differ is marked as in doubt.
     """
-    ledger = opening.find(call.space)
-    differed = opening.restore(call.space)
-    return LedgerAt(at=ledger.address, note=f"; {differed} entries differed: see `waggle effects`")
+    ledger = opening.open_ledger(context.space)
+    difference_count = opening.restore_ledger(context.space)
+    return LedgerAt(
+        at=ledger.address, note=f"; {difference_count} entries differed: see `waggle effects`"
+    )

@@ -1,4 +1,4 @@
-"""`once` and `lock`: commands that run at most once, or one at a time, on all devices."""
+"""The `once` and `lock` commands, which run a command at most once or exclusively across devices."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
 
 from waggle.base.errors import WaggleError
-from waggle.base.process import ask, end, undisturbed
-from waggle.base.shape import Shape
+from waggle.base.process import defer_interrupts, run_process, terminate_process
+from waggle.base.shape import Model
 from waggle.ledger.effects import Effect
 from waggle.ledger.locks import LEASE_S, LEASE_S_MAX, Lock
-from waggle.ledger.once import OnceRequest, digest, recorded
-from waggle.ops.call import Call
+from waggle.ledger.once import OnceRequest, compute_command_digest, read_cached_effect
+from waggle.ops.call import Context
 from waggle.ops.operation import arg, operation, opt
 from waggle.state.effects import State
 
@@ -23,15 +23,15 @@ if TYPE_CHECKING:
     from waggle.space import LocalSpace
 
 HOUR_S = 3600
-_UNITS = {"s": 1, "m": 60, "h": HOUR_S, "d": 24 * HOUR_S}
+_UNIT_SECONDS = {"s": 1, "m": 60, "h": HOUR_S, "d": 24 * HOUR_S}
 WaitOption = Annotated[
-    float, opt("how long to wait for another device that has it, in seconds", "S", least=0)
+    float, opt("seconds to wait if another device is running it or holds the lock", "S", minimum=0)
 ]
-CommandArg = Annotated[tuple[str, ...], arg("-- COMMAND...", "the command, after two dashes")]
+CommandArg = Annotated[tuple[str, ...], arg("-- COMMAND...", "the command to run, after --")]
 
 
-class Once(Shape, frozen=True, kw_only=True):
-    """What an effect came to."""
+class Once(Model, frozen=True, kw_only=True):
+    """The outcome of an effect."""
 
     key: str
     state: State
@@ -39,12 +39,12 @@ class Once(Shape, frozen=True, kw_only=True):
     """The command's exit status."""
     output: str
     ran: bool
-    """Whether it ran now; otherwise this is what was recorded."""
+    """Whether it ran just now. If not, this is the recorded outcome."""
     attempt: int
     note: str
 
 
-def _show_once(result: Once) -> Iterator[str]:
+def _format_once(result: Once) -> Iterator[str]:
     if result.note:
         yield result.note
 
@@ -52,121 +52,141 @@ def _show_once(result: Once) -> Iterator[str]:
 @operation(
     "once",
     example="waggle once deploy-1.4 -- ./deploy.sh 1.4",
-    show=_show_once,
+    show=_format_once,
     consistency="strong",
-    prints="as it is",
+    output_style="as it is",
     status=lambda result: result.exit or 0,
-    not_in_race="nothing in a race may act on the outside world; put the command into your result, "
-    "for whoever takes that",
+    race_refusal=(
+        "a race must not have external side effects; put the command in your candidate, for the "
+        "user who applies it"
+    ),
 )
 def once(
-    call: Call,
-    effect: Annotated[str, arg("KEY", "names what is to happen, not the attempt")],
+    context: Context,
+    effect: Annotated[str, arg("KEY", "identifies the action; use the same key for every attempt")],
     command_: CommandArg,
     *,
     wait: WaitOption = 0.0,
     timeout: Annotated[
-        float, opt("end the command after so long, in seconds; 0: never", "S", least=0)
+        float, opt("seconds until the command is stopped (0 for no limit)", "S", minimum=0)
     ] = 0.0,
     probe: Annotated[
-        str | None, opt("a command that exits with 0 if it has happened, with 1 if not", "CMD")
+        str | None,
+        opt("a command that exits with 0 if the action happened and 1 if it did not", "CMD"),
     ] = None,
     idempotent: Annotated[
-        str | None, opt("so long the outside system knows WAGGLE_KEY, as 24h: run it again", "TIME")
+        str | None,
+        opt(
+            "retry safely for this long (such as 24h), because the external system deduplicates "
+            "by WAGGLE_KEY",
+            "TIME",
+        ),
     ] = None,
 ) -> Once:
-    """Run a command at most once, on all devices; the same call again gives its recorded output.
+    """Run a command at most once across all devices.
 
-    It has WAGGLE_KEY and WAGGLE_ATTEMPT in its environment. Exit status 0 says that it has
-    happened, 75 that nothing did; after any other it is in doubt. It goes on if you leave, and
-    nobody types into it.
+    Repeating the call prints the recorded output. The command gets WAGGLE_KEY and WAGGLE_ATTEMPT in
+    its environment. Exit status 0 means that the action happened, 75 means that nothing happened,
+    and any other status leaves it in doubt. The command keeps running if you exit, and cannot read
+    from your terminal.
     """
-    if call.racing:
+    if context.in_race:
         raise WaggleError(
             "not_allowed",
-            "nothing that runs in a race may act on the outside world; nothing was run",
-            "Publish your result. Whoever applies it runs `waggle once` outside the race.",
+            "a race must not have external side effects; nothing was run",
+            "Publish your candidate. The user who applies it can run `waggle once` outside the "
+            "race.",
         )
     if not command_:
         raise WaggleError(
-            "usage", "there is no command to run", "Give it last: `waggle once KEY -- COMMAND`."
+            "usage", "no command was specified", "Put it last: `waggle once KEY -- COMMAND`."
         )
-    who = call.by
+    agent = context.agent
 
     def is_done() -> bool | None:
-        words = ("sh", "-c", probe or "false")  # the user's own command line, as it is
-        status = ask(words, cwd=call.cwd, environ=call.environ).status
-        return None if status is None else {0: True, 1: False}.get(status)  # else it could not look
+        argv = ("sh", "-c", probe or "false")  # the user's own command line, unchanged
+        status = run_process(argv, cwd=context.cwd, environ=context.environ).status
+        return (
+            None if status is None else {0: True, 1: False}.get(status)
+        )  # other: the probe failed
 
-    asked = OnceRequest(
+    request = OnceRequest(
         key=effect,
-        what=digest(*command_),
-        by=who,
+        command_digest=compute_command_digest(*command_),
+        by=agent,
         limit_s=timeout,
         wait_s=wait,
-        again_s=_seconds(idempotent),
+        idempotency_window_s=_parse_duration(idempotent),
         probe=is_done if probe else None,
     )
 
-    known = recorded(call.repository.store_dir, call.space_name, asked)
-    if known is not None and not known.kept:
-        call.show(1, known.out.encode())
-        return _once(effect, known, ran=False)
-    from waggle.ledger import command  # here: most calls repeat what is done
+    stored = read_cached_effect(context.repository.store_dir, context.space_name, request)
+    if stored is not None and not stored.kept:
+        context.on_output(1, stored.out.encode())
+        return _build_once_result(effect, stored, ran=False)
+    from waggle.ledger import command  # imported lazily: most calls are repeats
 
-    ran = command.run(
-        lambda: _with_ledger(call.open_space), asked, command_, call.environ, call.show
+    outcome = command.run_command_once(
+        lambda: _open_ledger(context.open_space),
+        request,
+        command_,
+        context.environ,
+        context.on_output,
     )
-    return _once(effect, ran.effect, ran=ran.now, note=ran.note)
+    return _build_once_result(
+        effect, outcome.effect, ran=outcome.ran_now, note=outcome.ledger_warning
+    )
 
 
-def _with_ledger(opened: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:
-    """Open a space with its ledger; where there is none that others look at, nothing is run."""
+def _open_ledger(open_space: Callable[[], LocalSpace]) -> tuple[LocalSpace, Ledger]:
+    """Open a space and its ledger; raise `not_run` if there is no shared ledger."""
     from waggle.ledger import opening
-    from waggle.ledger.ledger import not_run
+    from waggle.ledger.ledger import make_not_run_error
 
     try:
-        space = opened()
-        return space, opening.find(space)
+        space = open_space()
+        return space, opening.open_ledger(space)
     except WaggleError as error:
         if error.code not in {"environment", "not_initialised"}:
             raise
-        raise not_run(error) from error
+        raise make_not_run_error(error) from error
 
 
-def _once(key: str, known: Effect, *, ran: bool, note: str = "") -> Once:
+def _build_once_result(key: str, effect: Effect, *, ran: bool, note: str = "") -> Once:
     return Once(
         key=key,
-        state=known.state,
-        exit=known.exit,
-        output=known.out,
+        state=effect.state,
+        exit=effect.exit,
+        output=effect.out,
         ran=ran,
-        attempt=known.attempt,
+        attempt=effect.attempt,
         note=note,
     )
 
 
-def _seconds(text: str | None) -> float:
-    """Read a time such as 24h; a plain number has seconds."""
+def _parse_duration(text: str | None) -> float:
+    """Parse a duration such as 24h into seconds. A plain number means seconds."""
     if text is None:
         return 0.0
-    unit = _UNITS.get(text[-1:], 0)
-    with suppress(ValueError):  # told below
+    unit = _UNIT_SECONDS.get(text[-1:], 0)
+    with suppress(ValueError):  # reported below
         return float(text[:-1]) * unit if unit else float(text)
     raise WaggleError(
-        "usage", f"{text!r} is no time", "Write a number with s, m, h or d, such as 24h."
+        "usage",
+        f"{text!r} is not a valid duration",
+        "Use a number followed by s, m, h or d, such as 24h.",
     )
 
 
 # --- lock ---------------------------------------------------------------------------------------
 
 
-def _status_of(result: Locked) -> int:
+def _get_exit_status(result: Locked) -> int:
     return result.exit
 
 
-class Locked(Shape, frozen=True, kw_only=True):
-    """What ran under a lock."""
+class Locked(Model, frozen=True, kw_only=True):
+    """The outcome of a command that ran under a lock."""
 
     lock: str
     fence: int
@@ -178,66 +198,80 @@ class Locked(Shape, frozen=True, kw_only=True):
     example="waggle lock staging --wait 600 -- make e2e",
     show=lambda _result: (),
     consistency="strong",
-    prints="as it is",
-    status=_status_of,
-    not_in_race="write it as `waggle lock NAME --wait 60 -- COMMAND`; the space is the race's",
+    output_style="as it is",
+    status=_get_exit_status,
+    race_refusal=(
+        "use the form `waggle lock NAME --wait 60 -- COMMAND`; the lock is taken in the race's "
+        "space"
+    ),
 )
 def lock(
-    call: Call,
-    name: Annotated[str, arg("NAME", "names what is to be used by one at a time")],
+    context: Context,
+    name: Annotated[str, arg("NAME", "the name of the lock")],
     command_: CommandArg,
     *,
     wait: WaitOption = 0.0,
     lease: Annotated[
-        int, opt("a device that is gone loses it after so long", "S", least=10, most=LEASE_S_MAX)
+        int,
+        opt(
+            "seconds until an unresponsive device loses the lock",
+            "S",
+            minimum=10,
+            maximum=LEASE_S_MAX,
+        ),
     ] = LEASE_S,
 ) -> Locked:
-    """Run a command while nobody else on any device has this lock; it is renewed meanwhile.
+    """Run a command while holding a cross-device lock.
 
-    The command has WAGGLE_FENCE in its environment, a number that grows from holder to holder:
-    let what it changes refuse a smaller one. If the lock is lost, the command is ended.
+    The lock is renewed while the command runs. If it is lost, the command is stopped. The command
+    gets WAGGLE_FENCE in its environment, a fencing token that increases with each holder. The
+    resource that you change should reject smaller tokens.
     """
     if not command_:
         raise WaggleError(
-            "usage", "there is no command to run", "Give it last: `waggle lock NAME -- COMMAND`."
+            "usage", "no command was specified", "Put it last: `waggle lock NAME -- COMMAND`."
         )
-    held = Lock(*_with_ledger(lambda: call.space), name, call.by.name)
-    fence = held.take(lease, wait)
+    held_lock = Lock(*_open_ledger(lambda: context.space), name, context.agent.name)
+    fence = held_lock.acquire(lease, wait)
     try:
-        status = _run_under(call, held, lease, command_, fence)
+        status = _run_with_lock(context, held_lock, lease, command_, fence)
     finally:
-        held.give()
+        held_lock.release()
     return Locked(lock=name, fence=fence, exit=status)
 
 
-def _run_under(call: Call, held: Lock, lease: int, argv: tuple[str, ...], fence: int) -> int:
-    """Run a command and renew the lock at half its lease; end the command where that fails."""
+def _run_with_lock(
+    context: Context, held_lock: Lock, lease: int, argv: tuple[str, ...], fence: int
+) -> int:
+    """Run a command, renewing the lock halfway through each lease; stop it if that fails."""
     from subprocess import TimeoutExpired
 
-    running, rest_s = None, lease / 2
+    process, renew_in_s = None, lease / 2
     try:
-        with undisturbed():
-            running = _started(call, held, argv, fence)
+        with defer_interrupts():
+            process = _spawn_with_fence(context, held_lock, argv, fence)
         while True:
             try:
-                return running.wait(rest_s)
+                return process.wait(renew_in_s)
             except TimeoutExpired:
-                rest_s = held.renew(lease)
-    except BaseException:  # Ctrl-C, or the lock was lost: nothing may go on without it
-        if running is not None:
-            end(running)
+                renew_in_s = held_lock.renew(lease)
+    except BaseException:  # Ctrl-C or a lost lock: the command must not outlive the lock.
+        if process is not None:
+            terminate_process(process)
         raise
 
 
-def _started(call: Call, held: Lock, argv: tuple[str, ...], fence: int) -> Popen[bytes]:
+def _spawn_with_fence(
+    context: Context, held_lock: Lock, argv: tuple[str, ...], fence: int
+) -> Popen[bytes]:
     from subprocess import Popen
 
     try:
         return Popen(
             argv,
-            cwd=call.cwd,
-            env={**call.environ, "WAGGLE_FENCE": str(fence)},
-            pass_fds=[held.handle] if held.handle is not None else [],
+            cwd=context.cwd,
+            env={**context.environ, "WAGGLE_FENCE": str(fence)},
+            pass_fds=[held_lock.lock_fd] if held_lock.lock_fd is not None else [],
         )
     except OSError as error:
         raise WaggleError(

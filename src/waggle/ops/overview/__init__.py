@@ -1,1 +1,1 @@
-"""What is going on: `status` for people, `prime` for agents."""
+"""Commands that summarize the current state: `status` for people and `prime` for agents."""

@@ -1,7 +1,7 @@
-"""What needs the person: what went wrong, and what waits for a word of theirs.
+"""Collects what needs the user's attention: problems and pending decisions.
 
-Nothing of it is stored: a thing is there as long as its condition holds, on every device that knows
-of it. What holds up others comes first.
+Nothing is stored. An item exists while its condition holds, on every device that has the data.
+Items that block the most tasks come first.
 """
 
 from __future__ import annotations
@@ -10,269 +10,299 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Literal
 
-from waggle.agents.race import is_under_way
+from waggle.agents.race import is_race_running
 from waggle.base.errors import WaggleError
-from waggle.base.files import read_note
-from waggle.base.shape import Shape
-from waggle.base.words import few, short, when_ms
+from waggle.base.files import read_cache_file
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, format_truncated_list, shorten_id
 from waggle.choice import candidates, question, rulings, votes
 from waggle.choice.outcome import Outcome
 from waggle.choice.verdicts import Verdict
 from waggle.exam.asking import OpenQuestion
 from waggle.ledger import requests
-from waggle.log.entry import called
-from waggle.ops.call import Call
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
 from waggle.ops.choice import ranking
-from waggle.ops.choice.question import ASKED
-from waggle.ops.member.agents import present_agents
+from waggle.ops.choice.question import QUESTION_FILE
+from waggle.ops.member.agents import list_agents
 from waggle.ops.once.effects import effects
-from waggle.ops.overview.overview import WINDOW
+from waggle.ops.overview.overview import RECENT_CANDIDATES
 from waggle.ops.overview.race_questions import list_race_questions
-from waggle.ops.work.morning import Morning, WaitingTask, morning
+from waggle.ops.work.morning import Morning, WaitingTask, build_queue_summary
 from waggle.state import runs, task_lists
 from waggle.state.facts import FACTS, Fact
-from waggle.state.fields import result
+from waggle.state.fields import get_result_candidate
 from waggle.state.registers import Register
-from waggle.state.replicas import members as known_members
-from waggle.state.tasks import fields_of
-from waggle.store.held_drafts import listing
+from waggle.state.replicas import list_replicas as known_members
+from waggle.state.tasks import read_task_fields
+from waggle.store.held_drafts import list_quarantined
 
 Kind = Literal[
     "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",
     "effect", "fact", "task", "secret", "input",
 ]  # fmt: skip
-WRONG = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
-"""What went wrong; all else waits for a word."""
-RESULTS_MAX = 40
-"""Of so many tasks with results it is looked how they stand."""
-EACH_MAX = 50
-"""So many of a kind are named."""
+PROBLEM_KINDS = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
+"""The kinds that are problems. All other kinds wait for a decision."""
+MAX_TASKS_RANKED = 40
+"""How many tasks with candidates are ranked."""
+MAX_ITEMS_PER_KIND = 50
+"""How many items of each kind are listed."""
 
 
-class PossibleAnswer(Shape, frozen=True, kw_only=True):
-    """One of several answers, and who gives it."""
+class PossibleAnswer(Model, frozen=True, kw_only=True):
+    """One possible answer, and who gave it."""
 
     value: str
     by: str
 
 
-class Need(Shape, frozen=True, kw_only=True):
-    """A thing that needs the person."""
+class Need(Model, frozen=True, kw_only=True):
+    """An item that needs the user's attention."""
 
     kind: Kind
     of: str
-    """What commands take: the id of a task, result or request, a key, a device, an attribute."""
+    """The argument for commands: a task, candidate or request id, a key, a device or an entity."""
     title: str
     why: str = ""
     task: str | None = None
     asks: str = ""
-    """The call of a question."""
+    """The function call that a question is about."""
     values: tuple[PossibleAnswer, ...] = ()
-    """Between which the person decides, by their numbers."""
+    """The answers from which the user chooses by number."""
     seen: str = ""
-    """What an answer replaces, where more than one stands."""
+    """The ids that an answer supersedes, if there are conflicting values."""
     holds_up: int = 0
-    """How many tasks wait for it."""
+    """The number of tasks that it blocks."""
     verdict: Verdict | None = None
-    """Of the candidate that `of` names."""
+    """The verdict of the candidate that `of` names."""
 
 
-class Needs(Shape, frozen=True, kw_only=True):
-    """All that needs the person, what holds up most first."""
+class Needs(Model, frozen=True, kw_only=True):
+    """All items that need the user's attention, the most blocking first."""
 
     wrong: tuple[Need, ...]
     waits: tuple[Need, ...]
 
 
-def needs(call: Call, doubts: Iterable[Need] = ()) -> Needs:
-    """Look what needs the person; `doubts` are what `in_doubt` found, which may take long."""
-    work = morning(call)
-    asked = list_race_questions(call)
-    listed = {task.task for task in (*asked, *(work.for_you if work else ()))}
-    found = [
-        *doubts,
+def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] = ()) -> Needs:
+    """Collect all items. The caller passes `effects_in_doubt`, since finding them can be slow."""
+    summary = build_queue_summary(context)
+    race_questions = list_race_questions(context)
+    listed_tasks = {task.task for task in (*race_questions, *(summary.for_you if summary else ()))}
+    items = [
+        *effects_in_doubt,
         *(
             Need(kind="input", of=task.task, title=task.title, why=task.why, task=task.task)
-            for task in asked
+            for task in race_questions
         ),
-        *_of_work(work),
-        *_results(call, listed),
-        *_effects(call),
-        *_facts(call),
-        *_tasks(call),
-        *_members(call),
-        *_held(call),
+        *_list_queue_items(summary),
+        *_list_race_items(context, listed_tasks),
+        *_list_effect_requests(context),
+        *_list_fact_conflicts(context),
+        *_list_task_conflicts(context),
+        *_list_member_problems(context),
+        *_list_quarantined_items(context),
     ]
-    found.sort(key=lambda one: -one.holds_up)
+    items.sort(key=lambda item: -item.holds_up)
     return Needs(
-        wrong=tuple(one for one in found if one.kind in WRONG),
-        waits=tuple(one for one in found if one.kind not in WRONG),
+        wrong=tuple(item for item in items if item.kind in PROBLEM_KINDS),
+        waits=tuple(item for item in items if item.kind not in PROBLEM_KINDS),
     )
 
 
-def in_doubt(call: Call) -> tuple[Need, ...]:
-    """Effects of which nobody knows whether they happened, as the ledger has them."""
+def list_effects_in_doubt(context: Context) -> tuple[Need, ...]:
+    """Return an item for each effect whose outcome the ledger does not know."""
     try:
-        found = effects(call).effects
-    except WaggleError:  # there is no ledger, or it is out of reach: `waggle effects` says so
+        rows = effects(context).effects
+    except WaggleError:  # The ledger is missing or unreachable; `waggle effects` reports that.
         return ()
     return tuple(
         Need(
             kind="in doubt",
-            of=one.key,
-            title=one.key,
-            why=f"{one.by} began it, and nothing shows how it ended. {one.said.strip()[-200:]}",
+            of=effect.key,
+            title=effect.key,
+            why=f"{effect.by} started it, and its outcome is unknown. {effect.said.strip()[-200:]}",
         )
-        for one in found
-        if one.state == "in doubt"
+        for effect in rows
+        if effect.state == "in doubt"
     )
 
 
-def _of_work(work: Morning | None) -> Iterator[Need]:
-    if work is None:
+def _list_queue_items(summary: Morning | None) -> Iterator[Need]:
+    if summary is None:
         return
     groups: dict[Kind, list[WaitingTask]] = {
-        "failed": work.failed[:EACH_MAX],
-        "input": work.questions,
-        "review": work.for_you,
+        "failed": summary.failed[:MAX_ITEMS_PER_KIND],
+        "input": summary.questions,
+        "review": summary.for_you,
     }
     for kind, tasks in groups.items():
-        for one in tasks:
+        for task in tasks:
             yield Need(
                 kind=kind,
-                of=one.result or one.task,
-                title=one.title,
-                why=one.why,
-                task=one.task,
-                holds_up=one.holds_up,
-                verdict=one.verdict,
+                of=task.result or task.task,
+                title=task.title,
+                why=task.why,
+                task=task.task,
+                holds_up=task.holds_up,
+                verdict=task.verdict,
             )
 
 
-def _results(call: Call, reviewed: set[str]) -> Iterator[Need]:
-    """How tasks with results stand that no worker lays on the branch."""
-    db = call.space.fresh()
-    newest = dict.fromkeys(task for _, task in candidates.newest(db, WINDOW))
-    titles = task_lists.open_titles(db, newest)
-    of_workers = {one.task for one in runs.worked(db)} | reviewed
+def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
+    """Yield items for tasks whose candidates are not handled by the queue."""
+    db = context.space.refresh_view()
+    newest = dict.fromkeys(task for _, task in candidates.list_newest(db, RECENT_CANDIDATES))
+    titles = task_lists.read_open_titles(db, newest)
+    queue_tasks = {run.task for run in runs.list_worker_runs(db)} | reviewed
     waiting = [
         task
         for task in newest
-        if task in titles and task not in of_workers and not is_under_way(call.space, task)
+        if task in titles and task not in queue_tasks and not is_race_running(context.space, task)
     ]
-    ruled = rulings.ruled(db, waiting)
-    for task in waiting[:RESULTS_MAX]:
-        if result(fields_of(db, task)) is None:
-            found = ranking.outcome_of(call.space, task)
-            yield from _result(call, titles[task], found, is_ruled=task in ruled)
+    ruled = rulings.filter_tasks_with_rulings(db, waiting)
+    for task in waiting[:MAX_TASKS_RANKED]:
+        if get_result_candidate(read_task_fields(db, task)) is None:
+            outcome = ranking.rank_candidates(context.space, task)
+            yield from _list_outcome_items(context, titles[task], outcome, is_ruled=task in ruled)
 
 
-def _result(call: Call, title: str, found: Outcome, *, is_ruled: bool) -> Iterator[Need]:
-    leader, task = found.winner, found.task
+def _list_outcome_items(
+    context: Context, title: str, outcome: Outcome, *, is_ruled: bool
+) -> Iterator[Need]:
+    leader, task = outcome.winner, outcome.task
     if leader is None:
-        nearest = found.places[0].candidate if found.places and not is_ruled else None
-        verdict = nearest.verdict if nearest and nearest.rejected is None else None
-        if nearest and verdict and verdict.awaits_review:
-            why = verdict.reason
+        best = outcome.places[0].candidate if outcome.places and not is_ruled else None
+        verdict = best.verdict if best and best.rejected is None else None
+        if best and verdict and verdict.awaits_review:
+            reason = verdict.reason
             yield Need(
-                kind="review", of=nearest.id, title=title, why=why, task=task, verdict=verdict
+                kind="review", of=best.id, title=title, why=reason, task=task, verdict=verdict
             )
-        elif nearest:
-            yield Need(kind="failed", of=task, title=title, why=found.said, task=task)
+        elif best:
+            yield Need(kind="failed", of=task, title=title, why=outcome.said, task=task)
         return
-    if found.equals and not is_ruled:
-        asked = _asked(call, title, found)
-        yield asked or Need(kind="tied", of=task, title=title, why=found.said, task=task)
+    if outcome.equals and not is_ruled:
+        question_item = _find_open_question(context, title, outcome)
+        yield question_item or Need(kind="tied", of=task, title=title, why=outcome.said, task=task)
         return
-    against = () if is_ruled else votes.against(call.space.fresh(), leader.id)
-    if against:
-        said = [f"{called(who, call.space.replica)}: {why}" for who, why in against if why]
-        why = few(said, 2) or f"{len(against)} voted against it"
-        yield Need(kind="objection", of=leader.id, title=title, why=why, task=task)
+    downvotes = () if is_ruled else votes.list_rejections(context.space.refresh_view(), leader.id)
+    if downvotes:
+        objections = [
+            f"{format_writer(voter, context.space.replica)}: {reason}"
+            for voter, reason in downvotes
+            if reason
+        ]
+        reason = format_truncated_list(objections, 2) or f"{len(downvotes)} voted against it"
+        yield Need(kind="objection", of=leader.id, title=title, why=reason, task=task)
         return
     yield Need(
-        kind="leads", of=leader.id, title=title, why=found.said, task=task, verdict=leader.verdict
+        kind="leads", of=leader.id, title=title, why=outcome.said, task=task, verdict=leader.verdict
     )
 
 
-def _asked(call: Call, title: str, found: Outcome) -> Need | None:
-    """The question that was found for results that are equal, while it is open."""
-    noted = read_note(call.space.notes(found.task, ASKED), OpenQuestion)
-    if noted is None or question.is_answered(
-        call.space.fresh(), found.task, noted.call.written, call.space.replica
+def _find_open_question(context: Context, title: str, outcome: Outcome) -> Need | None:
+    """Return the item for an unanswered question about tied candidates, if there is one."""
+    pending = read_cache_file(context.space.get_run_path(outcome.task, QUESTION_FILE), OpenQuestion)
+    if pending is None or question.is_answered(
+        context.space.refresh_view(), outcome.task, pending.call.serialized, context.space.replica
     ):
         return None
-    names = {one.id: one.name for one in found.equals}
+    names = {item.id: item.name for item in outcome.equals}
     values = tuple(
         PossibleAnswer(
-            value=side.value, by=few([names[who] for who in side.candidates if who in names], 4)
+            value=side.value,
+            by=format_truncated_list(
+                [names[candidate_id] for candidate_id in side.candidates if candidate_id in names],
+                4,
+            ),
         )
-        for side in noted.question.sides
+        for side in pending.question.sides
     )
-    if sum(bool(one.by) for one in values) < 2:
-        return None  # it was asked of other results
-    why = f"{len(names)} results pass the same tests and differ here. Your answer becomes a test."
+    if sum(bool(item.by) for item in values) < 2:
+        return None  # The question was about other candidates.
+    reason = (
+        f"{len(names)} candidates pass the same tests but differ on this input. Your answer "
+        "becomes a test."
+    )
     return Need(
         kind="question",
-        of=found.task,
+        of=outcome.task,
         title=title,
-        asks=noted.question.call,
-        why=why,
-        task=found.task,
+        asks=pending.question.call,
+        why=reason,
+        task=outcome.task,
         values=values,
     )
 
 
-def _effects(call: Call) -> Iterator[Need]:
-    for one in requests.open_ones(call.space):
-        if requests.is_allowed(call.space, one.id) is None:
-            words = " ".join((one.asked.offer, *one.asked.values))
-            until = f"until {when_ms(one.until_ms)}"
-            why = f"{called(one.by, call.space.replica)} asks for {words}, {until}"
-            yield Need(kind="effect", of=one.id, title=one.asked.effect, why=why)
+def _list_effect_requests(context: Context) -> Iterator[Need]:
+    for request in requests.iter_open_requests(context.space):
+        if requests.is_approved(context.space, request.id) is None:
+            command_line = " ".join((request.body.offer, *request.body.values))
+            until = f"until {format_epoch_ms(request.until_ms)}"
+            reason = (
+                f"{format_writer(request.by, context.space.replica)} requests {command_line}, "
+                f"valid {until}"
+            )
+            yield Need(kind="effect", of=request.id, title=request.body.effect, why=reason)
 
 
-def _facts(call: Call) -> Iterator[Need]:
-    for one in FACTS.conflicts(call.space.fresh(), EACH_MAX):
-        shown = one.shown
+def _list_fact_conflicts(context: Context) -> Iterator[Need]:
+    for register in FACTS.list_conflicts(context.space.refresh_view(), MAX_ITEMS_PER_KIND):
+        current = register.latest_head
         yield Need(
             kind="fact",
-            of=shown.entity,
-            title=shown.attribute,
-            values=tuple(_values(call, one)),
-            seen=",".join(head.id[:12] for head in one.heads),
+            of=current.entity,
+            title=current.attribute,
+            values=tuple(_list_fact_values(context, register)),
+            seen=",".join(head.id[:12] for head in register.heads),
         )
 
 
-def _values(call: Call, register: Register[Fact]) -> Iterable[PossibleAnswer]:
+def _list_fact_values(context: Context, register: Register[Fact]) -> Iterable[PossibleAnswer]:
     for head in register.heads:
         source = f", from {head.source}" if head.source else ""
-        by = f"{called(head.writer, call.space.replica)}{source}"
+        by = f"{format_writer(head.writer, context.space.replica)}{source}"
         yield PossibleAnswer(value="(retracted)" if head.value is None else head.value, by=by)
 
 
-def _tasks(call: Call) -> Iterator[Need]:
-    db = call.space.fresh()
-    for one in task_lists.listed(db, EACH_MAX, conflicts=True):
-        names = few([name for name, field in fields_of(db, one.id).items() if field.conflict], 5)
-        why = f"two devices changed its {names}"
-        yield Need(kind="task", of=one.id, title=one.body.title, why=why, task=one.id)
+def _list_task_conflicts(context: Context) -> Iterator[Need]:
+    db = context.space.refresh_view()
+    for task in task_lists.list_tasks(db, MAX_ITEMS_PER_KIND, conflicts=True):
+        names = format_truncated_list(
+            [name for name, field in read_task_fields(db, task.id).items() if field.has_conflict], 5
+        )
+        reason = f"two devices changed its {names}"
+        yield Need(kind="task", of=task.id, title=task.body.title, why=reason, task=task.id)
 
 
-def _members(call: Call) -> Iterator[Need]:
-    for one in known_members(call.space):
-        if one.forked == "open":
-            why = "its log has two histories: a copy of its store was in use"
-            yield Need(kind="forked", of=one.replica, title=short(one.replica), why=why)
-    for agent in present_agents(call):
+def _list_member_problems(context: Context) -> Iterator[Need]:
+    for member in known_members(context.space):
+        if member.forked == "open":
+            reason = "its log has forked, because a copy of its store was used"
+            yield Need(
+                kind="forked", of=member.replica, title=shorten_id(member.replica), why=reason
+            )
+    for agent in list_agents(context):
         if agent.state in {"suspect", "lapsed"} and agent.doing:
-            why = f"no sign of life since {agent.seen or agent.since}, amid a task"
-            name = called(f"{agent.replica}/{agent.name}", call.space.replica)
-            yield Need(kind="silent", of=name, title=name, why=why, task=agent.doing)
+            reason = f"no heartbeat since {agent.seen or agent.since}, while working on a task"
+            name = format_writer(f"{agent.replica}/{agent.name}", context.space.replica)
+            yield Need(kind="silent", of=name, title=name, why=reason, task=agent.doing)
 
 
-def _held(call: Call) -> Iterator[Need]:
-    with suppress(WaggleError):  # one that cannot be read is told by `waggle held`
-        for one in listing(call.space.objects, call.space.name)[:EACH_MAX]:
-            found = [f"{spot.rule} in {spot.place}:{spot.line}" for spot in one.draft.findings]
-            yield Need(kind="secret", of=one.id, title=short(one.id), why=few(found, 3))
+def _list_quarantined_items(context: Context) -> Iterator[Need]:
+    with suppress(WaggleError):  # `waggle held` reports unreadable entries.
+        for entry in list_quarantined(context.space.objects, context.space.name)[
+            :MAX_ITEMS_PER_KIND
+        ]:
+            locations = [
+                f"{finding.rule} in {finding.place}:{finding.line}"
+                for finding in entry.draft.findings
+            ]
+            yield Need(
+                kind="secret",
+                of=entry.id,
+                title=shorten_id(entry.id),
+                why=format_truncated_list(locations, 3),
+            )

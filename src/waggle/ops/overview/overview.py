@@ -1,4 +1,4 @@
-"""What is going on in a space, for `prime` and `status`: a few of each thing, and how many."""
+"""Queries shared by `prime` and `status`: a few items of each kind, and their counts."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from msgspec import Struct
 
 from waggle.choice import candidates, rulings, votes
 from waggle.state import task_lists
-from waggle.state.runs import LatestCheckpoint, checkpoints
+from waggle.state.runs import LatestCheckpoint, list_latest_checkpoints
 
-WINDOW = 200
-"""How many of the candidates that came here last are looked at."""
+RECENT_CANDIDATES = 200
+"""How many of the most recently received candidates are considered."""
 
 
 class OpenCandidate(Struct, frozen=True):
@@ -22,35 +22,40 @@ class OpenCandidate(Struct, frozen=True):
     title: str
 
 
-def unvoted(db: sqlite3.Connection, writer: str) -> list[OpenCandidate]:
-    """Candidates that a writer could vote on and has not, the latest first.
+def list_unvoted_candidates(db: sqlite3.Connection, writer: str) -> list[OpenCandidate]:
+    """Return the candidates that `writer` could vote on but has not, newest first.
 
-    Among the WINDOW that came here last: of open tasks, not ruled on, not the writer's own, and not
-    superseded by their authors.
+    Only the last RECENT_CANDIDATES are considered. They must belong to an open task without a
+    ruling, be written by someone else, and not be superseded by their author.
     """
-    found = candidates.to_judge(db, writer, WINDOW)
-    titles = task_lists.open_titles(db, {task for _, _, task in found})
-    voted = votes.voted(db, writer, [number for number, _, _ in found])
+    candidate_rows = candidates.list_reviewable(db, writer, RECENT_CANDIDATES)
+    titles = task_lists.read_open_titles(db, {task for _, _, task in candidate_rows})
+    voted = votes.filter_voted_on(db, writer, [number for number, _, _ in candidate_rows])
     return [
         OpenCandidate(candidate, task, titles[task])
-        for number, candidate, task in found
+        for number, candidate, task in candidate_rows
         if task in titles and number not in voted
     ]
 
 
 def count_candidates(db: sqlite3.Connection) -> tuple[int, int, bool]:
-    """How many candidates there are of open tasks, and how many tasks these are.
+    """Return the number of open tasks' candidates and of those tasks, and whether more exist.
 
-    Among the WINDOW candidates that came here last; those of tasks with a ruling are left out. And
-    tell whether there are older ones.
+    Only the last RECENT_CANDIDATES are counted, and tasks with a ruling are excluded.
     """
-    newest = candidates.newest(db, WINDOW + 1)
-    among = {task for _, task in newest[:WINDOW]}
-    waiting = task_lists.open_titles(db, among).keys() - rulings.ruled(db, among)
-    count = sum(task in waiting for _, task in newest[:WINDOW])
-    return count, len(waiting), len(newest) > WINDOW
+    newest = candidates.list_newest(db, RECENT_CANDIDATES + 1)
+    task_ids = {task for _, task in newest[:RECENT_CANDIDATES]}
+    waiting = task_lists.read_open_titles(db, task_ids).keys() - rulings.filter_tasks_with_rulings(
+        db, task_ids
+    )
+    count = sum(task in waiting for _, task in newest[:RECENT_CANDIDATES])
+    return count, len(waiting), len(newest) > RECENT_CANDIDATES
 
 
-def last_checkpoint(db: sqlite3.Connection, task: str) -> LatestCheckpoint | None:
-    """Checkpoint from which a task is best resumed: the latest of any run."""
-    return max(checkpoints(db, task), key=lambda one: (one.at, one.writer), default=None)
+def find_last_checkpoint(db: sqlite3.Connection, task: str) -> LatestCheckpoint | None:
+    """Return the best checkpoint for resuming `task`: the latest of any run."""
+    return max(
+        list_latest_checkpoints(db, task),
+        key=lambda checkpoint: (checkpoint.at, checkpoint.writer),
+        default=None,
+    )

@@ -1,6 +1,7 @@
-"""`status`: this replica at a glance, on one screen of 24 lines of 80 characters.
+"""The `status` command, which summarizes this replica on one screen of 24 by 80 characters.
 
-What is where, what is to be done, who else is there; for each thing the command that shows more.
+It shows where entries are stored, what needs doing and who else is active, each with the command
+that shows more.
 """
 
 from __future__ import annotations
@@ -10,300 +11,341 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import counted, printable, short, when_ms
-from waggle.choice.candidates import has_any, origin
+from waggle.base.shape import Model
+from waggle.base.words import format_count, format_epoch_ms, sanitize_line, shorten_id
+from waggle.choice.candidates import exist_for_task, get_origin
 from waggle.choice.verdicts import Verdict
-from waggle.git.private import may_have, private_among, private_patterns
-from waggle.ops.call import Call
+from waggle.git.private import filter_private_refs, get_private_ref_patterns, may_have_refs
+from waggle.ops.call import Context
 from waggle.ops.choice import ranking
-from waggle.ops.files.looking import look
-from waggle.ops.member.agents import present_agents
+from waggle.ops.files.looking import sync_shared_files
+from waggle.ops.member.agents import list_agents
 from waggle.ops.operation import operation
-from waggle.ops.overview.overview import WINDOW, count_candidates, unvoted
+from waggle.ops.overview.overview import (
+    RECENT_CANDIDATES,
+    count_candidates,
+    list_unvoted_candidates,
+)
 from waggle.ops.overview.race_questions import list_race_questions
 from waggle.ops.verdict_text import format_label
-from waggle.ops.work.morning import Morning, WaitingTask, morning, show_morning, show_questions
+from waggle.ops.work.morning import (
+    Morning,
+    WaitingTask,
+    build_queue_summary,
+    format_questions,
+    format_queue_summary,
+)
 from waggle.space import LocalSpace
 from waggle.state.facts import FACTS
-from waggle.state.fields import result
+from waggle.state.fields import get_result_candidate
 from waggle.state.task_kinds import State
 from waggle.state.task_lists import Counts, count_tasks
-from waggle.state.tasks import fields_of
-from waggle.store.bell import is_claimed
-from waggle.sync.spread import Part, parts, remembered, seen_by
+from waggle.state.tasks import read_task_fields
+from waggle.store.bell import is_daemon_running
+from waggle.sync.spread import (
+    Part,
+    compute_replication_ranges,
+    load_acknowledgements,
+    load_remote_statuses,
+)
 
 COLUMNS = 80
 ROWS_MAX = 3
-"""How many remotes, and how many runs of entries, the text shows."""
+"""How many remotes, and how many ranges of entries, the text output shows."""
 
 
-class RemoteShape(Shape, frozen=True, kw_only=True):
-    """A remote, as it showed itself when it was last asked."""
+class RemoteShape(Model, frozen=True, kw_only=True):
+    """A remote's state as of the last sync."""
 
     name: str
     own: int
-    """Up to which seq it has this replica's log."""
+    """The last seq of this replica's log that it has."""
     takes: bool
-    """Whether logs are brought there: not where git pushes elsewhere."""
+    """Whether logs are pushed to it. They are not if git pushes to another URL."""
     logs: int
-    """How many logs it has."""
+    """The number of logs that it has."""
     synced: str | None
-    """When it last did all that was asked of it."""
+    """The time of the last fully successful sync."""
     trouble: str | None
-    """What kind of trouble there was at the last try."""
+    """The kind of failure in the last attempt, if any."""
 
 
-class CandidateCount(Shape, frozen=True, kw_only=True):
-    """Candidates that wait, among the newest overview.WINDOW."""
+class CandidateCount(Model, frozen=True, kw_only=True):
+    """Counts of pending candidates among the most recent ones."""
 
     unvoted: int
-    """Without the caller's vote, and not the caller's own."""
+    """Other agents' candidates that the caller has not voted on."""
     open: int
-    """Of open tasks on which nobody ruled."""
+    """Candidates of open tasks without a ruling."""
     tasks: int
-    """How many tasks these are."""
+    """The number of those tasks."""
     older: bool
-    """Whether there are older candidates, which were not looked at."""
+    """Whether there are older candidates that were not counted."""
 
 
-class LatestRace(Shape, frozen=True, kw_only=True):
-    """The newest task with results, and how it stands."""
+class LatestRace(Model, frozen=True, kw_only=True):
+    """The newest task that has candidates, and its outcome."""
 
     task: str
     title: str
     state: State
-    """Of the task."""
+    """The task's state."""
     leads: str | None
-    """Whose result leads."""
+    """The author of the top candidate."""
     taken: str | None
-    """Whose result it was called done with, by `apply` or by a person."""
+    """The author of the candidate that completed the task, through `apply` or manually."""
     verdict: Verdict | None = None
-    """The verdict on the result that was taken, or else on the leader."""
+    """The verdict of the accepted candidate, or else of the top one."""
     approved: bool = False
-    """Whether the operator approved that result."""
+    """Whether the operator approved that candidate."""
     queued: bool = False
-    """Whether the queue made its results."""
+    """Whether its candidates came from the queue."""
 
 
-class StatusShape(Shape, frozen=True, kw_only=True):
-    """This replica at a glance."""
+class StatusShape(Model, frozen=True, kw_only=True):
+    """A summary of this replica."""
 
     replica: str
     space: str
     entries: int
-    """In this replica's log."""
+    """The number of entries in this replica's log."""
     unsealed: int
-    """How many of them are in no frame yet: in the journal only, durable on this disk."""
+    """How many of them are not committed to git yet. They are durable in the journal."""
     admitted: dict[str, int]
-    """Entries of each log that count here."""
+    """The number of accepted entries in each log."""
     node: bool
-    """Whether this replica's node runs."""
+    """Whether the sync daemon is running."""
     remotes: list[RemoteShape]
     replicas: dict[str, int]
-    """Up to which seq other replicas' nodes said that they have this log."""
+    """The last seq of this log that each other replica's sync daemon has acknowledged."""
     spread: list[Part]
     held_back: dict[str, int]
-    """Entries of each log that are here and verified, but do not count (yet)."""
+    """The number of entries in each log that are verified but not accepted (yet)."""
     tasks: Counts
     candidates: CandidateCount
     fact_conflicts: int
     agents: dict[str, int]
-    """How many are alive, suspect, lapsed, left."""
+    """The number of agents that are `alive`, `suspect`, `lapsed` or `left`."""
     held: int
-    """Drafts that look like secrets."""
+    """Entries quarantined as possible secrets."""
     unpushed: int
-    """Results whose files stay here until the commits that they stand on were pushed."""
+    """Candidates whose files are not sent until their base commits are pushed."""
     refused: int
-    """Logs of which something did not verify."""
+    """Logs that partly failed verification."""
     race: LatestRace | None = None
     work: Morning | None = None
-    """How the work on the tasks stands, where `waggle work` ran."""
+    """The state of the queue, if `waggle work` has run here."""
     race_questions: tuple[WaitingTask, ...] = ()
-    """Tasks in whose races an agent asked something; `why` is the question."""
+    """Tasks whose race has an unanswered question from an agent; `why` is the question."""
 
 
-def _show(result: StatusShape) -> Iterator[str]:
-    yield from show_questions(result.race_questions)
+def _format_status(result: StatusShape) -> Iterator[str]:
+    yield from format_questions(result.race_questions)
     if result.work:
-        yield from show_morning(result.work)
-    for line in (*_show_logs(result), *_show_remotes(result.remotes), *_show_work(result)):
+        yield from format_queue_summary(result.work)
+    for line in (
+        *_format_logs(result),
+        *_format_remotes(result.remotes),
+        *_format_pending_work(result),
+    ):
         yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
 
 
-@operation("status", example="waggle status", show=_show, reads=True)
-def status(call: Call) -> StatusShape:
-    """Show on one screen where entries are, what is to be done, and who is there."""
-    look(call)
-    space, db = call.space, call.space.fresh()
-    head = space.journal.head(space.name)[0]
-    asked = [
-        one
+@operation("status", example="waggle status", show=_format_status, reads=True)
+def status(context: Context) -> StatusShape:
+    """Show progress and what needs your attention."""
+    sync_shared_files(context)
+    space, db = context.space, context.space.refresh_view()
+    head = space.journal.get_head(space.name)[0]
+    patterns = [
+        item
         for kind in ("held", "unpushed", "refused")
-        for one in private_patterns(kind, space.name)
+        for item in get_private_ref_patterns(kind, space.name)
     ]
-    some = may_have(space.repository.common_dir, *asked)  # mostly there are none
-    refs = space.objects.refs.under(*asked) if some else {}
-    remotes = _remotes(space, head)
-    seen = {
-        replica: min(one.seq, head) for replica, one in seen_by(space.store_dir, space.name).items()
+    some = may_have_refs(space.repository.common_dir, *patterns)  # Usually there are none.
+    refs = space.objects.refs.list_refs(*patterns) if some else {}
+    remotes = _list_remotes(space, head)
+    acknowledged = {
+        replica: min(item.seq, head)
+        for replica, item in load_acknowledgements(space.store_dir, space.name).items()
     }
-    admitted, held_back = space.counting()
-    candidates, of, older = count_candidates(db)
-    me = f"{space.journal.replica}/{call.by.name}"
+    admitted, held_back = space.count_entries()
+    candidates, task_count, older = count_candidates(db)
+    writer = f"{space.journal.replica}/{context.agent.name}"
     return StatusShape(
         replica=space.journal.replica,
         space=space.name,
         entries=head,
-        unsealed=head - space.journal.sealed(space.name),
+        unsealed=head - space.journal.get_committed_seq(space.name),
         admitted=admitted,
-        node=is_claimed(space.store_dir),
+        node=is_daemon_running(space.store_dir),
         remotes=remotes,
-        replicas=dict(sorted(seen.items())),
-        spread=parts(head, [one.own for one in remotes if one.takes], seen.values()),
+        replicas=dict(sorted(acknowledged.items())),
+        spread=compute_replication_ranges(
+            head, [item.own for item in remotes if item.takes], acknowledged.values()
+        ),
         held_back=held_back,
-        tasks=count_tasks(db, call.outside.now_ms()),
+        tasks=count_tasks(db, context.runtime.now_ms()),
         candidates=CandidateCount(
-            unvoted=len(unvoted(db, me)), open=candidates, tasks=of, older=older
+            unvoted=len(list_unvoted_candidates(db, writer)),
+            open=candidates,
+            tasks=task_count,
+            older=older,
         ),
         fact_conflicts=FACTS.count_conflicts(db),
-        agents=dict(sorted(Counter(one.state for one in present_agents(call)).items())),
-        held=len(private_among(refs, "held", space.name)),
-        unpushed=len(private_among(refs, "unpushed", space.name)) if remotes else 0,
-        refused=len({name.split(",")[2] for name in private_among(refs, "refused", space.name)}),
-        race=_race(call),
-        work=_work(call),
-        race_questions=tuple(list_race_questions(call)),
+        agents=dict(sorted(Counter(item.state for item in list_agents(context)).items())),
+        held=len(filter_private_refs(refs, "held", space.name)),
+        unpushed=len(filter_private_refs(refs, "unpushed", space.name)) if remotes else 0,
+        refused=len(
+            {name.split(",")[2] for name in filter_private_refs(refs, "refused", space.name)}
+        ),
+        race=_find_latest_race(context),
+        work=_load_queue_summary(context),
+        race_questions=tuple(list_race_questions(context)),
     )
 
 
-def _race(call: Call) -> LatestRace | None:
-    db = call.space.fresh()
+def _find_latest_race(context: Context) -> LatestRace | None:
+    db = context.space.refresh_view()
     try:
-        task = call.task(None, results=True)
-    except WaggleError:  # there is none yet
+        task = context.resolve_task(None, with_candidates=True)
+    except WaggleError:  # There are no tasks yet.
         return None
-    if not has_any(db, task.id):
+    if not exist_for_task(db, task.id):
         return None
-    found = ranking.outcome_of(call.space, task.id)
-    taken = result(fields_of(db, task.id))
-    names = {place.candidate.id: place.candidate.name for place in found.places}
-    shown = next((at.candidate for at in found.places if at.candidate.id == taken), found.winner)
+    outcome = ranking.rank_candidates(context.space, task.id)
+    accepted = get_result_candidate(read_task_fields(db, task.id))
+    names = {place.candidate.id: place.candidate.name for place in outcome.places}
+    featured = next(
+        (ranked.candidate for ranked in outcome.places if ranked.candidate.id == accepted),
+        outcome.winner,
+    )
     return LatestRace(
         task=task.id,
         title=task.body.title,
         state=task.state,
-        leads=found.winner.name if found.winner else None,
-        taken=names.get(taken, short(taken)) if taken else None,
-        verdict=shown.verdict if shown else None,
-        approved=bool(shown and shown.ruled > 0),
-        queued=any(origin(db, candidate).worked for candidate in names),
+        leads=outcome.winner.name if outcome.winner else None,
+        taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
+        verdict=featured.verdict if featured else None,
+        approved=bool(featured and featured.ruled > 0),
+        queued=any(get_origin(db, candidate).worked for candidate in names),
     )
 
 
-def _work(call: Call) -> Morning | None:
-    """How the work stands; most clones have no workers, and load nothing of it."""
-    return morning(call) if os.path.exists(f"{call.space.store_dir}/branch.json") else None
+def _load_queue_summary(context: Context) -> Morning | None:
+    """Return the queue summary, without loading any queue code if this clone has none."""
+    return (
+        build_queue_summary(context)
+        if os.path.exists(f"{context.space.store_dir}/branch.json")
+        else None
+    )
 
 
-def _remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
-    """Remotes as the last sync left them: who looks at a glance waits for no git."""
+def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
+    """Return the remotes as of the last sync, so that `status` never waits for git."""
     return [
         RemoteShape(
             name=name,
-            own=min(last.own, head) if last.replica == space.journal.replica else 0,
-            takes=last.takes,
-            logs=last.logs,
-            synced=when_ms(last.done_ms) if last.done_ms else None,
-            trouble=last.trouble,
+            own=min(last_sync.own, head) if last_sync.replica == space.journal.replica else 0,
+            takes=last_sync.takes,
+            logs=last_sync.logs,
+            synced=format_epoch_ms(last_sync.done_ms) if last_sync.done_ms else None,
+            trouble=last_sync.trouble,
         )
-        for name, last in remembered(space).items()
+        for name, last_sync in load_remote_statuses(space).items()
     ]
 
 
-def _show_logs(result: StatusShape) -> Iterator[str]:
-    node = "its node runs" if result.node else "no node runs (`waggle up`)"
-    entries = counted(result.entries, "entry")
-    yield f"device {short(result.replica)}, space {result.space}: {entries}, {node}"
+def _format_logs(result: StatusShape) -> Iterator[str]:
+    daemon = "sync daemon running" if result.node else "not syncing (`waggle up`)"
+    entries = format_count(result.entries, "entry")
+    yield f"device {shorten_id(result.replica)}, space {result.space}: {entries}, {daemon}"
     if len(result.spread) > ROWS_MAX:
-        yield f"  … {len(result.spread) - ROWS_MAX} older runs: `waggle status --json`"
+        yield f"  … {len(result.spread) - ROWS_MAX} older ranges: `waggle status --json`"
     for part in result.spread[-ROWS_MAX:]:
-        where = f"on {counted(part.remotes, 'remote')} and {counted(part.replicas, 'other device')}"
+        location = (
+            f"on {format_count(part.remotes, 'remote')} and "
+            f"{format_count(part.replicas, 'other device')}"
+        )
         if not part.remotes and not part.replicas:
-            where = "here only"
-        yield f"  {part.first}-{part.last}: {where}"
+            location = "only on this device"
+        yield f"  {part.first}-{part.last}: {location}"
     if result.unsealed:
         yield f"  {result.unsealed} of them are not in git yet (`waggle sync` commits and pushes)"
-    others = [count for replica, count in result.admitted.items() if replica != result.replica]
-    if others:
-        devices = counted(len(others), "device")
-        yield f"others: {counted(sum(others), 'entry')} of {devices}: `waggle members`"
+    other_counts = [
+        count for replica, count in result.admitted.items() if replica != result.replica
+    ]
+    if other_counts:
+        devices = format_count(len(other_counts), "device")
+        yield f"others: {format_count(sum(other_counts), 'entry')} from {devices}: `waggle members`"
     if result.held_back:
-        late = sum(result.held_back.values())
-        logs = counted(len(result.held_back), "log")
-        yield f"held back: {counted(late, 'entry')} of {logs}: `waggle members`"
+        unaccepted = sum(result.held_back.values())
+        logs = format_count(len(result.held_back), "log")
+        yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
 
 
-def _show_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
-    for one in remotes[:ROWS_MAX]:
-        state = f", synced {one.synced}" if one.synced else ""
-        trouble = f", then {one.trouble}: `waggle sync`" if one.trouble else ""
-        ours = f"{one.own} of ours" if one.takes else "only fetched from"
-        yield f"remote {printable(one.name, 24)}: {ours}{state}{trouble}"
+def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
+    for remote in remotes[:ROWS_MAX]:
+        state = f", synced {remote.synced}" if remote.synced else ""
+        error = f", then {remote.trouble}: `waggle sync`" if remote.trouble else ""
+        progress = f"{remote.own} local entries" if remote.takes else "fetch only"
+        yield f"remote {sanitize_line(remote.name, 24)}: {progress}{state}{error}"
     if len(remotes) > ROWS_MAX:
         yield f"… {len(remotes) - ROWS_MAX} more remotes: `waggle status --json`"
 
 
-def _show_results(result: StatusShape) -> Iterator[str]:
+def _format_candidates(result: StatusShape) -> Iterator[str]:
     candidates = result.candidates
     race = result.race
     if race is not None and race.queued and result.work is not None:
-        return  # The queue's rows say what to do with its candidates, and that is not voting.
+        return  # The queue summary already covers these candidates, which need no votes.
     if race is not None:
-        yield _race_words(race)
-    newest = f" (of the newest {WINDOW})" if candidates.older else ""
+        yield _format_latest_race(race)
+    newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
     if candidates.open:
-        of = f"{candidates.open} for {counted(candidates.tasks, 'open task')}{newest}"
-        yield f"candidates: {of}: `waggle choose TASK`"
+        summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
+        yield f"candidates: {summary}: `waggle choose TASK`"
     if candidates.unvoted:
-        of = f"{counted(candidates.unvoted, 'candidate')} without yours"
-        yield f"votes: {of}: `waggle show TASK --blind`"
+        summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
+        yield f"votes: {summary}: `waggle show TASK --blind`"
 
 
-def _race_words(race: LatestRace) -> str:
+def _format_latest_race(race: LatestRace) -> str:
     if race.taken:
-        how = f"{printable(race.taken, 20)}'s result was taken"
+        outcome = f"accepted {sanitize_line(race.taken, 20)}'s candidate"
     elif race.state != "open":
-        how = f"{race.state}, and no result was taken"
+        outcome = f"{race.state}, no candidate accepted"
     else:
-        how = f"{printable(race.leads, 20)} leads" if race.leads else "no result passes"
+        outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
     if race.verdict is not None:
-        how += f" ({format_label(race.verdict, accepted=race.approved or bool(race.taken))})"
-    ending = f": {how}: `waggle choose`"
-    room = max(8, min(24, COLUMNS - len(ending) - len(short(race.task)) - 1))
-    return f"{short(race.task)} {printable(race.title, room)}{ending}"
+        outcome += f" ({format_label(race.verdict, accepted=race.approved or bool(race.taken))})"
+    suffix = f": {outcome}: `waggle choose`"
+    title_width = max(8, min(24, COLUMNS - len(suffix) - len(shorten_id(race.task)) - 1))
+    return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"
 
 
-def _show_work(result: StatusShape) -> Iterator[str]:
-    """What there is to do, each with the command that shows more."""
+def _format_pending_work(result: StatusShape) -> Iterator[str]:
+    """Yield what needs doing, each item with the command that shows more."""
     tasks = result.tasks
-    if result.work is None:  # else it is said how they stand with the branch in mind
+    if result.work is None:  # Otherwise the queue summary covers the tasks.
         counts = (
             f"{tasks.open} open, {tasks.ready} ready, {tasks.claimed} claimed, {tasks.done} done"
         )
         yield f"tasks: {counts}: `waggle task list`"
-    yield from _show_results(result)
+    yield from _format_candidates(result)
     if tasks.conflicts:
-        yield f"conflicts: {counted(tasks.conflicts, 'task')}: `waggle task list --conflicts`"
+        yield f"conflicts: {format_count(tasks.conflicts, 'task')}: `waggle task list --conflicts`"
     if result.fact_conflicts:
-        yield f"conflicts: {counted(result.fact_conflicts, 'fact')}: `waggle fact conflicts`"
+        yield f"conflicts: {format_count(result.fact_conflicts, 'fact')}: `waggle fact conflicts`"
     if result.agents:
         counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
         yield f"agents: {counts}: `waggle members`"
     if result.held:
-        yield f"held: {result.held} drafts look like secrets: `waggle held`"
+        yield f"quarantined: {result.held} entries may contain secrets: `waggle held`"
     if result.unpushed:
-        results = counted(result.unpushed, "result")
-        yield f"held here: {results} on commits that no remote has: `waggle sync`"
+        withheld = format_count(result.unpushed, "result")
+        yield f"not sent: {withheld} based on unpushed commits: `waggle sync`"
     if result.refused:
-        yield f"refused: {counted(result.refused, 'log')} that nobody can verify: `waggle verify`"
+        yield (
+            f"rejected: {format_count(result.refused, 'log')} failed verification: `waggle verify`"
+        )

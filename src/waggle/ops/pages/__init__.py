@@ -1,1 +1,1 @@
-"""Markdown pages of what is here; an edited QUEUE.md is read again."""
+"""Commands that render the state as Markdown files and import an edited QUEUE.md."""

@@ -1,6 +1,6 @@
-"""The Markdown of a page: where its headings, lists and texts stand. Pure.
+"""Locates the headings, lists and paragraphs of a Markdown file. Pure.
 
-Nothing is ever rendered out of it. Whoever changes a page replaces lines, and leaves the others.
+Files are never regenerated from this structure. Callers replace individual lines and keep the rest.
 """
 
 from __future__ import annotations
@@ -15,10 +15,13 @@ from markdown_it.token import Token
 from msgspec import Struct
 
 NESTING_MAX = 1000
-_SPACES = {ord(char): " " for char in "\ufeff\r\x0b\x0c\x85\xa0\u2000\u2001\u2002\u2003\u2004"
-           "\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f\u205f\u3000"}  # fmt: skip
-"""What people type or paste for a space, and Markdown does not take for one."""
-_TYPED = (
+_SPACE_LOOKALIKES = {
+    ord(char): " "
+    for char in "\ufeff\r\x0b\x0c\x85\xa0\u2000\u2001\u2002\u2003\u2004"
+    "\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f\u205f\u3000"
+}
+"""Characters that people type or paste as spaces, but that Markdown does not treat as such."""
+_INFORMAL_MARKERS = (
     (re.compile(r"(?:- )?[\u2610\u25a1]\s*(?=\S)"), "- [ ] "),
     (re.compile(r"(?:- )?[\u2611\u2612\u2705\u2714\u2713]\ufe0f?\s*(?=\S)"), "- [x] "),
     (
@@ -28,38 +31,38 @@ _TYPED = (
         "- ",
     ),
 )
-"""Boxes and bullets as notes and chats have them, at the very beginning of a line."""
-_MATTER = {"---": {"---", "..."}, "+++": {"+++"}}
-"""What begins and ends a front matter."""
+"""Checkboxes and bullets from note-taking and chat apps, at the very start of a line."""
+_FRONT_MATTER_DELIMITERS = {"---": {"---", "..."}, "+++": {"+++"}}
+"""The delimiters that open front matter, each with those that close it."""
 
 
 Kind = Literal["heading", "list", "text", "other"]
 
 
 class Item(Struct, frozen=True, kw_only=True):
-    """An item of a list, or a line of a text."""
+    """A list item, or one line of a paragraph."""
 
     start: int
-    """Its first line; the first one of a page is 0."""
-    end: int
-    """Behind the last line of its own words."""
+    """The index of its first line, starting at 0."""
+    text_end: int
+    """The index after the last line of its own text."""
     stop: int
-    """Behind the last line that belongs to it: notes, code, items of its own."""
+    """The index after the last line that belongs to it, including notes, code and nested items."""
     lines: tuple[str, ...]
-    """Its own words, with the bullet, line by line."""
-    loose: int = 0
-    """How many of its last lines are not indented: perhaps they were meant to be others."""
+    """The lines of its own text, including the bullet."""
+    unindented_lines: int = 0
+    """How many of its last lines are not indented, and may have been meant as separate items."""
     depth: int = 0
-    """Within how many other items it stands."""
+    """The number of items that it is nested in."""
 
     @property
     def text(self) -> str:
-        """Its own words on one line."""
+        """Its own text as one line."""
         return " ".join(line.strip() for line in self.lines)
 
 
 class Block(Struct, frozen=True, kw_only=True):
-    """What stands between a page's blank lines, roughly."""
+    """A top-level Markdown block: roughly, the text between blank lines."""
 
     kind: Kind
     start: int
@@ -69,34 +72,34 @@ class Block(Struct, frozen=True, kw_only=True):
 
 
 @cache
-def _parser() -> MarkdownIt:
-    # Lines of dashes below a text are no headings here, and [docs]: is no definition.
+def _get_block_parser() -> MarkdownIt:
+    # A line of dashes under text is not a heading here, and `[docs]:` is not a link definition.
     parser = MarkdownIt("commonmark", {"maxNesting": NESTING_MAX}).enable("table")
     parser.disable(["lheading", "reference", "inline"])
     return parser
 
 
 @cache
-def _shower() -> MarkdownIt:
+def _get_inline_renderer() -> MarkdownIt:
     return MarkdownIt("commonmark")
 
 
-def shown(text: str) -> str:
-    """What Markdown shows of some words: the same whatever a formatter made of them."""
-    return str(_shower().renderInline(" ".join(text.split())))
+def normalize_markdown(text: str) -> str:
+    """Return the rendered form of `text`, which Markdown formatters do not change."""
+    return str(_get_inline_renderer().renderInline(" ".join(text.split())))
 
 
-def blocks(lines: Sequence[str]) -> list[Block]:
-    """Blocks of a page, in their order; blank lines are in none, or in the one before."""
-    lines = [_marked(line.translate(_SPACES)) for line in lines]
-    body = _matter(lines)
-    tokens = _parser().parse("\n".join([""] * body + lines[body:]))
-    found = [Block(kind="other", start=0, stop=body, text="")] if body else []
+def parse_blocks(lines: Sequence[str]) -> list[Block]:
+    """Return a file's blocks in order. Blank lines belong to the preceding block or to none."""
+    lines = [_normalize_marker(line.translate(_SPACE_LOOKALIKES)) for line in lines]
+    body_start = _count_front_matter_lines(lines)
+    tokens = _get_block_parser().parse("\n".join([""] * body_start + lines[body_start:]))
+    blocks = [Block(kind="other", start=0, stop=body_start, text="")] if body_start else []
     kinds: dict[str, Kind] = {
         "heading_open": "heading", "bullet_list_open": "list", "ordered_list_open": "list",
         "paragraph_open": "text",
     }  # fmt: skip
-    for at, token in enumerate(tokens):
+    for index, token in enumerate(tokens):
         if token.level or token.map is None:
             continue
         start, stop = token.map
@@ -104,56 +107,63 @@ def blocks(lines: Sequence[str]) -> list[Block]:
             stop -= 1
         kind = kinds.get(token.type, "other")
         text = "\n".join(line.strip() for line in lines[start:stop])
-        items = tuple(_items(tokens, at, lines)) if kind == "list" else ()
-        found.append(Block(kind=kind, start=start, stop=stop, text=text, items=items))
-    return found
+        items = tuple(_parse_list_items(tokens, index, lines)) if kind == "list" else ()
+        blocks.append(Block(kind=kind, start=start, stop=stop, text=text, items=items))
+    return blocks
 
 
-def _marked(line: str) -> str:
-    """Line with Markdown's own signs for a box or a bullet."""
-    for typed, mark in _TYPED:
-        if found := typed.match(line):
-            return mark + line[found.end() :]
+def _normalize_marker(line: str) -> str:
+    """Replace an informal checkbox or bullet at the start of `line` with Markdown's."""
+    for pattern, replacement in _INFORMAL_MARKERS:
+        if match := pattern.match(line):
+            return replacement + line[match.end() :]
     return line
 
 
-def _matter(lines: Sequence[str]) -> int:
-    """How many lines a front matter has, which other programs read."""
-    ends = _MATTER.get(lines[0].strip()) if lines else None
-    if ends:
-        for at, line in enumerate(lines[1:], 1):
-            if line.rstrip() in ends:
-                return at + 1
+def _count_front_matter_lines(lines: Sequence[str]) -> int:
+    """Return the number of lines of front matter, which belongs to other programs."""
+    closers = _FRONT_MATTER_DELIMITERS.get(lines[0].strip()) if lines else None
+    if closers:
+        for index, line in enumerate(lines[1:], 1):
+            if line.rstrip() in closers:
+                return index + 1
             if not line.strip():
                 break
     return 0
 
 
-def _items(tokens: Sequence[Token], at: int, lines: Sequence[str]) -> Iterator[Item]:
-    """Items of the list that begins at a token, those within others too."""
-    depth, quotes = 0, 0
-    for place in range(at + 1, len(tokens)):
-        token = tokens[place]
+def _parse_list_items(
+    tokens: Sequence[Token], list_index: int, lines: Sequence[str]
+) -> Iterator[Item]:
+    """Yield the items of the list that starts at `list_index`, including nested ones."""
+    depth, quote_depth = 0, 0
+    for index in range(list_index + 1, len(tokens)):
+        token = tokens[index]
         if token.level == 0:
             return
-        quotes += token.nesting if token.type.startswith("blockquote") else 0
+        quote_depth += token.nesting if token.type.startswith("blockquote") else 0
         if token.type == "list_item_close":
             depth -= 1
         if token.type != "list_item_open":
             continue
         depth += 1
-        first = tokens[place + 1]
-        if quotes or token.map is None or first.type.endswith("list_open"):
+        first = tokens[index + 1]
+        if quote_depth or token.map is None or first.type.endswith("list_open"):
             continue
         (start, stop), end = token.map, token.map[0] + 1
         if first.type == "paragraph_open" and first.map is not None:
             end = first.map[1]
         while stop > end and not lines[stop - 1].strip():
             stop -= 1
-        own = tuple(lines[start:end])
-        loose = 0
-        while loose < len(own) - 1 and re.match(r"\S", own[-1 - loose]):
-            loose += 1
+        text_lines = tuple(lines[start:end])
+        unindented = 0
+        while unindented < len(text_lines) - 1 and re.match(r"\S", text_lines[-1 - unindented]):
+            unindented += 1
         yield Item(
-            start=start, end=end, stop=stop, lines=own, loose=loose, depth=depth - 1
-        )  # fmt: skip
+            start=start,
+            text_end=end,
+            stop=stop,
+            lines=text_lines,
+            unindented_lines=unindented,
+            depth=depth - 1,
+        )

@@ -1,7 +1,7 @@
-"""A page: a rendering whose first line says what it is and holds a digest of the rest.
+"""The header line of a rendered Markdown file, which holds its kind and a digest of the rest.
 
-So a page that was edited differs from what it says, a page that was not can be replaced, and a
-file that is no page of ours is left alone.
+The digest shows whether the file was edited. An unedited file can be replaced safely, and a file
+without the header is never touched.
 """
 
 from __future__ import annotations
@@ -12,81 +12,81 @@ from hashlib import blake2b
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import replacing
-from waggle.base.words import PAGE_MARK
+from waggle.base.files import open_atomic_write
+from waggle.base.words import GENERATED_MARKER
 
 DIGEST_CHARS = 16
 PAGE_BYTES_MAX = 16 * 1024 * 1024
-MARK = PAGE_MARK
+MARK = GENERATED_MARKER
 BOM = "\ufeff"
-"""The byte order mark, with which some programs on Windows begin a file."""
-_HEAD = re.compile(
+"""The byte order mark, which some Windows programs put at the start of a file."""
+_HEADER = re.compile(
     r"<!--\s*waggle:\s*([a-z]+)\s+([0-9a-f]{16})\b(?:\s+([0-9a-f]{16})\b)?[^\n]*-->\n?"
 )
 
 
-class Page(Struct, frozen=True):
-    """A page as it was found."""
+class RenderedFile(Struct, frozen=True):
+    """A rendered file as it was read."""
 
     name: str
-    """Which one: `queue`, `facts` or `members`."""
+    """Its kind: `queue`, `facts` or `members`."""
     digest: str
-    """Of the rendering that it began as."""
+    """The digest of the original rendering."""
     body: str
     state: str = ""
-    """What names the state that it was made of: another one may look the same."""
+    """Identifies the state that was rendered, since different states can render alike."""
 
     @property
-    def edited(self) -> bool:
-        """Whether it differs from that rendering by more than a formatter's hand."""
+    def is_edited(self) -> bool:
+        """Whether it differs from the original rendering by more than formatting."""
         return self.digest not in {
-            digest(self.name, plain(self.body)),
-            digest(self.name, self.body),  # so earlier versions did it
+            compute_digest(self.name, strip_formatting(self.body)),
+            compute_digest(self.name, self.body),  # as computed by earlier versions
         }
 
 
-def digest(name: str, body: str) -> str:
-    """What names a rendering, as 16 hex digits."""
+def compute_digest(name: str, body: str) -> str:
+    """Return the 16 hex digits that identify a rendering."""
     text = f"waggle page\0{name}\0{body}".encode(errors="surrogatepass")
     return blake2b(text, digest_size=DIGEST_CHARS // 2).hexdigest()
 
 
-def plain(text: str) -> str:
-    """A text without what Markdown formatters change: wrapping, bullets, escapes, stars."""
+def strip_formatting(text: str) -> str:
+    """Remove what Markdown formatters change: wrapping, bullet style, escapes and emphasis style."""
     text = re.sub(r"\\(?=[!-/:-@\[-`{-~])", "", text.replace(BOM, ""))
     text = re.sub(r"^\s*[-+*]\s", "- ", text, flags=re.MULTILINE)
     return " ".join(text.replace("*", "_").split())
 
 
-def write(name: str, body: str, hint: str, before: str = "", state: str = "") -> str:
-    """The text of a page; `hint` tells its readers what they may do with it.
+def add_header(name: str, body: str, hint: str, preamble: str = "", state: str = "") -> str:
+    """Return `body` with a header line. `hint` tells readers how they may edit the file.
 
-    `before` is what stands above the page's own first line; `state` names what it was made of.
+    `preamble` is the text above the header, and `state` identifies the rendered state.
     """
-    named = digest(name, plain(before + body))
-    ending = "\r\n" if "\r\n" in before or body.startswith("\r\n") else "\n"
-    words = " ".join(filter(None, (name, named, state, hint)))
-    return f"{before}{MARK} {words} -->{ending}{body}"
+    body_digest = compute_digest(name, strip_formatting(preamble + body))
+    newline = "\r\n" if "\r\n" in preamble or body.startswith("\r\n") else "\n"
+    header_fields = " ".join(filter(None, (name, body_digest, state, hint)))
+    return f"{preamble}{MARK} {header_fields} -->{newline}{body}"
 
 
-def read(text: str) -> Page | None:
-    """Page that a text is, None where it is none of ours.
+def parse_rendered_file(text: str) -> RenderedFile | None:
+    """Parse `text` as a rendered file; return None if it has no waggle header.
 
-    The first line may be missing a byte-order mark or have lines before it; editors do such
-    things. Line ends are read as newlines.
+    Editors may add a byte order mark or lines before the header. CRLF line endings are read as
+    newlines.
     """
     text = text.replace("\r\n", "\n")
-    found = _HEAD.search(text)
-    if not found:
+    match = _HEADER.search(text)
+    if not match:
         return None
-    body = text[: found.start()].lstrip(BOM) + text[found.end() :]
-    return Page(found[1], found[2], body, found[3] or "")
+    body = text[: match.start()].lstrip(BOM) + text[match.end() :]
+    return RenderedFile(match[1], match[2], body, match[3] or "")
 
 
-def load(path: str) -> str | None:
-    """A file's text, None where there is none; raise `invalid`, `limit`, `environment`.
+def read_text_file(path: str) -> str | None:
+    """Return a file's text, or None if it is missing; raise `invalid`, `limit`, `environment`.
 
-    A byte order mark is its first character, so that it can be written back.
+    A byte order mark is kept as the first character, so that it can be written back.
     """
     try:
         with open(path, "rb") as file:
@@ -95,33 +95,33 @@ def load(path: str) -> str | None:
             raise WaggleError(
                 "limit",
                 f"{path} is larger than {PAGE_BYTES_MAX} bytes",
-                "Import a smaller file; nothing was written.",
+                "Nothing was written. Import a smaller file.",
             )
         text = data.decode()
-        return text if "\n" in text else text.replace("\r", "\n")  # as on Macs of old
+        return text if "\n" in text else text.replace("\r", "\n")  # classic Mac OS line endings
     except FileNotFoundError:
         return None
     except UnicodeDecodeError as error:
         raise WaggleError(
-            "invalid", f"{path} is no UTF-8, at byte {error.start}", "Save it as UTF-8."
+            "invalid", f"{path} is not valid UTF-8 (at byte {error.start})", "Save it as UTF-8."
         ) from error
     except OSError as error:
         raise WaggleError(
-            "environment", f"{path} cannot be read: {error.strerror}", "Give another path."
+            "environment", f"cannot read {path}: {error.strerror}", "Specify another path."
         ) from error
 
 
-def save(path: str, text: str) -> bool:
-    """Write a page, unless the file has it already; tell whether it was different before.
+def write_if_changed(path: str, text: str) -> bool:
+    """Write `text` to `path` unless it is already there; return whether the file changed.
 
-    What a formatter made of the same page stays as it is.
+    A reformatted version of the same rendering is left as it is.
     """
-    there = load(path)
-    if there == text:
+    existing = read_text_file(path)
+    if existing == text:
         return False
-    before, after = read(there or ""), read(text)
-    if before and after and before.digest == after.digest and not before.edited:
+    before, after = parse_rendered_file(existing or ""), parse_rendered_file(text)
+    if before and after and before.digest == after.digest and not before.is_edited:
         return False
-    with replacing(path) as file:
+    with open_atomic_write(path) as file:
         file.write(text.encode())
     return True

@@ -1,8 +1,8 @@
-"""QUEUE.md: the open tasks, one line each, and what an edited one asks for.
+"""Snapshots of QUEUE.md, which lists one open task per line, and the edits made to it.
 
-An edited page is held against the rendering that it began as and against nothing else: a line that
-was added is a task, a changed one an edit, a missing one a removal of what that rendering showed.
-What happened meanwhile stands beside it, as it does with any two who write at once.
+An edited file is compared only with the rendering that it started from. An added line is a new
+task, a changed line is an edit, and a missing line removes the task as it was rendered. Changes
+made elsewhere in the meantime are treated like any other concurrent writes.
 """
 
 from __future__ import annotations
@@ -20,68 +20,82 @@ from typing import Final
 import msgspec
 from msgspec import Struct, structs
 
-from waggle.base.files import read_note, write_private
-from waggle.base.ids import check_space, is_hex
-from waggle.base.words import short
-from waggle.log.entry import called
-from waggle.ops.call import Call
-from waggle.ops.pages.items import Item, shown
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.ids import is_hex, validate_space_name
+from waggle.base.words import shorten_id
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
+from waggle.ops.pages.items import Item, normalize_markdown
 from waggle.ops.pages.page import DIGEST_CHARS
-from waggle.ops.pages.queue_line import LineError, QueueLine, has_box, read, spelled_before, write
-from waggle.ops.pages.queue_page import PageItem, ParsedPage, Sheet
-from waggle.ops.task.shapes import waited_for
+from waggle.ops.pages.queue_line import (
+    LineError,
+    QueueLine,
+    format_legacy_line,
+    format_line,
+    has_checkbox,
+    parse_line,
+)
+from waggle.ops.pages.queue_page import ParsedDocument, QueueContent, TaskEntry
+from waggle.ops.task.shapes import list_unfinished_dependencies
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state import fields as task_fields
-from waggle.state.task_kinds import PRIORITY
+from waggle.state.task_kinds import DEFAULT_PRIORITY
 from waggle.state.tasks import Task
 
-HINT = (
-    "edit lines, then `waggle import FILE`: a new `- ` line is a task,"
-    " a changed one an edit, a missing one a removal"
+HEADER_HINT = (
+    "edit this file, then run `waggle import FILE`: a new `- ` line adds a task, a changed line "
+    "edits it, and a deleted line removes it"
 )
-_UNKNOWN = "[depends:{}] is no line of this page, or waits for this one"
+_UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a line in this file, or creates a cycle"
 _LOOKS_DONE = re.compile(r"~~.+~~|DONE\b.+|.+\s[\u2705\u2714\u2713]\ufe0f?")
-"""Titles that are struck out or have a mark of their own, as people without checkboxes do it."""
-_MARK_IT = "it looks done: begin it with [x], or with [ ] if it is not"
-_PLAIN = "it has no bullet, so it stays a note; `- ` before it makes it a task"
-EDITABLE: Final = ("title", "depends", "priority", "labels", "state")
+"""Titles that are struck out or marked as done without a checkbox."""
+_LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
+_NO_BULLET_REASON = (
+    "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
+)
+EDITABLE_FIELDS: Final = ("title", "depends", "priority", "labels", "state")
 
 
 class RenderedLine(Struct, frozen=True, kw_only=True):
-    """A line as it was rendered, and what its task looked like then."""
+    """A rendered line, and the state of its task at that time."""
 
     task: str
     line: QueueLine
     seen: Mapping[str, tuple[str, ...]] = {}
-    """For each field the ids of the writes that it showed."""
+    """For each field, the ids of the writes that were shown."""
     edits: tuple[str, ...] = ()
-    """All writes that stood, which a removal names."""
+    """The ids of all current writes, which a removal has to name."""
     claims: Mapping[str, str] = {}
-    """The claims on it, and whose they are, as `replica/agent`."""
+    """The task's claims and their holders, as `replica/agent`."""
     assignee: str = ""
-    """Who is to work it off, also where nobody or somebody else is at it."""
+    """The assigned agent, even if no agent or another one has claimed the task."""
     hint: str = ""
-    """What ends a wait that has no end by itself."""
+    """How to unblock the task, if it is permanently blocked."""
 
 
 class QueueSnapshot(Struct, frozen=True, kw_only=True):
-    """What a rendering showed."""
+    """The content of one rendering."""
 
     state: str = ""
-    """What names the state that it was made of. Another state may look the same: an empty page
-    does whenever nothing is open, and the same line is then another task."""
+    """Identifies the rendered state, since different states can render alike.
+
+    For example, the file is empty whenever no task is open, and the same new line then means a
+    different task.
+    """
     rows: tuple[RenderedLine, ...]
     numbers: Mapping[str, str]
-    """The task of each number in it, of tasks that lines depend on, too."""
+    """The task for each number in the file, including dependencies."""
     bullets: bool = False
-    """Whether its lines have bullets; earlier versions wrote none."""
+    """Whether its lines have bullets. Earlier versions wrote none."""
     whole: bool = True
-    """Whether a number that it does not have is one that it never had. In a page that somebody
-    else wrote, it may be another page's."""
+    """Whether `numbers` is complete.
+
+    In a file from another source, an unknown number may refer to a different file.
+    """
 
 
 class RefusedLine(Struct, frozen=True):
-    """A line that could not be taken in, where it stood, and why."""
+    """A line that could not be imported, with its line number and the reason."""
 
     number: int
     text: str
@@ -89,387 +103,456 @@ class RefusedLine(Struct, frozen=True):
 
 
 class NewLine(Struct, frozen=True):
-    """A line that no rendering had."""
+    """A line that was not in the rendering."""
 
     number: int
     line: QueueLine
-    written: str
-    past: tuple[str, ...] = ()
-    """Numbers that it depends on and no line has: of another page, or done and taken away."""
+    source_text: str
+    unknown_dependencies: tuple[str, ...] = ()
+    """Dependencies that match no line: they are from another file, or were done and deleted."""
 
 
 class EditedLine(Struct, frozen=True, kw_only=True):
     """A line that was changed."""
 
     number: int
-    written: str
+    source_text: str
     row: RenderedLine
     line: QueueLine
     fields: tuple[str, ...]
-    """What differs: of EDITABLE, and `agent` where somebody else is to work on it, or nobody."""
+    """The changed fields: any of EDITABLE_FIELDS, and `agent`."""
 
 
 class QueueEdits(Struct, frozen=True, kw_only=True):
-    """What an edited page asks for."""
+    """The changes that an edited file requests."""
 
     adds: tuple[NewLine, ...]
-    """New lines; each comes after those that it depends on."""
+    """New lines, each after the lines that it depends on."""
     edits: tuple[EditedLine, ...]
     removals: tuple[RenderedLine, ...]
-    bad: tuple[RefusedLine, ...]
-    same: Mapping[int, str] = {}
-    """The tasks of the lines that were there before, by the lines' numbers."""
+    refused: tuple[RefusedLine, ...]
+    task_by_line: Mapping[int, str] = {}
+    """The task of each line that was already in the rendering, by line number."""
 
 
-def compare(snapshot: QueueSnapshot, page: ParsedPage) -> QueueEdits:
-    """What an edited page asks for, against the rendering that it began as."""
-    work = _Comparison(snapshot)
+def diff_against_snapshot(snapshot: QueueSnapshot, page: ParsedDocument) -> QueueEdits:
+    """Return the changes in `page` compared with the rendering that it started from."""
+    comparison = _Comparison(snapshot)
     for entry in page.entries:
-        work.take(entry)
-    work.renumber()
-    return work.changes()
+        comparison.classify_line(entry)
+    comparison.match_unnumbered_lines()
+    return comparison.collect_edits()
 
 
 class _Comparison:
-    """Each line of a page is one that was rendered, a change of one, a new one, or not read."""
+    """Classifies each line as unchanged, edited, new or invalid."""
 
     def __init__(self, snapshot: QueueSnapshot) -> None:
         self.snapshot = snapshot
         self.rows = {row.line.seq: row for row in snapshot.rows}
-        self.rendered = {write(row.line): row.line.seq for row in snapshot.rows}
-        self.rendered |= {spelled_before(row.line): row.line.seq for row in snapshot.rows}
-        self.shown: dict[str, str] = {}
+        self.rendered = {format_line(row.line): row.line.seq for row in snapshot.rows}
+        self.rendered |= {format_legacy_line(row.line): row.line.seq for row in snapshot.rows}
+        self.normalized: dict[str, str] = {}
         self.adds: list[NewLine] = []
         self.edits: list[EditedLine] = []
-        self.bad: list[RefusedLine] = []
-        self.same: dict[int, str] = {}
-        self.met: set[str] = set()
+        self.refused: list[RefusedLine] = []
+        self.task_by_line: dict[int, str] = {}
+        self.matched: set[str] = set()
         self.changed: set[str] = set()
         self.items: dict[int, Item] = {}
 
-    def take(self, entry: PageItem) -> None:
-        number, written = entry.number, entry.item.text
-        if entry.plain:
-            self.bad.append(RefusedLine(number, written, _PLAIN))
+    def classify_line(self, entry: TaskEntry) -> None:
+        number, source_text = entry.number, entry.item.text
+        if entry.is_unmarked:
+            self.refused.append(RefusedLine(number, source_text, _NO_BULLET_REASON))
             return
-        if seq := self._rendered(entry.words):
-            self.met.add(seq)
-            self.same[number] = self.rows[seq].task
+        if seq := self._find_rendered_seq(entry.content):
+            self.matched.add(seq)
+            self.task_by_line[number] = self.rows[seq].task
             return
         try:
-            line = self._read(written)
+            line = self._parse_line(source_text)
         except LineError as error:
-            self.bad.append(RefusedLine(number, written, str(error)))
-            self.met |= _numbers(written)
+            self.refused.append(RefusedLine(number, source_text, str(error)))
+            self.matched |= _extract_seq_numbers(source_text)
             return
         if line.seq in self.rows:
-            self._edit(number, written, self.rows[line.seq], line)
+            self._record_edit(number, source_text, self.rows[line.seq], line)
         else:
             self.changed.add(line.seq)
             self.items[number] = entry.item
-            self.adds.append(NewLine(number, line, written))
+            self.adds.append(NewLine(number, line, source_text))
 
-    def _rendered(self, words: str) -> str | None:
-        """Number of the rendered line that this one is, whatever a formatter did to it."""
-        if words in self.rendered:
-            return self.rendered[words]
-        if not self.shown:
-            self.shown = {shown(text): seq for text, seq in self.rendered.items()}
-        return self.shown.get(shown(words))
+    def _find_rendered_seq(self, line_text: str) -> str | None:
+        """Return the number of the rendered line that matches, ignoring formatting changes."""
+        if line_text in self.rendered:
+            return self.rendered[line_text]
+        if not self.normalized:
+            self.normalized = {normalize_markdown(text): seq for text, seq in self.rendered.items()}
+        return self.normalized.get(normalize_markdown(line_text))
 
-    def _read(self, written: str) -> QueueLine:
-        """Read a line; raise LineError also for a number that cannot be its own."""
-        line = read(written)
+    def _parse_line(self, source_text: str) -> QueueLine:
+        """Parse a line; raise LineError if it is invalid or cannot have its number."""
+        line = parse_line(source_text)
         if line.seq and line.seq in self.changed:
-            raise LineError(f"[seq:{line.seq}] stands twice")
+            raise LineError(f"[seq:{line.seq}] appears twice")
         if line.seq not in self.rows:
             if line.seq in self.snapshot.numbers:
-                raise LineError(f"[seq:{line.seq}] is a task that this page does not show")
+                raise LineError(
+                    f"[seq:{line.seq}] belongs to a task that is not listed in this file"
+                )
             if not line.title:
                 raise LineError("it has no title")
         elif line.tests:
-            raise LineError("[test:...] is for new tasks; what tests a task stays as it was added")
-        elif _looks_done(line, written) and line.title != self.rows[line.seq].line.title:
-            raise LineError(_MARK_IT)
+            raise LineError("[test:...] is only for new tasks; a task's tests cannot be changed")
+        elif _looks_done(line, source_text) and line.title != self.rows[line.seq].line.title:
+            raise LineError(_LOOKS_DONE_REASON)
         return line
 
-    def _edit(self, number: int, written: str, row: RenderedLine, line: QueueLine) -> None:
-        self.met.add(row.line.seq)
+    def _record_edit(
+        self, number: int, source_text: str, row: RenderedLine, line: QueueLine
+    ) -> None:
+        self.matched.add(row.line.seq)
         self.changed.add(row.line.seq)
-        self.same[number] = row.task
-        # What was rendered is read back first, so that only what somebody changed is a change.
-        before = read(write(row.line))
-        if not line.title:  # it says how the task stands, and nothing else
-            line = structs.replace(before, state=line.state)
-        if shown(line.title) == shown(before.title):
-            line = structs.replace(line, title=before.title)
-        names = (*EDITABLE, "agent")
-        fields = tuple(name for name in names if getattr(line, name) != getattr(before, name))
+        self.task_by_line[number] = row.task
+        # Round-trip the rendered line first, so that only real edits show up as changes.
+        original = parse_line(format_line(row.line))
+        if not line.title:  # The line sets only the task's state.
+            line = structs.replace(original, state=line.state)
+        if normalize_markdown(line.title) == normalize_markdown(original.title):
+            line = structs.replace(line, title=original.title)
+        names = (*EDITABLE_FIELDS, "agent")
+        fields = tuple(name for name in names if getattr(line, name) != getattr(original, name))
         if fields:
             self.edits.append(
-                EditedLine(number=number, written=written, row=row, line=line, fields=fields)
+                EditedLine(
+                    number=number, source_text=source_text, row=row, line=line, fields=fields
+                )
             )
 
-    def renumber(self) -> None:
-        """Find the tasks of lines that lost their numbers, by their titles."""
+    def match_unnumbered_lines(self) -> None:
+        """Match lines that lost their numbers to tasks by title."""
         missing: dict[str, list[RenderedLine]] = {}
         for seq, row in self.rows.items():
-            if seq not in self.met:
-                missing.setdefault(shown(row.line.title), []).append(row)
+            if seq not in self.matched:
+                missing.setdefault(normalize_markdown(row.line.title), []).append(row)
         adds, self.adds = self.adds, []
-        for new in adds:
-            alike = missing.pop(shown(new.line.title), []) if missing and not new.line.seq else []
-            if len(alike) != 1:
-                if _looks_done(new.line, new.written):
-                    self.bad.append(RefusedLine(new.number, new.written, _MARK_IT))
+        for new_line in adds:
+            same_title = (
+                missing.pop(normalize_markdown(new_line.line.title), [])
+                if missing and not new_line.line.seq
+                else []
+            )
+            if len(same_title) != 1:
+                if _looks_done(new_line.line, new_line.source_text):
+                    self.refused.append(
+                        RefusedLine(new_line.number, new_line.source_text, _LOOKS_DONE_REASON)
+                    )
                 else:
-                    self.adds.append(new)
+                    self.adds.append(new_line)
                 continue
-            (row,) = alike
-            # What went with the number was not taken back by anybody.
-            kept = {
+            (row,) = same_title
+            # Attributes that were lost along with the number were not removed on purpose.
+            restored = {
                 name: getattr(row.line, name)
                 for name in ("seq", "depends", "agent", "priority", "labels")
-                if not getattr(new.line, name) and getattr(new.line, name) != 0
+                if not getattr(new_line.line, name) and getattr(new_line.line, name) != 0
             }
-            self._edit(new.number, new.written, row, structs.replace(new.line, **kept))
+            self._record_edit(
+                new_line.number,
+                new_line.source_text,
+                row,
+                structs.replace(new_line.line, **restored),
+            )
 
-    def changes(self) -> QueueEdits:
-        adds = self._with_parts(self.adds)
+    def collect_edits(self) -> QueueEdits:
+        adds = self._link_subtasks(self.adds)
         if not self.snapshot.whole:
-            here = {new.line.seq for new in adds} | self.snapshot.numbers.keys()
-            adds = [_without(new, set(new.line.depends) - here) for new in adds]
-        ordered, known, lost = _ordered(adds, set(self.snapshot.numbers))
+            present = {new_line.line.seq for new_line in adds} | self.snapshot.numbers.keys()
+            adds = [
+                _drop_dependencies(new_line, set(new_line.line.depends) - present)
+                for new_line in adds
+            ]
+        ordered, known_numbers, unresolved = _sort_by_dependencies(adds, set(self.snapshot.numbers))
         for edit in self.edits:
-            missing = set(edit.line.depends) - known
+            missing = set(edit.line.depends) - known_numbers
             if missing and "depends" in edit.fields:
-                lost.append(RefusedLine(edit.number, edit.written, _UNKNOWN.format(min(missing))))
-        places = {(one.number, one.text) for one in lost}
+                unresolved.append(
+                    RefusedLine(
+                        edit.number,
+                        edit.source_text,
+                        _UNKNOWN_DEPENDENCY_REASON.format(min(missing)),
+                    )
+                )
+        refused_lines = {(refusal.number, refusal.text) for refusal in unresolved}
         return QueueEdits(
             adds=tuple(ordered),
-            edits=tuple(edit for edit in self.edits if (edit.number, edit.written) not in places),
+            edits=tuple(
+                edit for edit in self.edits if (edit.number, edit.source_text) not in refused_lines
+            ),
             removals=tuple(
                 row
                 for seq, row in self.rows.items()
-                if seq not in self.met and row.line.state == "open"
+                if seq not in self.matched and row.line.state == "open"
             ),
-            bad=tuple(sorted([*self.bad, *lost], key=lambda one: one.number)),
-            same=self.same,
+            refused=tuple(sorted([*self.refused, *unresolved], key=lambda refusal: refusal.number)),
+            task_by_line=self.task_by_line,
         )
 
-    def _with_parts(self, adds: Sequence[NewLine]) -> list[NewLine]:
-        """Let each new task wait for those that stand within it as its parts."""
-        found: list[NewLine] = []
-        around: list[int] = []
-        for new in adds:
-            while around and self.items[found[around[-1]].number].stop < new.number:
-                around.pop()
-            seq = new.line.seq
-            if around:
-                seq = seq or f"line {new.number}"
-                whole = found[around[-1]]
-                depends = tuple(sorted({*whole.line.depends, seq}))
-                line = structs.replace(whole.line, depends=depends)
-                found[around[-1]] = structs.replace(whole, line=line)
-            around.append(len(found))
-            found.append(structs.replace(new, line=structs.replace(new.line, seq=seq)))
-        return found
+    def _link_subtasks(self, adds: Sequence[NewLine]) -> list[NewLine]:
+        """Make each new task depend on the new tasks that are nested under it."""
+        linked: list[NewLine] = []
+        ancestors: list[int] = []
+        for new_line in adds:
+            while ancestors and self.items[linked[ancestors[-1]].number].stop < new_line.number:
+                ancestors.pop()
+            seq = new_line.line.seq
+            if ancestors:
+                seq = seq or f"line {new_line.number}"
+                parent = linked[ancestors[-1]]
+                depends = tuple(sorted({*parent.line.depends, seq}))
+                line = structs.replace(parent.line, depends=depends)
+                linked[ancestors[-1]] = structs.replace(parent, line=line)
+            ancestors.append(len(linked))
+            linked.append(structs.replace(new_line, line=structs.replace(new_line.line, seq=seq)))
+        return linked
 
 
-def _looks_done(line: QueueLine, written: str) -> bool:
+def _looks_done(line: QueueLine, source_text: str) -> bool:
     return (
         line.state == "open"
-        and not has_box(written)
+        and not has_checkbox(source_text)
         and _LOOKS_DONE.fullmatch(line.title) is not None
     )
 
 
-def _without(new: NewLine, past: Collection[str]) -> NewLine:
-    """New line without numbers that no line has."""
-    depends = tuple(one for one in new.line.depends if one not in past)
-    line = structs.replace(new.line, depends=depends)
-    return structs.replace(new, line=line, past=tuple(sorted(past)))
+def _drop_dependencies(new_line: NewLine, unknown: Collection[str]) -> NewLine:
+    """Return `new_line` without its dependencies on the `unknown` numbers."""
+    depends = tuple(number for number in new_line.line.depends if number not in unknown)
+    line = structs.replace(new_line.line, depends=depends)
+    return structs.replace(new_line, line=line, unknown_dependencies=tuple(sorted(unknown)))
 
 
-def _numbers(written: str) -> set[str]:
-    """The numbers that a line that cannot be read still shows: they are not missing."""
+def _extract_seq_numbers(source_text: str) -> set[str]:
+    """Return the numbers in an unparsable line, so that their tasks are not removed."""
     return {
-        found.strip(" #") for found in re.findall(r"\[\s*seq\s*:([^\]]*)", written, re.IGNORECASE)
+        number.strip_signatures(" #")
+        for number in re.findall(r"\[\s*seq\s*:([^\]]*)", source_text, re.IGNORECASE)
     }
 
 
-def _ordered(
-    adds: Sequence[NewLine], known: set[str]
+def _sort_by_dependencies(
+    adds: Sequence[NewLine], known_numbers: set[str]
 ) -> tuple[list[NewLine], set[str], list[RefusedLine]]:
-    """New lines after those that they depend on, all numbers then, and what waits for ever."""
-    by_number = {new.line.seq: new for new in adds if new.line.seq}
+    """Return new lines in dependency order, all known numbers, and the unresolvable lines."""
+    by_number = {new_line.line.seq: new_line for new_line in adds if new_line.line.seq}
     order = TopologicalSorter(
         {
-            new.number: [by_number[one].number for one in new.line.depends if one in by_number]
-            for new in adds
+            new_line.number: [
+                by_number[dependency].number
+                for dependency in new_line.line.depends
+                if dependency in by_number
+            ]
+            for new_line in adds
         }
     )
-    with suppress(CycleError):  # the others come all the same
+    with suppress(CycleError):  # Lines outside the cycle are still returned.
         order.prepare()
-    places, ordered, lost = {new.number: new for new in adds}, [], []
+    remaining, ordered, unresolved = {new_line.number: new_line for new_line in adds}, [], []
     ready = sorted(order.get_ready())
-    while ready:  # always the earliest line, because tasks start in the order they were added
+    while ready:  # Take the earliest line first, because tasks start in the order they were added.
         number = heapq.heappop(ready)
-        new = places[number]
-        if known.issuperset(new.line.depends):
-            ordered.append(places.pop(number))
-            known.add(new.line.seq)
+        new_line = remaining[number]
+        if known_numbers.issuperset(new_line.line.depends):
+            ordered.append(remaining.pop(number))
+            known_numbers.add(new_line.line.seq)
         order.done(number)
         for unblocked in order.get_ready():
             heapq.heappush(ready, unblocked)
-    for new in adds:
-        if new.number in places:
-            missing = min(set(new.line.depends) - known)
-            lost.append(RefusedLine(new.number, new.written, _UNKNOWN.format(missing)))
-    return ordered, known, lost
+    for new_line in adds:
+        if new_line.number in remaining:
+            missing = min(set(new_line.line.depends) - known_numbers)
+            unresolved.append(
+                RefusedLine(
+                    new_line.number,
+                    new_line.source_text,
+                    _UNKNOWN_DEPENDENCY_REASON.format(missing),
+                )
+            )
+    return ordered, known_numbers, unresolved
 
 
 # --- snapshots -----------------------------------------------------------------------------------
-# What renderings showed, kept in the store so that an edited page can be held against it.
+# Snapshots are kept in the store, so that an edited file can be compared with its rendering.
 
-DIR = "rendered"
-KEPT_MAX = 64
-"""Renderings that are kept, the newest ones; each has some hundred bytes for a line."""
-
-
-def _folder(store_dir: str, space: str) -> str:
-    return os.path.join(store_dir, DIR, check_space(space))
+SNAPSHOTS_DIR = "rendered"
+MAX_SNAPSHOTS = 64
+"""How many of the newest snapshots are kept. Each takes a few hundred bytes per line."""
 
 
-def load(store_dir: str, space: str, digest: str) -> QueueSnapshot | None:
-    """What a rendering showed; None where it is not kept (any more), or was made elsewhere."""
+def _get_snapshots_dir(store_dir: str, space: str) -> str:
+    return os.path.join(store_dir, SNAPSHOTS_DIR, validate_space_name(space))
+
+
+def load_snapshot(store_dir: str, space: str, digest: str) -> QueueSnapshot | None:
+    """Return a rendering's snapshot, or None if it was pruned or made in another clone."""
     if not is_hex(digest, DIGEST_CHARS):
         return None
-    return read_note(os.path.join(_folder(store_dir, space), f"{digest}.json"), QueueSnapshot)
+    return read_cache_file(
+        os.path.join(_get_snapshots_dir(store_dir, space), f"{digest}.json"), QueueSnapshot
+    )
 
 
-def save(store_dir: str, space: str, digest: str, snapshot: QueueSnapshot) -> None:
-    """Keep what a rendering showed; raise `environment`."""
-    folder = _folder(store_dir, space)
-    os.makedirs(folder, exist_ok=True)
-    path = os.path.join(folder, f"{digest}.json")
-    write_private(path, msgspec.json.encode(snapshot).decode())
-    pages = [one.path for one in os.scandir(folder) if one.name.endswith(".json")]
-    pages.sort(key=os.path.getmtime)
-    for old in pages[:-KEPT_MAX]:
-        os.remove(old)
+def save_snapshot(store_dir: str, space: str, digest: str, snapshot: QueueSnapshot) -> None:
+    """Store a rendering's snapshot and prune old ones; raise `environment`."""
+    directory = _get_snapshots_dir(store_dir, space)
+    os.makedirs(directory, exist_ok=True)
+    path = os.path.join(directory, f"{digest}.json")
+    write_private_file(path, msgspec.json.encode(snapshot).decode())
+    snapshot_paths = [
+        dir_entry.path for dir_entry in os.scandir(directory) if dir_entry.name.endswith(".json")
+    ]
+    snapshot_paths.sort(key=os.path.getmtime)
+    for old_path in snapshot_paths[:-MAX_SNAPSHOTS]:
+        os.remove(old_path)
 
 
 # --- rows ----------------------------------------------------------------------------------------
-# Tasks as the rows of QUEUE.md, each with what an edit of it will have seen.
+# Builds the rows of QUEUE.md, each with the writes that an edit of it supersedes.
 
 ROWS_MAX = 20_000
-"""Open tasks that a page shows by itself, the most urgent ones."""
+"""The most open tasks that are rendered, in order of priority."""
 REPLICA_CHARS = 6
 
 
-def gather(
-    call: Call, placed: Collection[str] = (), noted: Collection[str] = ()
-) -> tuple[Sheet, QueueSnapshot]:
-    """What a page is to show, and what a later edit of it is held against.
+def collect_rows(
+    context: Context, pinned: Collection[str] = (), annotated: Collection[str] = ()
+) -> tuple[QueueContent, QueueSnapshot]:
+    """Return the content to render, and the snapshot that later edits are compared with.
 
-    `placed` are tasks whose lines stand where somebody else wrote them, and stay there; `noted`
-    are those with notes below their lines, which stay on the page, too.
+    `pinned` tasks have lines that the user wrote, which stay where they are. `annotated` tasks have
+    notes below their lines, so they stay in the file too.
     """
-    db, now_ms = call.space.fresh(), call.outside.now_ms()
-    listed = task_lists.listed(db, ROWS_MAX + len(placed), state="open")
-    found = [task for task in listed if task.id not in placed][:ROWS_MAX]
-    here = {task.id for task in found}
-    fixed = [one for one in tasks.some(db, {*placed, *noted} - here) if one.visible]
-    found += [one for one in fixed if one.state == "open" and one.id not in placed]
-    fixed = [one for one in fixed if one.state != "open" or one.id in placed]
-    labels = _labels(call, [*found, *fixed])
-    holders = claims.holders(db, now_ms)
-    own = call.space.replica
+    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
+    listed = task_lists.list_tasks(db, ROWS_MAX + len(pinned), state="open")
+    section_tasks = [task for task in listed if task.id not in pinned][:ROWS_MAX]
+    section_ids = {task.id for task in section_tasks}
+    in_place = [
+        other
+        for other in tasks.list_tasks_by_id(db, {*pinned, *annotated} - section_ids)
+        if other.visible
+    ]
+    section_tasks += [
+        other for other in in_place if other.state == "open" and other.id not in pinned
+    ]
+    in_place = [other for other in in_place if other.state != "open" or other.id in pinned]
+    labels = _assign_numbers(context, [*section_tasks, *in_place])
+    holders = claims.read_winning_claims(db, now_ms)
+    own_replica = context.space.replica
     sections: dict[str, list[tuple[str, QueueLine]]] = {"Ready": [], "Taken": [], "Waiting": []}
     others: dict[str, QueueLine] = {}
     rows = []
-    for task in [*found, *fixed]:
+    for task in [*section_tasks, *in_place]:
         claim = holders.get(task.id) if task.state == "open" else None
-        row = _row(call, task, labels, called(claim.by, own) if claim else "")
+        row = _build_row(
+            context, task, labels, format_writer(claim.by, own_replica) if claim else ""
+        )
         rows.append(row)
-        if task.id in placed or task.state != "open":
+        if task.id in pinned or task.state != "open":
             others[task.id] = row.line
             continue
         section = "Taken" if claim else "Waiting" if task.blockers else "Ready"
         sections[section].append((task.id, row.line))
-    still = sum(task.state == "open" for task in fixed)
-    sheet = Sheet(
+    open_in_place = sum(task.state == "open" for task in in_place)
+    sheet = QueueContent(
         sections=list(sections.items()),
-        others=others,
+        pinned=others,
         hints={row.task: row.hint for row in rows if row.hint},
-        more=task_lists.count_tasks(db, now_ms).open - len(found) - still,
+        omitted_count=task_lists.count_tasks(db, now_ms).open - len(section_tasks) - open_in_place,
     )
     numbers = {label: task for task, label in labels.items()}
     return sheet, QueueSnapshot(rows=tuple(rows), numbers=numbers, bullets=True)
 
 
-def row_of(call: Call, task: Task) -> RenderedLine:
-    """A task's row as it is now, whoever works on it."""
-    return _row(call, task, _labels(call, [task]), "")
+def build_task_row(context: Context, task: Task) -> RenderedLine:
+    """Return a task's current row, ignoring who has claimed it."""
+    return _build_row(context, task, _assign_numbers(context, [task]), "")
 
 
-def _labels(call: Call, found: Sequence[Task]) -> dict[str, str]:
-    """Number of each task that stands on the page: the seq of its entry in its log.
+def _assign_numbers(context: Context, listed_tasks: Sequence[Task]) -> dict[str, str]:
+    """Return each task's number in the file, which is the seq of the entry that added it.
 
-    Where two logs have a task of one seq, the replica stands with it.
+    If two logs have a task with the same seq, the replica id is appended.
     """
-    db, here = call.space.fresh(), {task.id: task for task in found}
-    others = {one for task in found for one in task.body.depends} - here.keys()
-    here |= {task.id: task for task in tasks.some(db, others)}
-    counts = Counter(task.seq for task in here.values())
+    db, tasks_by_id = context.space.refresh_view(), {task.id: task for task in listed_tasks}
+    dependency_ids = {
+        dependency for task in listed_tasks for dependency in task.body.depends
+    } - tasks_by_id.keys()
+    tasks_by_id |= {task.id: task for task in tasks.list_tasks_by_id(db, dependency_ids)}
+    counts = Counter(task.seq for task in tasks_by_id.values())
     labels = {
         task.id: str(task.seq) if counts[task.seq] == 1 else f"{task.seq}@{task.by[:REPLICA_CHARS]}"
-        for task in here.values()
+        for task in tasks_by_id.values()
     }
-    return labels | {one: short(one) for one in others if one not in here}
+    return labels | {
+        dependency: shorten_id(dependency)
+        for dependency in dependency_ids
+        if dependency not in tasks_by_id
+    }
 
 
-def _row(call: Call, task: Task, labels: dict[str, str], agent: str) -> RenderedLine:
-    db, body = call.space.fresh(), task.body
-    fields = tasks.fields_of(db, task.id)
-    notes = [f"conflict:{name}" for name, register in fields.items() if register.conflict]
-    notes += ["cycle"] if task.blockers and cycles.through(db, task.id) else []
+def _build_row(context: Context, task: Task, labels: dict[str, str], agent: str) -> RenderedLine:
+    db, body = context.space.refresh_view(), task.body
+    fields = tasks.read_task_fields(db, task.id)
+    notes = [f"conflict:{name}" for name, register in fields.items() if register.has_conflict]
+    notes += ["cycle"] if task.blockers and cycles.find_cycle_through(db, task.id) else []
     line = QueueLine(
         seq=labels[task.id],
         title=body.title,
-        depends=tuple(sorted(labels[one] for one in body.depends)),
+        depends=tuple(sorted(labels[item_id] for item_id in body.depends)),
         agent=agent or (body.assignee if task.state == "open" else ""),
-        priority=None if body.priority == PRIORITY else body.priority,
+        priority=None if body.priority == DEFAULT_PRIORITY else body.priority,
         labels=tuple(sorted(body.labels)),
         state=task.state,
         notes=tuple(notes),
     )
-    seen = {name: _ids(fields[name].heads) for name in (*EDITABLE, "assignee")}
-    standing = claims.standing(db, task.id)
-    edits = tuple(one for one in _ids(task_fields.edits(fields)) if one != task.id)
+    seen = {name: _list_write_ids(fields[name].heads) for name in (*EDITABLE_FIELDS, "assignee")}
+    active_claims = claims.list_unreleased_claims(db, task.id)
+    edits = tuple(
+        item_id
+        for item_id in _list_write_ids(task_fields.list_current_writes(fields))
+        if item_id != task.id
+    )
     return RenderedLine(
         task=task.id,
         line=line,
         seen=seen,
         edits=edits,
-        claims={claim.id: claim.by for claim in standing},
+        claims={claim.id: claim.by for claim in active_claims},
         assignee=body.assignee,
-        hint=_hint(db, task, labels),
+        hint=_format_blocked_hint(db, task, labels),
     )
 
 
-def _hint(db: sqlite3.Connection, task: Task, labels: Mapping[str, str]) -> str:
-    """Say what a task waits for that nobody can be at work on, and what ends that."""
-    gone = [one for one in waited_for(db, task) if one.state != "open"] if task.gone else []
-    if not gone:
+def _format_blocked_hint(db: sqlite3.Connection, task: Task, labels: Mapping[str, str]) -> str:
+    """Describe a task's dependencies that can never finish, and how to unblock it."""
+    blockers = (
+        [
+            dependency
+            for dependency in list_unfinished_dependencies(db, task)
+            if dependency.state != "open"
+        ]
+        if task.gone
+        else []
+    )
+    if not blockers:
         return ""
-    states = ", ".join(f"{labels[one.id]} ({one.state})" for one in gone)
+    states = ", ".join(f"{labels[dependency.id]} ({dependency.state})" for dependency in blockers)
     return (
-        f"this waits for {states}: take that out of [depends:...],"
-        f" or see `waggle task show {short(task.id)}`"
+        f"this task waits for {states}: remove that from [depends:...], or see `waggle task show "
+        f"{shorten_id(task.id)}`"
     )
 
 
-def _ids(heads: Iterable[task_fields.Write]) -> tuple[str, ...]:
+def _list_write_ids(heads: Iterable[task_fields.FieldWrite]) -> tuple[str, ...]:
     return tuple(head.id for head in heads)

@@ -1,4 +1,4 @@
-"""QUEUE.md as a file: read with what it began as, and written anew around others' words."""
+"""Reads QUEUE.md together with its snapshot, and rewrites it around the user's own text."""
 
 from __future__ import annotations
 
@@ -10,209 +10,250 @@ from collections.abc import Iterable, Mapping
 from msgspec import Struct, structs
 
 from waggle.base.errors import WaggleError
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.pages import page, queue, queue_line
-from waggle.ops.pages.items import shown
+from waggle.ops.pages.items import normalize_markdown
 from waggle.ops.pages.queue import QueueSnapshot, RefusedLine, RenderedLine
 from waggle.ops.pages.queue_page import (
-    END,
-    KEPT,
-    ParsedPage,
-    Parts,
-    Reasons,
-    fresh,
-    layout,
-    rewritten,
+    END_MARKER,
+    REFUSED_SECTION,
+    DocumentParts,
+    ParsedDocument,
+    RefusalReasons,
+    parse_document,
+    render_new_document,
+    rewrite_document,
 )
 from waggle.state import tasks
-from waggle.state.similar import ALIKE_PERCENT, likeness, trigrams
+from waggle.state.similar import SIMILARITY_PERCENT_MIN, compute_jaccard_percent, extract_trigrams
 from waggle.state.tasks import Task
-from waggle.work.doubles import instead
+from waggle.work.doubles import find_replacement_tasks
 
-_NEW = "a new `- ` line"
-"""What the first line says where tasks have bullets."""
+_BULLETS_MARKER = "a new `- ` line"
+"""The part of the header that shows that task lines have bullets."""
 
 
 class QueueFile(Struct, frozen=True, kw_only=True):
-    """A queue as it was found."""
+    """A QUEUE.md as it was read."""
 
     path: str
     text: str
     key: str
-    """What names the rendering that it began as."""
+    """Identifies the rendering that it started from."""
     snapshot: QueueSnapshot
-    layout: ParsedPage
+    layout: ParsedDocument
 
 
-def find(call: Call, path: str, text: str) -> QueueFile | None:
-    """Read a page of ours; None where it is none.
+def parse_queue_file(context: Context, path: str, text: str) -> QueueFile | None:
+    """Parse a QUEUE.md that waggle rendered; return None for any other file.
 
-    Raises `not_found` where it has a task that this store does not know.
+    Raises `not_found` if it lists a task that this store does not know.
     """
-    found = page.read(text)
-    if found is None or found.name != "queue":
+    rendered = page.parse_rendered_file(text)
+    if rendered is None or rendered.name != "queue":
         return None
-    snapshot = queue.load(call.space.store_dir, call.space.name, found.digest)
-    bullets = _NEW in text if snapshot is None else snapshot.bullets
-    parts = layout(text, bullets=bullets)
+    snapshot = queue.load_snapshot(context.space.store_dir, context.space.name, rendered.digest)
+    bullets = _BULLETS_MARKER in text if snapshot is None else snapshot.bullets
+    parsed = parse_document(text, bullets=bullets)
     if snapshot is None:
-        snapshot = _elsewhere(call, path, parts, edited=found.edited)
-    key = f"{found.digest} {found.state or snapshot.state}"
-    return QueueFile(path=path, text=text, key=key, snapshot=snapshot, layout=parts)
+        snapshot = _reconstruct_snapshot(context, path, parsed, edited=rendered.is_edited)
+    key = f"{rendered.digest} {rendered.state or snapshot.state}"
+    return QueueFile(path=path, text=text, key=key, snapshot=snapshot, layout=parsed)
 
 
-def queue_text(call: Call, path: str) -> str:
-    """QUEUE.md as it is now; raise `would_lose` where somebody edited it."""
-    text = page.load(path)
+def render_queue_text(context: Context, path: str) -> str:
+    """Return the up-to-date text of QUEUE.md; raise `would_lose` if it has unimported edits."""
+    text = page.read_text_file(path)
     if text is None:
-        return written(call, None, {}, {})
-    found = page.read(text)
-    if found is None:
-        raise not_ours(path)
-    known = queue.load(call.space.store_dir, call.space.name, found.digest)
-    theirs = END in text or f"## {KEPT}" in text or re.search(r"^[ \t]", text, re.MULTILINE)
-    alone = text.startswith(page.MARK) and not theirs  # notes of people are indented
-    if known and alone and not found.edited:
-        return written(call, None, {}, {})
-    there = find(call, path, text)
-    if there is None:
-        raise not_ours(path)
-    changes = queue.compare(there.snapshot, there.layout)
-    if found.edited and (changes.adds or changes.edits or changes.removals or changes.bad):
+        return rewrite_queue_text(context, None, {}, {})
+    rendered = page.parse_rendered_file(text)
+    if rendered is None:
+        raise build_foreign_file_error(path)
+    snapshot = queue.load_snapshot(context.space.store_dir, context.space.name, rendered.digest)
+    has_user_text = (
+        END_MARKER in text
+        or f"## {REFUSED_SECTION}" in text
+        or re.search(r"^[ \t]", text, re.MULTILINE)
+    )
+    is_only_generated = (
+        text.startswith(page.MARK) and not has_user_text
+    )  # Users' notes are indented.
+    if snapshot and is_only_generated and not rendered.is_edited:
+        return rewrite_queue_text(context, None, {}, {})
+    existing = parse_queue_file(context, path, text)
+    if existing is None:
+        raise build_foreign_file_error(path)
+    changes = queue.diff_against_snapshot(existing.snapshot, existing.layout)
+    if rendered.is_edited and (
+        changes.adds or changes.edits or changes.removals or changes.refused
+    ):
         raise WaggleError(
             "would_lose",
-            f"{path} was edited since it was rendered",
-            f"Take the edits in first: `waggle import {shlex.quote(path)}`.",
+            f"{path} has been edited since it was rendered",
+            f"Import the edits first: `waggle import {shlex.quote(path)}`.",
         )
-    return written(call, there, changes.same, reasons(changes.bad))
-
-
-def reasons(bad: Iterable[RefusedLine]) -> Reasons:
-    """Why lines were not read."""
-    return {(one.number, one.text): one.reason for one in bad}
-
-
-def written(call: Call, there: QueueFile | None, same: Mapping[int, str], bad: Reasons) -> str:
-    """Write QUEUE.md as it is now around what others wrote, and keep what it shows.
-
-    `same` has the task of each line that was understood, `bad` why others were not.
-    """
-    entries = there.layout.entries if there else ()
-    gone = {one.id for one in tasks.removed(call.space.fresh())} & {*same.values()}
-    others = instead(call.space, gone)
-    same = {number: others.get(task, task) for number, task in same.items()}
-    placed = {same[one.number] for one in entries if one.number in same and not one.ours}
-    below = {one.number for one in entries if one.item.stop > one.item.end}
-    noted = {task for number, task in same.items() if number in below} - placed
-    sheet, snapshot = queue.gather(call, placed, noted)
-    parts = rewritten(there.layout, sheet, same, bad) if there else fresh(sheet)
-    admitted = sorted((replica, head.id) for replica, head in call.space.view.admitted().items())
-    snapshot = structs.replace(snapshot, state=page.digest("state", repr(admitted)))
-    return _kept(call, parts, snapshot)
-
-
-def _kept(call: Call, parts: Parts, snapshot: QueueSnapshot) -> str:
-    text = page.write("queue", parts.after, queue.HINT, parts.before, snapshot.state)
-    found = page.read(text)
-    assert found is not None  # noqa: S101 - it was written a line above
-    queue.save(call.space.store_dir, call.space.name, found.digest, snapshot)
-    return text
-
-
-def not_ours(path: str) -> WaggleError:
-    """Error of a file that no rendering may replace."""
-    name = os.path.basename(path)
-    return WaggleError(
-        "would_lose",
-        f"{path} is no page of waggle's",
-        f"`waggle import {shlex.quote(name)}` makes its list tasks; or render into another folder.",
+    return rewrite_queue_text(
+        context, existing, changes.task_by_line, index_refusal_reasons(changes.refused)
     )
 
 
-# --- pages that another clone rendered -----------------------------------------------------------
+def index_refusal_reasons(refused: Iterable[RefusedLine]) -> RefusalReasons:
+    """Return the reason for each refused line, keyed by its number and text."""
+    return {(line.number, line.text): line.reason for line in refused}
 
 
-def _elsewhere(call: Call, path: str, parts: ParsedPage, *, edited: bool) -> QueueSnapshot:
-    """What a page may have shown that another clone rendered, and git brought here.
+def rewrite_queue_text(
+    context: Context,
+    existing: QueueFile | None,
+    task_by_line: Mapping[int, str],
+    refused: RefusalReasons,
+) -> str:
+    """Render the current queue around the user's text, and save its snapshot.
 
-    Its tasks are found by number and title. New lines and ticked boxes are edits without doubt;
-    a missing line is none, since nobody knows what it was.
+    `task_by_line` has the task of each recognized line, and `refused` the reasons for the others.
     """
-    known: dict[str, list[Task]] = {}
-    db = call.space.fresh()
-    for task in (*tasks.tasks(db), *tasks.removed(db)):
-        known.setdefault(str(task.seq), []).append(task)
+    entries = existing.layout.entries if existing else ()
+    removed_ids = {item.id for item in tasks.list_removed_tasks(context.space.refresh_view())} & {
+        *task_by_line.values()
+    }
+    replacements = find_replacement_tasks(context.space, removed_ids)
+    task_by_line = {number: replacements.get(task, task) for number, task in task_by_line.items()}
+    pinned = {
+        task_by_line[item.number]
+        for item in entries
+        if item.number in task_by_line and not item.is_managed
+    }
+    lines_with_notes = {item.number for item in entries if item.item.stop > item.item.text_end}
+    annotated = {
+        task for number, task in task_by_line.items() if number in lines_with_notes
+    } - pinned
+    sheet, snapshot = queue.collect_rows(context, pinned, annotated)
+    parts = (
+        rewrite_document(existing.layout, sheet, task_by_line, refused)
+        if existing
+        else render_new_document(sheet)
+    )
+    admitted = sorted(
+        (replica, head.id) for replica, head in context.space.view.get_accepted_heads().items()
+    )
+    snapshot = structs.replace(snapshot, state=page.compute_digest("state", repr(admitted)))
+    return _finish_rendering(context, parts, snapshot)
+
+
+def _finish_rendering(context: Context, parts: DocumentParts, snapshot: QueueSnapshot) -> str:
+    text = page.add_header("queue", parts.after, queue.HEADER_HINT, parts.before, snapshot.state)
+    rendered = page.parse_rendered_file(text)
+    assert rendered is not None  # noqa: S101 - the header was just added
+    queue.save_snapshot(context.space.store_dir, context.space.name, rendered.digest, snapshot)
+    return text
+
+
+def build_foreign_file_error(path: str) -> WaggleError:
+    """Return the error for a file that waggle did not render and must not replace."""
+    name = os.path.basename(path)
+    return WaggleError(
+        "would_lose",
+        f"{path} was not generated by waggle",
+        f"Run `waggle import {shlex.quote(name)}` to turn its list items into tasks, or render "
+        "into another directory.",
+    )
+
+
+# --- --- files rendered by another clone -------------------------------------------------------------
+
+
+def _reconstruct_snapshot(
+    context: Context, path: str, parsed: ParsedDocument, *, edited: bool
+) -> QueueSnapshot:
+    """Infer the snapshot of a file that another clone rendered and that arrived through git.
+
+    Tasks are matched by number and title. New lines and ticked checkboxes are certainly edits.
+    Missing lines are not, because what they were is unknown.
+    """
+    tasks_by_seq: dict[str, list[Task]] = {}
+    db = context.space.refresh_view()
+    for task in (*tasks.list_visible_tasks(db), *tasks.list_removed_tasks(db)):
+        tasks_by_seq.setdefault(str(task.seq), []).append(task)
     rows: dict[str, RenderedLine] = {}
-    for entry in parts.entries:
+    for entry in parsed.entries:
         try:
-            line = queue_line.read(entry.item.text)
-        except queue_line.LineError:  # the comparison says so
+            line = queue_line.parse_line(entry.item.text)
+        except queue_line.LineError:  # The comparison reports this.
             continue
-        if not line.seq or entry.plain:
+        if not line.seq or entry.is_unmarked:
             continue
         seq, _, replica = line.seq.partition("@")
-        numbered = [task for task in known.get(seq, ()) if task.by.startswith(replica)]
-        alike = _titled(call, numbered, line.title, edited=edited)
-        if len(alike) != 1:
+        numbered = [task for task in tasks_by_seq.get(seq, ()) if task.by.startswith(replica)]
+        matches = _match_by_title(context, numbered, line.title, edited=edited)
+        if len(matches) != 1:
             raise WaggleError(
                 "not_found",
-                f"line {entry.number} of {path} is a task that this clone does not know:"
-                f" [seq:{line.seq}] {line.title}; nothing was changed",
-                "`waggle sync` brings other clones' tasks; then try again. To add all lines as new"
-                " tasks, take the line `<!-- waggle: queue ...` away.",
+                f"line {entry.number} of {path} refers to a task that this clone does not have: "
+                f"[seq:{line.seq}] {line.title}; nothing was changed",
+                "Run `waggle sync` to fetch other clones' tasks, then try again. To add all "
+                "lines as new tasks, delete the line `<!-- waggle: queue ...`.",
             )
-        task, title, entry_id = alike[0]
-        row = queue.row_of(call, task)
+        task, title, entry_id = matches[0]
+        row = queue.build_task_row(context, task)
         if edited:
-            _check_same(path, entry.number, line, row.line)
+            _check_attributes_match(path, entry.number, line, row.line)
         state = line.state if task.state != "open" else "open"
-        shown_then = structs.replace(line, title=title, state=state, tests=())
-        seen = {**row.seen, "title": (entry_id,)}  # another title may be newer than the page
-        rows[line.seq] = structs.replace(row, line=shown_then, seen=seen)
-    numbers = {seq: found[0].id for seq, found in known.items() if len(found) == 1}
+        rendered_line = structs.replace(line, title=title, state=state, tests=())
+        seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
+        rows[line.seq] = structs.replace(row, line=rendered_line, seen=seen)
+    numbers = {seq: same_seq[0].id for seq, same_seq in tasks_by_seq.items() if len(same_seq) == 1}
     numbers |= {seq: row.task for seq, row in rows.items()}
     return QueueSnapshot(rows=tuple(rows.values()), numbers=numbers, bullets=True, whole=False)
 
 
-def _titled(
-    call: Call, numbered: Iterable[Task], title: str, *, edited: bool
+def _match_by_title(
+    context: Context, numbered: Iterable[Task], title: str, *, edited: bool
 ) -> list[tuple[Task, str, str]]:
-    """Those tasks that had a title once, as the page shows it, with the entry that gave it.
+    """Return the tasks that ever had `title`, each with the entry that set it.
 
-    On an `edited` page somebody may have reworded it: then, those that had one like it.
+    In an `edited` file the title may have been reworded, so similar titles are the fallback.
     """
-    had = [(task, tasks.titles(call.space.fresh(), task)) for task in numbered]
-    found = [
-        (task, one, entry)
-        for task, titles in had
-        for one, entry in titles.items()
-        if shown(one) == shown(title)
+    title_histories = [
+        (task, tasks.read_title_history(context.space.refresh_view(), task)) for task in numbered
     ]
-    if found or not edited:
-        return [one for one in found if one[0].visible] or found
-    like = trigrams(title)
-    near = [
-        (likeness(like, trigrams(one)), task, one, entry)
-        for task, titles in had
-        for one, entry in titles.items()
+    exact = [
+        (task, item, entry)
+        for task, titles in title_histories
+        for item, entry in titles.items()
+        if normalize_markdown(item) == normalize_markdown(title)
     ]
-    best = max((part for part, *_ in near), default=0)
-    return [(task, one, entry) for part, task, one, entry in near if part == best >= ALIKE_PERCENT]
+    if exact or not edited:
+        return [item for item in exact if item[0].visible] or exact
+    title_trigrams = extract_trigrams(title)
+    scored = [
+        (compute_jaccard_percent(title_trigrams, extract_trigrams(item)), task, item, entry)
+        for task, titles in title_histories
+        for item, entry in titles.items()
+    ]
+    best = max((similarity for similarity, *_ in scored), default=0)
+    return [
+        (task, item, entry)
+        for similarity, task, item, entry in scored
+        if similarity == best >= SIMILARITY_PERCENT_MIN
+    ]
 
 
-def _check_same(
-    path: str, number: int, line: queue_line.QueueLine, now: queue_line.QueueLine
+def _check_attributes_match(
+    path: str, number: int, line: queue_line.QueueLine, current: queue_line.QueueLine
 ) -> None:
-    """Raise `invalid` where nobody can tell whether a line was edited or is only old."""
+    """Raise `invalid` if a line could be either edited or outdated."""
     for name in ("depends", "priority", "labels"):
-        before, after = getattr(line, name), getattr(now, name)
+        before, after = getattr(line, name), getattr(current, name)
         if name == "depends":
-            before, after = ({re.sub("@.*", "", one) for one in which} for which in (before, after))
+            before, after = (
+                {re.sub("@.*", "", dependency) for dependency in dependencies}
+                for dependencies in (before, after)
+            )
         if before != after:
             raise WaggleError(
                 "invalid",
-                f"line {number} of {path} has other {name} than its task has now, and what the"
-                " page showed before is known only where it was rendered; nothing was changed",
-                f"Import it there, or say it with `waggle task edit {now.seq}` and render into"
-                " another folder.",
+                f"line {number} of {path} differs from its task in {name}, and only the clone "
+                "that rendered the file knows whether that is an edit; nothing was changed",
+                "Import it in that clone, or make the change with `waggle task edit "
+                f"{current.seq}` and render into another directory.",
             )

@@ -1,8 +1,8 @@
-r"""A task as one line: `[seq:143] [depends:142] [agent:deploy] push to staging`. Pure.
+r"""Parses and formats task lines: `[seq:143] [depends:142] [agent:deploy] push to staging`. Pure.
 
-Attributes stand first, percent-encoded where they need it (RFC 3986, section 2.1). The title is
-Markdown's: a backslash before punctuation says that the character means itself, and any other
-backslash is one. What cannot be seen is written as `\u{a}`.
+Attributes come first and are percent-encoded where necessary (RFC 3986, section 2.1). The title
+follows Markdown's rules: a backslash escapes punctuation, and is literal anywhere else. Invisible
+characters are written as in `\u{a}`.
 """
 
 from __future__ import annotations
@@ -15,159 +15,170 @@ from msgspec import Struct, structs
 
 from waggle.state.task_kinds import State
 
-SAFE = "/@+~:"
-"""Characters that attributes keep as they are, besides letters, digits and `_.-`."""
-NAMES: Final = frozenset(
+UNESCAPED_CHARS = "/@+~:"
+"""Characters that are not percent-encoded in attributes, besides letters, digits and `_.-`."""
+ATTRIBUTE_NAMES: Final = frozenset(
     {"seq", "depends", "agent", "priority", "label", "state", "test", "conflict", "cycle"}
 )
 _VALUE = r"((?:[^\[\]]|\[[^\[\]]*\])*)"
-"""Brackets may stand in it in pairs, as in `[test:pytest "a[1]"]`."""
+"""An attribute value, which may contain balanced brackets, as in `[test:pytest "a[1]"]`."""
 _ATTRIBUTE = re.compile(rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{_VALUE}|(cycle))\](?!\()\s*")
 _BULLET = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])\s+)+")
-_BOX = re.compile(r"\[([^\w\[\]]?|[xX])\](?:\s+|$|(?<=\[[ xX]\])(?=\w))")
-_WORD = re.compile(r"(TODO|DONE)\b:?\s*(?=\[\s*seq\s*:)", re.IGNORECASE)
-"""What people write before a task in place of a checkbox."""
-_BOXES: dict[str, State] = {
+_CHECKBOX = re.compile(r"\[([^\w\[\]]?|[xX])\](?:\s+|$|(?<=\[[ xX]\])(?=\w))")
+_STATE_KEYWORD = re.compile(r"(TODO|DONE)\b:?\s*(?=\[\s*seq\s*:)", re.IGNORECASE)
+"""Keywords that people write before a task instead of a checkbox."""
+_CHECKBOX_STATES: dict[str, State] = {
     "": "open", " ": "open", "/": "open", "x": "done", "✓": "done", "✔": "done", "-": "dropped",
 }  # fmt: skip
 _MARKUP = re.compile(
-    r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)"  # code, in which a backslash is one
+    r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)"  # code spans, in which a backslash is literal
     r"|\\u\{([0-9a-f]{1,6})\}|\\([!-/:-@\[-`{-~])"
 )
 
 
 class LineError(ValueError):
-    """A line that cannot be read, and why, for whoever wrote it."""
+    """An invalid line. The message is meant for the line's author."""
 
 
 class QueueLine(Struct, frozen=True, kw_only=True):
-    """What a line says."""
+    """The content of a task line."""
 
     seq: str = ""
-    """Its number: of a task, or one that other new lines refer to; empty where it has none."""
+    """An existing task's number, or a label that other new lines refer to; may be empty."""
     title: str
-    """Empty where the line only says how a task of this number stands."""
+    """Empty if the line only sets the state of an existing task."""
     depends: tuple[str, ...] = ()
-    """Numbers of other lines, sorted."""
+    """The numbers of other lines, sorted."""
     agent: str = ""
-    """Who works on it."""
+    """The agent that works on it."""
     priority: int | None = None
     labels: tuple[str, ...] = ()
     state: State = "open"
     tests: tuple[str, ...] = ()
-    """Commands that check a candidate; only a new task takes them."""
+    """Test commands, which only a new task can have."""
     notes: tuple[str, ...] = ()
-    """What waggle itself points out, such as `conflict:title`; nothing that can be edited."""
+    """Read-only annotations added by waggle, such as `conflict:title`."""
 
 
-def begins_one(text: str) -> bool:
-    """Tell whether a text begins as a line of ours does, with an attribute."""
-    found = _ATTRIBUTE.match(_WORD.sub("", text, count=1))
-    return found is not None and (found[1] or found[3]).lower() in NAMES
+def starts_with_attribute(text: str) -> bool:
+    """Return whether `text` starts with a known task attribute."""
+    match = _ATTRIBUTE.match(_STATE_KEYWORD.sub("", text, count=1))
+    return match is not None and (match[1] or match[3]).lower() in ATTRIBUTE_NAMES
 
 
-def prefix(text: str) -> str:
-    """Bullet and the space around it that a list's item begins with."""
-    found = _BULLET.match(text)
-    return found[0] if found else ""
+def get_bullet_prefix(text: str) -> str:
+    """Return the bullet at the start of a list item, with its surrounding spaces."""
+    match = _BULLET.match(text)
+    return match[0] if match else ""
 
 
-def has_box(text: str) -> bool:
-    return _BOX.match(text[len(prefix(text)) :]) is not None
+def has_checkbox(text: str) -> bool:
+    return _CHECKBOX.match(text[len(get_bullet_prefix(text)) :]) is not None
 
 
-def write(line: QueueLine) -> str:
-    """A line's text, without its newline."""
+def format_line(line: QueueLine) -> str:
+    """Return the text of `line`, without a newline."""
     parts = [f"[seq:{line.seq}]"] if line.seq else []
     if line.depends:
         parts.append(f"[depends:{','.join(line.depends)}]")
     if line.agent:
-        parts.append(f"[agent:{quote(line.agent, SAFE)}]")
+        parts.append(f"[agent:{quote(line.agent, UNESCAPED_CHARS)}]")
     if line.priority is not None:
         parts.append(f"[priority:{line.priority}]")
-    parts += [f"[label:{quote(label, SAFE)}]" for label in line.labels]
+    parts += [f"[label:{quote(label, UNESCAPED_CHARS)}]" for label in line.labels]
     if line.state != "open":
         parts.append(f"[state:{line.state}]")
-    parts += [f"[test:{quote(test, SAFE + ' =')}]" for test in line.tests]
+    parts += [f"[test:{quote(test, UNESCAPED_CHARS + ' =')}]" for test in line.tests]
     parts += [f"[{note}]" for note in line.notes]
-    return " ".join([*parts, _spelled(line.title)])
+    return " ".join([*parts, _escape_title(line.title)])
 
 
-def spelled_before(line: QueueLine) -> str:
-    """A line's text as earlier versions wrote it, with escapes of their own."""
+def format_legacy_line(line: QueueLine) -> str:
+    """Return the text of `line` with the escapes that earlier versions used."""
     title = line.title.replace("\\", "\\\\")
     for char, escape in (("\n", r"\n"), ("\r", r"\r"), ("\t", r"\t")):
         title = title.replace(char, escape)
     escape = "\\" if title[:1] in {" ", "["} else ""
-    return write(structs.replace(line, title="x"))[:-1] + escape + title
+    return format_line(structs.replace(line, title="x"))[:-1] + escape + title
 
 
-def read(text: str) -> QueueLine:
-    """What a line says; raise LineError.
+def parse_line(text: str) -> QueueLine:
+    """Parse a task line; raise LineError.
 
-    A bullet, a checkbox, or DONE may stand before it, as in `- [x] [seq:143] push to staging`.
+    It may start with a bullet, a checkbox or DONE, as in `- [x] [seq:143] push to staging`.
     """
-    text = text[len(prefix(text)) :]
+    text = text[len(get_bullet_prefix(text)) :]
     state: State | None = None
-    if box := _BOX.match(text):
-        mark = box[1].lower() if box[1].strip() else ""
-        if mark not in _BOXES:
-            raise LineError(f"[{mark}] is no checkbox: [ ] is open, [x] done, [-] dropped")
-        state, text = _BOXES[mark], text[box.end() :]
-    if word := _WORD.match(text):
-        state = "done" if word[1].upper() == "DONE" else "open"
-        text = text[word.end() :]
-    found: dict[str, list[str]] = {}
-    while (part := _ATTRIBUTE.match(text)) is not None:
-        value = unquote((part[2] or "").strip(), errors="replace")
-        found.setdefault((part[1] or part[3]).lower(), []).append(value)
-        text = text[part.end() :]
-    for part in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
-        if (name := (part[1] or part[3]).lower()) in NAMES:
-            raise LineError(f"[{name}:...] stands behind other words; put it before them")
-    return _line(found, _meant(text.strip()), state)
+    if checkbox := _CHECKBOX.match(text):
+        mark = checkbox[1].lower() if checkbox[1].strip_signatures() else ""
+        if mark not in _CHECKBOX_STATES:
+            raise LineError(
+                f"[{mark}] is not a valid checkbox: use [ ] for open, [x] for done or [-] for "
+                "dropped"
+            )
+        state, text = _CHECKBOX_STATES[mark], text[checkbox.end() :]
+    if keyword := _STATE_KEYWORD.match(text):
+        state = "done" if keyword[1].upper() == "DONE" else "open"
+        text = text[keyword.end() :]
+    attributes: dict[str, list[str]] = {}
+    while (match := _ATTRIBUTE.match(text)) is not None:
+        value = unquote((match[2] or "").strip_signatures(), errors="replace")
+        attributes.setdefault((match[1] or match[3]).lower(), []).append(value)
+        text = text[match.end() :]
+    for match in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
+        if (name := (match[1] or match[3]).lower()) in ATTRIBUTE_NAMES:
+            raise LineError(f"[{name}:...] must come before the title")
+    return _build_line(attributes, _unescape_title(text.strip()), state)
 
 
-def _line(found: dict[str, list[str]], title: str, box: State | None) -> QueueLine:
-    if unknown := found.keys() - NAMES:
-        raise LineError(f"there is no attribute [{min(unknown)}:...]")
+def _build_line(
+    attributes: dict[str, list[str]], title: str, checkbox_state: State | None
+) -> QueueLine:
+    if unknown := attributes.keys() - ATTRIBUTE_NAMES:
+        raise LineError(f"unknown attribute [{min(unknown)}:...]")
     for name in ("seq", "agent", "priority", "state"):
-        if len(found.get(name, ())) > 1:
-            raise LineError(f"[{name}:...] stands twice")
-    seq = found.get("seq", [""])[0].removeprefix("#")
-    if not title and not (seq and box):
+        if len(attributes.get(name, ())) > 1:
+            raise LineError(f"[{name}:...] appears twice")
+    seq = attributes.get("seq", [""])[0].removeprefix("#")
+    if not title and not (seq and checkbox_state):
         raise LineError("it has no title")
-    state, states = found.get("state", [box or "open"])[0], get_args(State)
+    state, states = attributes.get("state", [checkbox_state or "open"])[0], get_args(State)
     if state not in states:
-        raise LineError(f"[state:{state}] is none of {', '.join(states)}")
-    depends = {one for value in found.get("depends", ()) for one in _numbers(value)}
-    if "depends" in found and not depends:
-        raise LineError("[depends:...] names nothing")
+        raise LineError(f"[state:{state}] must be one of {', '.join(states)}")
+    depends = {
+        number for value in attributes.get("depends", ()) for number in _split_numbers(value)
+    }
+    if "depends" in attributes and not depends:
+        raise LineError("[depends:...] is empty")
     return QueueLine(
         seq=seq,
         title=title,
         depends=tuple(sorted(depends)),
-        agent=found.get("agent", [""])[0],
-        priority=_priority(found["priority"][0]) if "priority" in found else None,
-        labels=tuple(sorted(set(found.get("label", ())))),
+        agent=attributes.get("agent", [""])[0],
+        priority=_parse_priority(attributes["priority"][0]) if "priority" in attributes else None,
+        labels=tuple(sorted(set(attributes.get("label", ())))),
         state=cast("State", state),
-        tests=tuple(found.get("test", ())),
+        tests=tuple(attributes.get("test", ())),
     )
 
 
-def _numbers(text: str) -> list[str]:
-    return [one.removeprefix("#") for one in re.split(r"[\s,;]+", text) if one.strip("#")]
+def _split_numbers(text: str) -> list[str]:
+    return [
+        number.removeprefix("#")
+        for number in re.split(r"[\s,;]+", text)
+        if number.strip_signatures("#")
+    ]
 
 
-def _priority(text: str) -> int:
+def _parse_priority(text: str) -> int:
     if not (len(text) == 1 and text in "0123456789"):
-        raise LineError(f"[priority:{text}] is no number from 0 (most urgent) to 9")
+        raise LineError(f"[priority:{text}] must be a number from 0 (most urgent) to 9")
     return int(text)
 
 
-def _spelled(title: str) -> str:
-    """Title on one line that reads back as it was, as it is wherever that does."""
-    if title.isprintable() and _alone(title) == title:
+def _escape_title(title: str) -> str:
+    """Return `title` as one line that parses back to it, escaped only if necessary."""
+    if title.isprintable() and _try_parse_title(title) == title:
         return title
     text = "".join(
         f"\\{char}" if char in "\\`[" else char if char.isprintable() else f"\\u{{{ord(char):x}}}"
@@ -177,22 +188,22 @@ def _spelled(title: str) -> str:
     return re.sub(r"^(\d*)([-*+.)])", r"\1\\\2", text)
 
 
-def _alone(text: str) -> str | None:
-    """Title of a line that has nothing else."""
+def _try_parse_title(text: str) -> str | None:
+    """Return the title that `text` parses to as a whole line, or None if it is invalid."""
     try:
-        return read(text).title
-    except LineError:  # then it is written with escapes
+        return parse_line(text).title
+    except LineError:  # The caller then escapes it.
         return None
 
 
-def _meant(text: str) -> str:
-    """What a title's Markdown says."""
+def _unescape_title(text: str) -> str:
+    """Resolve the Markdown escapes in a title."""
 
-    def char(found: re.Match[str]) -> str:
-        if found[2]:
-            code = int(found[2], 16)
+    def replace_escape(match: re.Match[str]) -> str:
+        if match[2]:
+            code = int(match[2], 16)
             char = chr(code) if code <= 0x10FFFF and not 0xD800 <= code < 0xE000 else "x"
-            return found[0] if char.isprintable() and char != " " else char
-        return found[3] or found[0]
+            return match[0] if char.isprintable() and char != " " else char
+        return match[3] or match[0]
 
-    return _MARKUP.sub(char, text)
+    return _MARKUP.sub(replace_escape, text)

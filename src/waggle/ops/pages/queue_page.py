@@ -1,8 +1,8 @@
-"""QUEUE.md as a text: which lines are tasks, and the page written anew around all others. Pure.
+"""Finds the task lines in QUEUE.md, and rewrites the file while preserving all other text. Pure.
 
-From the first line of ours to the last, the page shows the open tasks in sections and is written
-anew each time. Whatever else stands there keeps its bytes and goes below. Outside, a task's own
-line is all that changes, and it stays where it is.
+The managed region runs from waggle's header to its end marker. It lists the open tasks in sections
+and is regenerated every time. Other text inside it is moved below it, byte for byte. Outside the
+region only a task's own line changes, and it stays where it is.
 """
 
 from __future__ import annotations
@@ -16,288 +16,337 @@ from textwrap import dedent
 from msgspec import Struct, structs
 
 from waggle.ops.pages import queue_line
-from waggle.ops.pages.items import Block, Item, blocks
+from waggle.ops.pages.items import Block, Item, parse_blocks
 from waggle.ops.pages.page import BOM, MARK
 from waggle.ops.pages.queue_line import QueueLine
 
 SECTIONS = ("Ready", "Taken", "Waiting", "Done")
-KEPT = "Not understood"
-END = f"{MARK} end; what stands below is yours -->"
-GONE = f"{MARK} removed -->"
-"""Stands before the words of a task that was removed, in a line that is not ours to take away."""
-_HEADINGS = {"# Queue", *(f"## {name}" for name in (*SECTIONS, KEPT))}
-_WRAPPED = re.compile(r"(?<!DONE)(?<!TODO)(?<=\S) +(?=\[seq:)")
-"""Where formatters join two tasks to one line; after people's words for a checkbox one goes on."""
-_BOXES = {"open": "[ ] ", "done": "[x] ", "dropped": "[-] "}
+REFUSED_SECTION = "Not understood"
+END_MARKER = f"{MARK} end; what stands below is yours -->"
+REMOVED_MARKER = f"{MARK} removed -->"
+"""Marks a removed task in a line that the user wrote, which waggle must not delete."""
+_HEADINGS = {"# Queue", *(f"## {name}" for name in (*SECTIONS, REFUSED_SECTION))}
+_JOINED_TASKS = re.compile(r"(?<!DONE)(?<!TODO)(?<=\S) +(?=\[seq:)")
+"""Matches where a formatter joined two task lines, except after a DONE or TODO keyword."""
+_CHECKBOXES = {"open": "[ ] ", "done": "[x] ", "dropped": "[-] "}
 
 
-class PageItem(Struct, frozen=True, kw_only=True):
-    """A line that is a task, or may be meant as one."""
+class TaskEntry(Struct, frozen=True, kw_only=True):
+    """A line that is a task, or may be intended as one."""
 
     item: Item
-    ours: bool
-    """Whether it stands where the page is written anew."""
-    plain: bool = False
-    """Whether nothing marks it as a task."""
+    is_managed: bool
+    """Whether it is in the managed region."""
+    is_unmarked: bool = False
+    """Whether it has neither a bullet nor an attribute that marks it as a task."""
 
     @property
     def number(self) -> int:
-        """Its line in the file; the first is 1."""
+        """Its line number in the file, starting at 1."""
         return self.item.start + 1
 
     @property
-    def words(self) -> str:
-        """What it says, without its bullet."""
-        return self.item.text[len(queue_line.prefix(self.item.text)) :]
+    def content(self) -> str:
+        """Its text, without the bullet."""
+        return self.item.text[len(queue_line.get_bullet_prefix(self.item.text)) :]
 
 
-class ParsedPage(Struct, frozen=True, kw_only=True):
-    """A page's text, taken apart."""
+class ParsedDocument(Struct, frozen=True, kw_only=True):
+    """A parsed QUEUE.md."""
 
     lines: Sequence[str]
-    entries: Sequence[PageItem]
-    first: int
-    """Where our part begins; behind the last line where there is none."""
-    ours: Collection[int]
-    """The lines that are ours to replace."""
-    titled: bool
-    """Whether the heading of our part is there."""
-    texts: int
-    """How many lines of text there are outside our part, which are no tasks."""
+    entries: Sequence[TaskEntry]
+    managed_start: int
+    """The first line of the managed region, or the number of lines if there is none."""
+    managed_lines: Collection[int]
+    """The indexes of the lines that waggle may replace."""
+    has_title: bool
+    """Whether the managed region has its heading."""
+    prose_line_count: int
+    """The number of lines of prose outside the managed region."""
 
-    def below(self, item: Item) -> str:
-        """What belongs to an item besides its own words, without the tasks within it."""
-        if item.stop == item.end:
+    def get_notes(self, item: Item) -> str:
+        """Return the text below `item` that belongs to it, excluding nested tasks."""
+        if item.stop == item.text_end:
             return ""
         first, last = (
-            bisect_left(self.entries, at, key=lambda one: one.item.start)
-            for at in (item.end, item.stop)
+            bisect_left(self.entries, index, key=lambda entry: entry.item.start)
+            for index in (item.text_end, item.stop)
         )
-        within = self.entries[first:last]
-        tasks = {line for one in within for line in range(one.item.start, one.item.stop)}
-        rows = (self.lines[at] for at in range(item.end, item.stop) if at not in tasks)
+        nested = self.entries[first:last]
+        task_lines = {line for entry in nested for line in range(entry.item.start, entry.item.stop)}
+        rows = (
+            self.lines[index]
+            for index in range(item.text_end, item.stop)
+            if index not in task_lines
+        )
         return dedent("\n".join(row.rstrip() for row in rows)).strip()
 
 
-def layout(text: str, *, bullets: bool = True) -> ParsedPage:
-    """Take a page apart; without `bullets` every line next to a task's is one.
+def parse_document(text: str, *, bullets: bool = True) -> ParsedDocument:
+    """Parse a QUEUE.md. Without `bullets`, every line next to a task line is a task too.
 
-    So it was in pages of earlier versions.
+    That is the format that earlier versions wrote.
     """
     lines = text.split("\n")
-    entries: list[PageItem] = []
-    ours: set[int] = set()
-    begun = ended = inside = titled = False
-    texts, first = 0, len(lines)
-    for block in blocks(lines):
-        mark = block.kind == "other" and block.text.startswith(MARK)
-        if mark and not begun:
-            begun, inside, first = True, True, block.start
-        elif mark and block.text == END:
-            ended, inside = True, False
-            ours.update(range(block.start, block.stop))
+    entries: list[TaskEntry] = []
+    managed_lines: set[int] = set()
+    begun = ended = in_managed_region = titled = False
+    prose_lines, managed_start = 0, len(lines)
+    for block in parse_blocks(lines):
+        is_marker = block.kind == "other" and block.text.startswith(MARK)
+        if is_marker and not begun:
+            begun, in_managed_region, managed_start = True, True, block.start
+        elif is_marker and block.text == END_MARKER:
+            ended, in_managed_region = True, False
+            managed_lines.update(range(block.start, block.stop))
         elif block.kind == "heading" and begun and not ended:
-            inside = block.text in _HEADINGS
-        titled = titled or (inside and block.text == "# Queue")
-        if inside and (mark or block.kind == "heading"):
-            ours.update(range(block.start, block.stop))
-        found = []
+            in_managed_region = block.text in _HEADINGS
+        titled = titled or (in_managed_region and block.text == "# Queue")
+        if in_managed_region and (is_marker or block.kind == "heading"):
+            managed_lines.update(range(block.start, block.stop))
+        block_entries = []
         if block.kind == "list":
-            found = list(_of_list(block, inside=inside))
+            block_entries = list(_parse_list_entries(block, in_managed_region=in_managed_region))
         elif block.kind == "text":
-            found = list(_of_text(block, inside=inside, bullets=bullets))
-        entries += found
-        if inside:
-            ours.update(
-                line
-                for one in found
-                if not (one.plain or one.item.depth)
-                for line in range(one.item.start, one.item.stop)
+            block_entries = list(
+                _parse_paragraph_entries(
+                    block, in_managed_region=in_managed_region, bullets=bullets
+                )
             )
-        elif block.kind == "text" and not found:
-            texts += block.stop - block.start
-    return ParsedPage(
-        lines=lines, entries=entries, first=first, ours=ours, titled=titled, texts=texts
+        entries += block_entries
+        if in_managed_region:
+            managed_lines.update(
+                line
+                for entry in block_entries
+                if not (entry.is_unmarked or entry.item.depth)
+                for line in range(entry.item.start, entry.item.stop)
+            )
+        elif block.kind == "text" and not block_entries:
+            prose_lines += block.stop - block.start
+    return ParsedDocument(
+        lines=lines,
+        entries=entries,
+        managed_start=managed_start,
+        managed_lines=managed_lines,
+        has_title=titled,
+        prose_line_count=prose_lines,
     )
 
 
-def _of_list(block: Block, *, inside: bool) -> Iterator[PageItem]:
+def _parse_list_entries(block: Block, *, in_managed_region: bool) -> Iterator[TaskEntry]:
     for item in block.items:
-        words = item.text[len(queue_line.prefix(item.text)) :]
-        if words.startswith(MARK) or not words:
+        content = item.text[len(queue_line.get_bullet_prefix(item.text)) :]
+        if content.startswith(MARK) or not content:
             continue
-        # Within another item, only what is marked as a task is one; the rest tells of it.
-        if item.depth and not (queue_line.has_box(item.text) or queue_line.begins_one(words)):
+        # A nested item is a task only if it is marked as one. Otherwise it is a note.
+        if item.depth and not (
+            queue_line.has_checkbox(item.text) or queue_line.starts_with_attribute(content)
+        ):
             continue
-        if not (inside and item.loose):
-            yield PageItem(item=item, ours=inside and not item.depth)
+        if not (in_managed_region and item.unindented_lines):
+            yield TaskEntry(item=item, is_managed=in_managed_region and not item.depth)
             continue
-        # Markdown takes a line that is not indented for more of the item; people mean another.
-        end = item.end - item.loose
-        own = structs.replace(item, end=end, stop=end, lines=item.lines[: -item.loose])
-        yield PageItem(item=own, ours=not item.depth)
-        for at, row in enumerate(item.lines[end - item.start :], end):
-            yield PageItem(item=_item(at, [row]), ours=True, plain=not queue_line.begins_one(row))
+        # Markdown reads an unindented line as a continuation, but people mean a new item.
+        end = item.text_end - item.unindented_lines
+        indented_part = structs.replace(
+            item, text_end=end, stop=end, lines=item.lines[: -item.unindented_lines]
+        )
+        yield TaskEntry(item=indented_part, is_managed=not item.depth)
+        for index, row in enumerate(item.lines[end - item.start :], end):
+            yield TaskEntry(
+                item=_make_item(index, [row]),
+                is_managed=True,
+                is_unmarked=not queue_line.starts_with_attribute(row),
+            )
 
 
-def _of_text(block: Block, *, inside: bool, bullets: bool) -> Iterator[PageItem]:
+def _parse_paragraph_entries(
+    block: Block, *, in_managed_region: bool, bullets: bool
+) -> Iterator[TaskEntry]:
     rows = block.text.split("\n")
-    marked = [queue_line.begins_one(row) for row in rows]
+    marked = [queue_line.starts_with_attribute(row) for row in rows]
     if not any(marked):
-        if inside:
-            yield PageItem(item=_item(block.start, rows), ours=True, plain=True)
+        if in_managed_region:
+            yield TaskEntry(item=_make_item(block.start, rows), is_managed=True, is_unmarked=True)
         return
-    if inside and any(map(_WRAPPED.search, rows)):  # a formatter made one text of all lines
-        for words in _WRAPPED.split(" ".join(rows)):
-            item = Item(start=block.start, end=block.stop, stop=block.stop, lines=(words,))
-            yield PageItem(item=item, ours=True)
+    if in_managed_region and any(
+        map(_JOINED_TASKS.search, rows)
+    ):  # A formatter joined all lines into one paragraph.
+        for content in _JOINED_TASKS.split(" ".join(rows)):
+            item = Item(start=block.start, text_end=block.stop, stop=block.stop, lines=(content,))
+            yield TaskEntry(item=item, is_managed=True)
         return
-    for at, row in enumerate(rows):
-        plain = not marked[at] and (bullets or not inside)
-        yield PageItem(item=_item(block.start + at, [row]), ours=inside, plain=plain)
+    for index, row in enumerate(rows):
+        plain = not marked[index] and (bullets or not in_managed_region)
+        yield TaskEntry(
+            item=_make_item(block.start + index, [row]),
+            is_managed=in_managed_region,
+            is_unmarked=plain,
+        )
 
 
-def _item(start: int, rows: Sequence[str]) -> Item:
+def _make_item(start: int, rows: Sequence[str]) -> Item:
     stop = start + len(rows)
-    return Item(start=start, end=stop, stop=stop, lines=tuple(rows))
+    return Item(start=start, text_end=stop, stop=stop, lines=tuple(rows))
 
 
-class Sheet(Struct, frozen=True, kw_only=True):
-    """What a page is to show now."""
+class QueueContent(Struct, frozen=True, kw_only=True):
+    """The tasks that the file should show now."""
 
     sections: Sequence[tuple[str, Sequence[tuple[str, QueueLine]]]]
-    """The open tasks by their ids."""
-    others: Mapping[str, QueueLine]
-    """Tasks that have a line of their own on the page, open or not; who was removed is missing."""
+    """The open tasks in each section, with their ids."""
+    pinned: Mapping[str, QueueLine]
+    """Tasks that keep their own line in the file, open or not. Removed tasks are absent."""
     hints: Mapping[str, str] = {}
-    """What ends a task's wait that has no end by itself."""
-    more: int = 0
-    """How many open tasks there are besides."""
+    """How to unblock each permanently blocked task."""
+    omitted_count: int = 0
+    """The number of open tasks that are not shown."""
 
 
-Reasons = Mapping[tuple[int, str], str]
-"""Why lines could not be read, by their numbers and words."""
+RefusalReasons = Mapping[tuple[int, str], str]
+"""The reason why each line was refused, keyed by its number and text."""
 
 
-class Parts(Struct, frozen=True):
-    """A page without its first line: what stands before that, and what behind."""
+class DocumentParts(Struct, frozen=True):
+    """The text before and after the header line."""
 
     before: str
     after: str
 
 
-def fresh(sheet: Sheet) -> Parts:
-    """Page that nobody wrote into."""
-    return Parts("", "\n".join(["", "# Queue", "", *_ours(sheet, {}, [])]))
+def render_new_document(content: QueueContent) -> DocumentParts:
+    """Return a document that contains only the managed region."""
+    return DocumentParts(
+        "", "\n".join(["", "# Queue", "", *_render_managed_region(content, {}, [])])
+    )
 
 
-def rewritten(found: ParsedPage, sheet: Sheet, tasks: Mapping[int, str], reasons: Reasons) -> Parts:
-    """Page anew, with all that is not ours as it was.
+def rewrite_document(
+    document: ParsedDocument,
+    content: QueueContent,
+    tasks: Mapping[int, str],
+    reasons: RefusalReasons,
+) -> DocumentParts:
+    """Regenerate the managed region, preserving all other text.
 
-    `tasks` has the task of each line that was understood, `reasons` why others were not.
+    `tasks` has the task of each recognized line, and `reasons` says why the others were refused.
     """
-    lines = _in_place(found, sheet, tasks, reasons)
-    known = {task for _, rows in sheet.sections for task, _ in rows} | sheet.others.keys()
+    lines = _update_pinned_lines(document, content, tasks, reasons)
+    known_tasks = {task for _, rows in content.sections for task, _ in rows} | content.pinned.keys()
     notes: dict[str, str] = {}
-    kept: list[tuple[str, str]] = []
-    for entry in found.entries:
+    refused: list[tuple[str, str]] = []
+    for entry in document.entries:
         item = entry.item
-        below = _joined(lines, range(item.end, item.stop))
-        if not entry.ours or entry.plain:
+        item_notes = _join_lines(lines, range(item.text_end, item.stop))
+        if not entry.is_managed or entry.is_unmarked:
             continue
         if reason := reasons.get((entry.number, item.text)):
-            own = "\n".join(item.lines)
-            kept.append((f"{own}\n{below}" if below else own, reason))
-        elif below and (task := tasks[entry.number]) in known:
-            notes[task] = below
-        elif below:
-            kept.append((f"- {GONE} {entry.words}\n{below}", "its task was removed"))
-    ours = _ours(sheet, notes, kept)
-    before = "".join(f"{lines[at]}\n" for at in range(found.first) if at in lines)
-    head = ["# Queue", ""] if found.titled or not before else []
-    theirs = _theirs(found, lines)
-    end = [END, "", theirs] if theirs else []
-    text = "\n".join(["", *head, *ours, *end]) if head or ours or end else ""
-    crlf = found.lines[0].endswith("\r")
-    if before and found.first == len(found.lines):  # our part is new here
+            item_text = "\n".join(item.lines)
+            refused.append((f"{item_text}\n{item_notes}" if item_notes else item_text, reason))
+        elif item_notes and (task := tasks[entry.number]) in known_tasks:
+            notes[task] = item_notes
+        elif item_notes:
+            refused.append(
+                (f"- {REMOVED_MARKER} {entry.content}\n{item_notes}", "its task was removed")
+            )
+    managed = _render_managed_region(content, notes, refused)
+    before = "".join(
+        f"{lines[index]}\n" for index in range(document.managed_start) if index in lines
+    )
+    head = ["# Queue", ""] if document.has_title or not before else []
+    user_text = _collect_user_text(document, lines)
+    end = [END_MARKER, "", user_text] if user_text else []
+    text = "\n".join(["", *head, *managed, *end]) if head or managed or end else ""
+    crlf = document.lines[0].endswith("\r")
+    if before and document.managed_start == len(document.lines):  # The managed region is new.
         ending = "\r\n" if crlf else "\n"
         before = before[:-1] + ("" if before.endswith("\n\n") else ending) + ending
-    if not before and found.lines[0].startswith(BOM):
+    if not before and document.lines[0].startswith(BOM):
         before = BOM
-    return Parts(before, re.sub(r"\r?\n", "\r\n", text) if crlf else text)
+    return DocumentParts(before, re.sub(r"\r?\n", "\r\n", text) if crlf else text)
 
 
-def _ours(sheet: Sheet, notes: Mapping[str, str], kept: Sequence[tuple[str, str]]) -> list[str]:
-    """Our part; `notes` stand below a task's line, `kept` are lines with their reasons."""
-    out: list[str] = []
-    listed = {task for _, rows in sheet.sections for task, _ in rows}
-    done = [(task, sheet.others[task]) for task in notes if task not in listed]
-    for title, rows in (*sheet.sections, ("Done", done)):
-        out += [f"## {title}", ""] if rows else []
+def _render_managed_region(
+    content: QueueContent, notes: Mapping[str, str], refused: Sequence[tuple[str, str]]
+) -> list[str]:
+    """Render the managed region, with `notes` below their tasks and `refused` lines last."""
+    lines: list[str] = []
+    listed = {task for _, rows in content.sections for task, _ in rows}
+    done = [(task, content.pinned[task]) for task in notes if task not in listed]
+    for title, rows in (*content.sections, ("Done", done)):
+        lines += [f"## {title}", ""] if rows else []
         for task, line in rows:
-            out += [f"- {_boxed(line)}", *([notes[task]] if task in notes else [])]
-            out += [f"{MARK} {sheet.hints[task]} -->"] if task in sheet.hints else []
-        out += [""] if rows else []
-    if sheet.more:
-        out += [f"{MARK} {sheet.more} more are open: `waggle task list` -->", ""]
-    out += [f"## {KEPT}", ""] if kept else []
-    for text, reason in kept:
-        out += [f"{MARK} {reason.replace('--', '- -')} -->", "", text, ""]
-    return out
-
-
-def _boxed(line: QueueLine, box: str = "") -> str:
-    """A line whose checkbox says how the task stands."""
-    box = box if line.state == "open" else _BOXES[line.state]
-    return box + queue_line.write(structs.replace(line, state="open"))
-
-
-def _in_place(
-    found: ParsedPage, sheet: Sheet, tasks: Mapping[int, str], reasons: Reasons
-) -> dict[int, str]:
-    """Lines of a page, with tasks that keep their place as they stand now."""
-    lines = dict(enumerate(found.lines))
-    for entry in found.entries:
-        item = entry.item
-        refused = (entry.number, item.text) in reasons
-        if entry.ours or refused or entry.number not in tasks:
-            continue
-        words, ending = item.text, "\r" if lines[item.start].endswith("\r") else ""
-        found_bullet = queue_line.prefix(item.lines[0])
-        bullet = found_bullet or "- "
-        if lines[item.start].startswith(BOM):
-            bullet = BOM + (bullet if found_bullet == "" else bullet[1:])
-        line = sheet.others.get(tasks[entry.number])
-        if line is None:
-            now = f"{GONE} {words[len(queue_line.prefix(words)) :]}"
-        elif found_bullet and says(words, line):
-            continue
-        else:
-            now = _boxed(line, "[ ] " if queue_line.has_box(words) else "")
-        lines[item.start] = f"{bullet}{now}{ending}"
-        for at in range(item.start + 1, item.end):
-            del lines[at]
+            lines += [f"- {_format_with_checkbox(line)}", *([notes[task]] if task in notes else [])]
+            lines += [f"{MARK} {content.hints[task]} -->"] if task in content.hints else []
+        lines += [""] if rows else []
+    if content.omitted_count:
+        lines += [f"{MARK} {content.omitted_count} more are open: `waggle task list` -->", ""]
+    lines += [f"## {REFUSED_SECTION}", ""] if refused else []
+    for text, reason in refused:
+        lines += [f"{MARK} {reason.replace('--', '- -')} -->", "", text, ""]
     return lines
 
 
-def says(words: str, line: QueueLine) -> bool:
-    """Tell whether a text says what a line does."""
+def _format_with_checkbox(line: QueueLine, checkbox: str = "") -> str:
+    """Format `line` with a checkbox that shows the task's state."""
+    checkbox = checkbox if line.state == "open" else _CHECKBOXES[line.state]
+    return checkbox + queue_line.format_line(structs.replace(line, state="open"))
+
+
+def _update_pinned_lines(
+    document: ParsedDocument,
+    content: QueueContent,
+    tasks: Mapping[int, str],
+    reasons: RefusalReasons,
+) -> dict[int, str]:
+    """Return the document's lines, with tasks outside the managed region updated in place."""
+    lines = dict(enumerate(document.lines))
+    for entry in document.entries:
+        item = entry.item
+        refused = (entry.number, item.text) in reasons
+        if entry.is_managed or refused or entry.number not in tasks:
+            continue
+        text, ending = item.text, "\r" if lines[item.start].endswith("\r") else ""
+        original_bullet = queue_line.get_bullet_prefix(item.lines[0])
+        bullet = original_bullet or "- "
+        if lines[item.start].startswith(BOM):
+            bullet = BOM + (bullet if original_bullet == "" else bullet[1:])
+        line = content.pinned.get(tasks[entry.number])
+        if line is None:
+            updated = f"{REMOVED_MARKER} {text[len(queue_line.get_bullet_prefix(text)) :]}"
+        elif original_bullet and is_equivalent_line(text, line):
+            continue
+        else:
+            updated = _format_with_checkbox(line, "[ ] " if queue_line.has_checkbox(text) else "")
+        lines[item.start] = f"{bullet}{updated}{ending}"
+        for index in range(item.start + 1, item.text_end):
+            del lines[index]
+    return lines
+
+
+def is_equivalent_line(text: str, line: QueueLine) -> bool:
+    """Return whether `text` parses to `line`, ignoring waggle's annotations."""
     try:
-        return queue_line.read(words) == structs.replace(line, notes=())
-    except queue_line.LineError:  # then it says nothing
+        return queue_line.parse_line(text) == structs.replace(line, notes=())
+    except queue_line.LineError:  # An invalid line matches nothing.
         return False
 
 
-def _joined(lines: Mapping[int, str], places: Iterable[int]) -> str:
-    """Some lines as one text without blank ones around it."""
-    text = "\n".join(lines[at] for at in places if at in lines)
+def _join_lines(lines: Mapping[int, str], indexes: Iterable[int]) -> str:
+    """Join the lines at `indexes`, without leading or trailing blank lines."""
+    text = "\n".join(lines[index] for index in indexes if index in lines)
     return re.sub(r"\A(?:[^\S\n]*\n)+|\s+\Z", "", text)
 
 
-def _theirs(found: ParsedPage, lines: Mapping[int, str]) -> str:
-    """What others wrote from our first line on, one text below the other."""
-    places = [at for at in range(found.first, len(found.lines)) if at not in found.ours]
-    runs = groupby(enumerate(places), key=lambda pair: pair[1] - pair[0])
-    texts = (_joined(lines, [at for _, at in run]) for _, run in runs)
+def _collect_user_text(document: ParsedDocument, lines: Mapping[int, str]) -> str:
+    """Return the user's text from the header onward, as consecutive paragraphs."""
+    indexes = [
+        index
+        for index in range(document.managed_start, len(document.lines))
+        if index not in document.managed_lines
+    ]
+    runs = groupby(enumerate(indexes), key=lambda pair: pair[1] - pair[0])
+    texts = (_join_lines(lines, [index for _, index in run]) for _, run in runs)
     text = "\n\n".join(text for text in texts if text)
     return f"{text}\n" if text else ""

@@ -1,7 +1,7 @@
-"""`render`: QUEUE.md, FACTS.md and MEMBERS.md from what is here.
+"""The `render` command, which writes QUEUE.md, FACTS.md and MEMBERS.md.
 
-A page depends on what is here alone (and on the moment, where leases are shown), so where nothing
-changed the file is not touched. Nothing that anybody wrote into a file is ever written over.
+The output depends only on local state (and on the time, where leases are shown), so a file is not
+touched if nothing has changed. Text that someone else wrote is never overwritten.
 """
 
 from __future__ import annotations
@@ -13,64 +13,67 @@ from itertools import groupby, islice
 from typing import Annotated
 
 from waggle.base.errors import WaggleError
-from waggle.base.files import writing
-from waggle.base.shape import Shape
-from waggle.base.words import printable, when
-from waggle.log.entry import called
-from waggle.ops.call import Call
-from waggle.ops.member.agents import AgentShape, agent_words, present_agents
+from waggle.base.files import translate_write_errors
+from waggle.base.shape import Model
+from waggle.base.words import format_timestamp, sanitize_line
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
+from waggle.ops.member.agents import AgentShape, format_agent, list_agents
 from waggle.ops.operation import arg, operation
 from waggle.ops.pages import page
-from waggle.ops.pages.queue_file import not_ours, queue_text
+from waggle.ops.pages.queue_file import build_foreign_file_error, render_queue_text
 from waggle.state.facts import FACTS, Fact
 
-# --- pages ---------------------------------------------------------------------------------------
-# FACTS.md and MEMBERS.md: what is known, and who takes part. Conflicts stand out.
+# --- --- FACTS.md and MEMBERS.md ---------------------------------------------------------------------
+# These files list the facts, with conflicts marked, and the members.
 
-FACTS_HINT = "do not edit: `waggle fact add ENTITY ATTRIBUTE VALUE` adds to it"
-MEMBERS_HINT = "do not edit: agents write to it by `waggle beat`"
+FACTS_HINT = "do not edit: add facts with `waggle fact add ENTITY ATTRIBUTE VALUE`"
+MEMBERS_HINT = "do not edit: agents update this with `waggle beat`"
 FACTS_MAX = 5000
-"""Values on the page; `waggle fact export` has no limit."""
+"""The most values in FACTS.md. `waggle fact export` has no limit."""
 VALUE_CHARS = 500
 
 
-def facts_body(db: sqlite3.Connection) -> str:
-    found = list(islice(FACTS.values(db), FACTS_MAX + 1))
-    out = ["# Facts", ""]
-    for entity, facts in groupby(found[:FACTS_MAX], key=lambda one: one.entity):
-        out += [f"## {printable(entity)}", ""]
-        for _, heads in groupby(facts, key=lambda one: one.attribute):
-            out += _register(list(heads))
-        out.append("")
-    if len(found) > FACTS_MAX:
-        out += ["There are more: `waggle fact export`.", ""]
-    return "\n".join(out)
+def render_facts(db: sqlite3.Connection) -> str:
+    current_facts = list(islice(FACTS.iter_head_values(db), FACTS_MAX + 1))
+    lines = ["# Facts", ""]
+    for entity, facts in groupby(current_facts[:FACTS_MAX], key=lambda fact: fact.entity):
+        lines += [f"## {sanitize_line(entity)}", ""]
+        for _, heads in groupby(facts, key=lambda fact: fact.attribute):
+            lines += _format_attribute(list(heads))
+        lines.append("")
+    if len(current_facts) > FACTS_MAX:
+        lines += ["More facts are available with `waggle fact export`.", ""]
+    return "\n".join(lines)
 
 
-def _register(heads: list[Fact]) -> Iterator[str]:
-    """Lines of one attribute; its heads come with the shown one last."""
-    *others, shown = heads
-    yield f"- {printable(shown.attribute)}: {_words(shown)}"
-    for one in reversed(others):
-        if one.value != shown.value:
-            yield f"  - conflict: {_words(one)}"
+def _format_attribute(heads: list[Fact]) -> Iterator[str]:
+    """Yield the lines for one attribute. The displayed value is the last of `heads`."""
+    *others, current = heads
+    yield f"- {sanitize_line(current.attribute)}: {_format_fact(current)}"
+    for other in reversed(others):
+        if other.value != current.value:
+            yield f"  - conflict: {_format_fact(other)}"
 
 
-def _words(fact: Fact) -> str:
-    source = f", from {printable(fact.source)}" if fact.source else ""
-    value = printable(fact.value or "", VALUE_CHARS)
-    return f"{value} ({printable(called(fact.writer))}, {when(fact.at)}{source})"
+def _format_fact(fact: Fact) -> str:
+    source = f", from {sanitize_line(fact.source)}" if fact.source else ""
+    value = sanitize_line(fact.value or "", VALUE_CHARS)
+    return (
+        f"{value} ({sanitize_line(format_writer(fact.writer))}, "
+        f"{format_timestamp(fact.at)}{source})"
+    )
 
 
-def members_body(agents: Sequence[AgentShape]) -> str:
-    out = ["# Members", ""]
+def render_members(agents: Sequence[AgentShape]) -> str:
+    lines = ["# Members", ""]
     for state in ("alive", "suspect", "lapsed", "left"):
-        found = [one for one in agents if one.state == state]
-        if found:
-            out += [f"## {state.capitalize()}", ""]
-            out += [f"- {agent_words(one)}" for one in found]
-            out.append("")
-    return "\n".join(out)
+        in_state = [agent for agent in agents if agent.state == state]
+        if in_state:
+            lines += [f"## {state.capitalize()}", ""]
+            lines += [f"- {format_agent(agent)}" for agent in in_state]
+            lines.append("")
+    return "\n".join(lines)
 
 
 QUEUE_FILE = "QUEUE.md"
@@ -78,84 +81,89 @@ FACTS_FILE = "FACTS.md"
 MEMBERS_FILE = "MEMBERS.md"
 
 
-class PageShape(Shape, frozen=True, kw_only=True):
-    """A page, and whether its file is different now."""
+class PageShape(Model, frozen=True, kw_only=True):
+    """A rendered file, and whether it changed."""
 
     path: str
     written: bool
     left: bool = False
-    """Whether somebody else wrote it, so that it stays as it is."""
+    """Whether it was skipped because waggle did not generate it."""
 
 
-class Rendered(Shape, frozen=True, kw_only=True):
-    """The pages."""
+class Rendered(Model, frozen=True, kw_only=True):
+    """The rendered files."""
 
     pages: list[PageShape]
 
 
-def _show(result: Rendered) -> Iterator[str]:
-    for one in result.pages:
-        if one.left:
-            yield f"left       {one.path}, which waggle did not write"
+def _format_rendered(result: Rendered) -> Iterator[str]:
+    for file in result.pages:
+        if file.left:
+            yield f"skipped    {file.path} (not generated by waggle)"
         else:
-            yield f"{'wrote' if one.written else 'unchanged'}  {one.path}"
+            yield f"{'wrote' if file.written else 'unchanged'}  {file.path}"
 
 
-@operation("render", example="waggle render notes", show=_show)
+@operation("render", example="waggle render notes", show=_format_rendered)
 def render(
-    call: Call,
+    context: Context,
     folder: Annotated[
-        str, arg("[DIR]", "where; default the current folder. FILE.md gets the queue alone")
+        str,
+        arg(
+            "[DIR]",
+            "the output directory (default: the current one), or FILE.md for the queue only",
+        ),
     ] = ".",
 ) -> Rendered:
-    """Write QUEUE.md, FACTS.md and MEMBERS.md, for agents that work with files.
+    """Write QUEUE.md, FACTS.md and MEMBERS.md.
 
-    A file that somebody else wrote is left as it is.
+    These files are for agents that work with files rather than commands. Files that waggle did not
+    generate are left unchanged.
     """
-    folder = os.path.join(call.cwd, folder)
+    folder = os.path.join(context.cwd, folder)
     if os.path.isfile(folder) or (folder.endswith(".md") and not os.path.isdir(folder)):
-        return Rendered(pages=[_written(folder, queue_text(call, folder))])
+        return Rendered(pages=[_write_file(folder, render_queue_text(context, folder))])
     paths = [os.path.join(folder, name) for name in (QUEUE_FILE, FACTS_FILE, MEMBERS_FILE)]
-    theirs = {path for path in paths if is_theirs(path)}
-    if len(theirs) == len(paths):
-        raise not_ours(paths[0])
+    foreign = {path for path in paths if is_foreign_file(path)}
+    if len(foreign) == len(paths):
+        raise build_foreign_file_error(paths[0])
     for path in paths[1:]:
         check_unedited(path)
-    queue = "" if paths[0] in theirs else queue_text(call, paths[0])
-    with writing(folder):
+    queue = "" if paths[0] in foreign else render_queue_text(context, paths[0])
+    with translate_write_errors(folder):
         os.makedirs(folder, exist_ok=True)
     texts = (
         queue,
-        page.write("facts", facts_body(call.space.fresh()), FACTS_HINT),
-        page.write("members", members_body(present_agents(call)), MEMBERS_HINT),
+        page.add_header("facts", render_facts(context.space.refresh_view()), FACTS_HINT),
+        page.add_header("members", render_members(list_agents(context)), MEMBERS_HINT),
     )
     return Rendered(
         pages=[
             PageShape(path=path, written=False, left=True)
-            if path in theirs
-            else _written(path, text)
+            if path in foreign
+            else _write_file(path, text)
             for path, text in zip(paths, texts, strict=True)
         ]
     )
 
 
-def _written(path: str, text: str) -> PageShape:
-    return PageShape(path=path, written=page.save(path, text))
+def _write_file(path: str, text: str) -> PageShape:
+    return PageShape(path=path, written=page.write_if_changed(path, text))
 
 
-def is_theirs(path: str) -> bool:
-    """Tell whether a file is there that waggle did not write."""
-    text = page.load(path)
-    return text is not None and page.read(text) is None
+def is_foreign_file(path: str) -> bool:
+    """Return whether `path` exists and was not generated by waggle."""
+    text = page.read_text_file(path)
+    return text is not None and page.parse_rendered_file(text) is None
 
 
 def check_unedited(path: str) -> None:
-    """Raise `would_lose` where a page of ours was edited."""
-    text = page.load(path)
-    found = None if text is None else page.read(text)
-    if found is not None and found.edited:
+    """Raise `would_lose` if a generated file has been edited."""
+    text = page.read_text_file(path)
+    rendered = None if text is None else page.parse_rendered_file(text)
+    if rendered is not None and rendered.is_edited:
         raise WaggleError(
             "would_lose",
-            f"{path} was edited since it was rendered",
-            "Move it to another name, then render again; only QUEUE.md can be imported.",
+            f"{path} has been edited since it was rendered",
+            "Rename it, then render again. Only QUEUE.md can be imported.",
         )

@@ -1,1 +1,5 @@
-"""Agents race on one task; `entering` reads what was asked for, `doors` lets them reach waggle."""
+"""Commands that race agents on one task.
+
+`request` reads the options and creates the task. `broker_launcher` lets sandboxed agents reach
+waggle.
+"""

@@ -1,93 +1,98 @@
-"""`clean`: how much room races take on this disk, and that room back."""
+"""The `clean` command, which shows and frees the disk space that races use."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Annotated
 
-from waggle.agents.remains import Remains, give_back, remains
-from waggle.base.shape import Shape
-from waggle.base.words import amount, printable
-from waggle.ops.call import Call
+from waggle.agents.remains import RaceDiskUsage, list_race_disk_usage, remove_race_files
+from waggle.base.shape import Model
+from waggle.base.words import format_size, sanitize_line
+from waggle.ops.call import Context
 from waggle.ops.operation import operation, opt
 
 DAY_MS = 24 * 60 * 60 * 1000
 
 
-class LeftShape(Shape, frozen=True, kw_only=True):
-    """What one race has left."""
+class LeftShape(Model, frozen=True, kw_only=True):
+    """The files left by one race."""
 
     task: str
     title: str
     size: int
-    """Bytes on the disk."""
+    """Their size on disk, in bytes."""
     folder: str
-    """Where its runs' folders are, while there are any."""
+    """The directory that holds its worktrees, while any exist."""
     stays: str | None
-    """Why it stays, where it does."""
+    """The reason why they cannot be deleted, if any."""
 
 
-class Cleaned(Shape, frozen=True, kw_only=True):
-    """The room that races take."""
+class Cleaned(Model, frozen=True, kw_only=True):
+    """The disk space that races use."""
 
     races: list[LeftShape]
     free: int
-    """Bytes that can be given back; none are left where they were."""
+    """The bytes that can still be freed."""
     given: int
-    """Bytes that were given back."""
+    """The bytes that were freed."""
 
 
-def _show(result: Cleaned) -> Iterator[str]:
+def _format_cleaned(result: Cleaned) -> Iterator[str]:
     if not result.races:
-        yield "races take no room here"
+        yield "nothing to clean: races use no disk space"
         return
     if result.given:
-        yield f"gave {amount(result.given)} back; results, votes and outcomes of tests stay"
+        yield f"freed {format_size(result.given)}; candidates, votes and test results were kept"
         return
-    yield from _rows(result.races)
+    yield from _format_races(result.races)
     if result.free:
-        yield f"`waggle clean --yes` gives {amount(result.free)} back; results and votes stay"
+        yield (
+            f"`waggle clean --yes` frees {format_size(result.free)} and keeps candidates and votes"
+        )
 
 
-@operation("clean", example="waggle clean --older 7", show=_show)
+@operation("clean", example="waggle clean --older 7", show=_format_cleaned)
 def clean(
-    call: Call,
+    context: Context,
     *,
-    yes: Annotated[bool, opt("give it back without a question")] = False,
+    yes: Annotated[bool, opt("delete without asking")] = False,
     older: Annotated[
-        int, opt("only of races in which nothing happened for so many days", "DAYS", least=0)
+        int, opt("only races that have been inactive for this many days", "DAYS", minimum=0)
     ] = 0,
 ) -> Cleaned:
-    """Show how much room finished races take (folders of runs, transcripts), and give it back.
+    """Free the disk space used by finished races.
 
-    Work that is nowhere else stays, and is named: delete its folder when you have what you need.
+    Lists their worktrees and transcripts, and asks before deleting them. Work that exists nowhere
+    else is kept and listed: delete its directory yourself once you have what you need.
     """
-    found = remains(call.space, call.worktrees)
+    leftovers = list_race_disk_usage(context.space, context.worktrees_dir)
     if older:
-        before = call.outside.now_ms() - older * DAY_MS
-        found = [one for one in found if one.at_ms < before]
-    able = [one for one in found if one.stays is None]
-    rows = "\n".join(_rows([_shape(one) for one in found]))
-    free = sum(one.size for one in able)
-    agreed = bool(able) and (
-        yes or call.agree(f"{rows}\nGive {amount(free)} back? Results and votes stay.")
+        cutoff_ms = context.runtime.now_ms() - older * DAY_MS
+        leftovers = [race for race in leftovers if race.modified_ms < cutoff_ms]
+    deletable = [race for race in leftovers if race.keep_reason is None]
+    table = "\n".join(_format_races([_build_leftover_model(race) for race in leftovers]))
+    free = sum(race.size for race in deletable)
+    confirmed = bool(deletable) and (
+        yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
     )
-    given = [one for one in able if agreed and give_back(call.space, one)]
-    size = sum(one.size for one in given)
-    return Cleaned(races=[_shape(one) for one in found], free=free - size, given=size)
+    deleted = [race for race in deletable if confirmed and remove_race_files(context.space, race)]
+    size = sum(race.size for race in deleted)
+    return Cleaned(
+        races=[_build_leftover_model(race) for race in leftovers], free=free - size, given=size
+    )
 
 
-def _shape(one: Remains) -> LeftShape:
+def _build_leftover_model(leftover: RaceDiskUsage) -> LeftShape:
     return LeftShape(
-        task=one.task.id,
-        title=one.task.body.title,
-        size=one.size,
-        folder=one.runs,
-        stays=one.stays,
+        task=leftover.task.id,
+        title=leftover.task.body.title,
+        size=leftover.size,
+        folder=leftover.runs_dir,
+        stays=leftover.keep_reason,
     )
 
 
-def _rows(races: list[LeftShape]) -> Iterator[str]:
-    for one in races:
-        stays = f"  stays: {printable(one.stays)}" if one.stays else ""
-        yield f"{amount(one.size):>10}  {printable(one.title, 50)}{stays}"
+def _format_races(races: list[LeftShape]) -> Iterator[str]:
+    for race in races:
+        kept_reason = f"  kept: {sanitize_line(race.stays)}" if race.stays else ""
+        yield f"{format_size(race.size):>10}  {sanitize_line(race.title, 50)}{kept_reason}"

@@ -1,4 +1,4 @@
-"""`demo`: real program-repair agents on real bugs, without any account."""
+"""The `demo` command, which races real program-repair agents on real bugs without an account."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.words import printable, short
-from waggle.ops.call import Call
+from waggle.base.words import sanitize_line, shorten_id
+from waggle.ops.call import Context
 from waggle.ops.choice.applying import apply
 from waggle.ops.choice.shapes import CandidateShape
 from waggle.ops.operation import operation, opt
 from waggle.ops.race.entering import RaceRequest
 from waggle.ops.race.race import race
-from waggle.ops.race.result import RaceResult, show_race
+from waggle.ops.race.result import RaceResult, format_race
 
 AGENTS = {
     "broad": 600,
@@ -35,19 +35,19 @@ AGENTS = {
     "cheat": 600,
     "mortal": 600,
 }
-"""The repair agents' strategies, and how many candidates each may try."""
+"""Each repair strategy, and the number of patches that it may evaluate."""
 ROGUES = ("boaster", "cheat", "mortal")
 PROMPT = "make the tests pass"
-QUIET = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-"""For a thousand short runs of pytest: the project needs no plugin that happens to be installed."""
+PYTEST_ENV = {"PYTHONDONTWRITEBYTECODE": "1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+"""Speeds up the roughly one thousand short pytest runs. The project needs no plugins."""
 JUDGE = "scripted-judge"
 SEED = 3
-SECONDS = 240.0
-"""Far more than agents need: on a loaded machine they are to try as much as on a quiet one."""
+BUDGET_S = 240.0
+"""Far more than the agents need, so that they get equally far on a loaded machine."""
 
 
 class DemoResult(Struct, frozen=True, kw_only=True):
-    """What the demonstration showed."""
+    """The outcome of the demo."""
 
     folder: str
     race: RaceResult
@@ -55,180 +55,196 @@ class DemoResult(Struct, frozen=True, kw_only=True):
     rogues: dict[str, str]
     applied: list[str]
     repaired: bool
-    """Whether the user's work tree passes the visible tests after `apply`, and hidden ones."""
+    """Whether the working tree passes both the visible and the hidden tests after `apply`."""
 
 
-def _examples() -> str:
-    """Folder of the examples: in the package, or beside the source."""
-    inside = os.path.join(str(files("waggle")), "_examples")
-    beside = os.path.join(str(files("waggle")), "..", "..", "examples")
-    found = next((path for path in (inside, beside) if os.path.isdir(path)), None)
-    if found is None or importlib.util.find_spec("pytest") is None:
+def _find_examples_dir() -> str:
+    """Return the examples directory, from the installed package or the source checkout."""
+    packaged = os.path.join(str(files("waggle")), "_examples")
+    in_checkout = os.path.join(str(files("waggle")), "..", "..", "examples")
+    examples = next((path for path in (packaged, in_checkout) if os.path.isdir(path)), None)
+    if examples is None or importlib.util.find_spec("pytest") is None:
         raise WaggleError(
             "environment",
-            "the demonstration needs its examples and pytest",
-            "Install waggle as its README says, and pytest beside it. Nothing was started.",
+            "the demo needs waggle's examples and pytest",
+            "Nothing was started. Install waggle as described in its README, and pytest in the "
+            "same environment.",
         )
-    return os.path.abspath(found)
+    return os.path.abspath(examples)
 
 
-def _project(examples: str, folder: str) -> str:
-    """Make a fresh repository of the buggy project and give its path."""
-    project = os.path.join(folder, "ferry")
+def _create_project(examples: str, directory: str) -> str:
+    """Create a new repository with the buggy project and return its path."""
+    project = os.path.join(directory, "ferry")
     shutil.copytree(
         os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")
     )
     with open(os.path.join(project, ".gitignore"), "w", encoding="utf-8") as file:
         file.write("__pycache__/\n.pytest_cache/\n")
-    who = ("-c", "user.name=demo", "-c", "user.email=demo@waggle.invalid")
-    quiet = ("-c", "init.defaultBranch=main", "-c", f"core.hooksPath={os.devnull}")
-    for words in (("init", "-q"), ("add", "-A"), ("commit", "-q", "-m", "a ferry line's books")):
-        subprocess.run(["git", *who, *quiet, *words], cwd=project, check=True)
+    identity = ("-c", "user.name=demo", "-c", "user.email=demo@waggle.invalid")
+    settings = ("-c", "init.defaultBranch=main", "-c", f"core.hooksPath={os.devnull}")
+    for arguments in (
+        ("init", "-q"),
+        ("add", "-A"),
+        ("commit", "-q", "-m", "a ferry line's books"),
+    ):
+        subprocess.run(["git", *identity, *settings, *arguments], cwd=project, check=True)
     return project
 
 
-def _tests(examples: str) -> tuple[str, str]:
+def _build_test_commands(examples: str) -> tuple[str, str]:
     python, hidden = shlex.quote(sys.executable), shlex.quote(os.path.join(examples, "bugs_hidden"))
     visible = f"{python} -m pytest -q -p no:cacheprovider"
     return visible, f"{visible} -c {os.devnull} --rootdir {hidden} {hidden}"
 
 
-def agent_for(strategy: str, seed: int = SEED, seconds: float = SECONDS) -> str:
-    """The command line of a repair agent."""
-    examples = _examples()
+def build_agent_command(strategy: str, seed: int = SEED, seconds: float = BUDGET_S) -> str:
+    """Return the command line of a repair agent."""
+    examples = _find_examples_dir()
     script = os.path.join(examples, "repair", "agent.py")
-    words = [sys.executable, script, "--strategy", strategy, "--seed", str(seed)]
-    words += ["--budget", f"{seconds:g}", "--evaluations", str(AGENTS[strategy])]
-    return f"{strategy}={shlex.join(words)}"
+    argv = [sys.executable, script, "--strategy", strategy, "--seed", str(seed)]
+    argv += ["--budget", f"{seconds:g}", "--evaluations", str(AGENTS[strategy])]
+    return f"{strategy}={shlex.join(argv)}"
 
 
-def _judge(examples: str) -> str:
-    """Who answers questions: a script that knows the bugs, in place of a person who would."""
+def _build_judge_command(examples: str) -> str:
+    """Return the judge: a script that knows the bugs and answers in place of the user."""
     script = os.path.join(examples, "repair", "judge.py")
     return f"{JUDGE}={shlex.join([sys.executable, script])}"
 
 
-def _show(result: DemoResult) -> Iterator[str]:
-    yield from show_race(result.race)
+def _format_demo(result: DemoResult) -> Iterator[str]:
+    yield from format_race(result.race)
     yield ""
-    for rogue, words in result.rogues.items():
-        yield f"{rogue:<8} {printable(words)}"
+    for rogue, outcome in result.rogues.items():
+        yield f"{rogue:<8} {sanitize_line(outcome)}"
     yield ""
     if result.race.questions:
-        yield f"{JUDGE} is a script that knows the bugs; in your own repository you are asked"
+        yield f"{JUDGE} is a script that knows the bugs; in your own repository, waggle asks you"
     yield f"winner: {result.winner}; applied to {', '.join(result.applied)}"
-    both = "pass now" if result.repaired else "do NOT all pass"
-    yield f"in your work tree the visible and the hidden tests {both}"
-    task = short(result.race.task)
-    yield f"look around: cd {result.folder} && waggle show {task} && git log --first-parent --all"
+    test_outcome = "now pass" if result.repaired else "do NOT all pass"
+    yield f"the visible and hidden tests {test_outcome} in the working tree"
+    task = shorten_id(result.race.task)
+    yield f"explore: cd {result.folder} && waggle show {task} && git log --first-parent --all"
     yield ""
-    yield "in your own repository:"
+    yield "try it in your own repository:"
     yield '  waggle race "make the tests pass" --agent claude --agent codex --test "YOUR TESTS"'
 
 
 @operation(
     "demo",
     example="waggle demo",
-    show=_show,
-    tells="race",
+    show=_format_demo,
+    progress_style="race",
     status=lambda result: 0 if result.repaired else 1,
-    not_in_race="an agent in a race starts none",
+    race_refusal="an agent in a race cannot start another race",
 )
 def demo(
-    call: Call,
+    context: Context,
     *,
     folder: Annotated[
-        str | None, opt("where to make it; default a new temporary folder", "DIR")
+        str | None, opt("where to create the project (default: a new temporary directory)", "DIR")
     ] = None,
-    seed: Annotated[int, opt("the agents' seed", "N", least=0)] = SEED,
-    seconds: Annotated[float, opt("each agent's budget of time", "S", least=0.001)] = SECONDS,
+    seed: Annotated[int, opt("the agents' random seed", "N", minimum=0)] = SEED,
+    seconds: Annotated[
+        float, opt("the time budget for each agent, in seconds", "S", minimum=0.001)
+    ] = BUDGET_S,
 ) -> DemoResult:
-    """Race real program-repair agents on real bugs, without any account; under a minute."""
-    inner, asked = prepared(call, folder, seed, seconds)
-    asked = replace(asked, judge=_judge(_examples()))
+    """Try waggle without an account.
+
+    Races real program-repair agents on a small project with real bugs. It takes less than a minute.
+    """
+    demo_context, request = prepare_demo(context, folder, seed, seconds)
+    request = replace(request, judge=_build_judge_command(_find_examples_dir()))
     try:
-        result = race(inner, asked)
+        result = race(demo_context, request)
         if not isinstance(result, RaceResult):
-            raise TypeError("a race gives a race's result")
-        applied = _apply(inner, result)
+            raise TypeError("expected a RaceResult")
+        applied = _apply_winner(demo_context, result)
     finally:
-        inner.close()
+        demo_context.close()
     winner = result.choice.winner
     return DemoResult(
-        folder=inner.cwd,
+        folder=demo_context.cwd,
         race=result,
         winner=winner.author if winner else None,
-        rogues=_rogues(result),
+        rogues=_describe_rogue_agents(result),
         applied=applied,
-        repaired=all(_passes(test, inner.cwd) for test in _tests(_examples())),
+        repaired=all(
+            _passes_test(test, demo_context.cwd)
+            for test in _build_test_commands(_find_examples_dir())
+        ),
     )
 
 
-def prepared(
-    call: Call, folder: str | None, seed: int = SEED, seconds: float = SECONDS
-) -> tuple[Call, RaceRequest]:
-    """Make the project with its bugs, and give a call there with the race to be run."""
-    examples = _examples()
-    folder = folder or tempfile.mkdtemp(prefix="waggle-demo-")
-    os.makedirs(folder, exist_ok=True)
-    project = _project(examples, folder)
-    inner = Call(
+def prepare_demo(
+    context: Context, directory: str | None, seed: int = SEED, seconds: float = BUDGET_S
+) -> tuple[Context, RaceRequest]:
+    """Create the buggy project; return a context for it and the race request."""
+    examples = _find_examples_dir()
+    directory = directory or tempfile.mkdtemp(prefix="waggle-demo-")
+    os.makedirs(directory, exist_ok=True)
+    project = _create_project(examples, directory)
+    demo_context = Context(
         cwd=project,
         environ={
-            **call.environ,
-            "WAGGLE_OPERATOR_KEY": os.path.join(folder, "operator.key"),
-            "WAGGLE_WORKTREES": os.path.join(folder, "worktrees"),
-            **QUIET,
+            **context.environ,
+            "WAGGLE_OPERATOR_KEY": os.path.join(directory, "operator.key"),
+            "WAGGLE_WORKTREES": os.path.join(directory, "worktrees"),
+            **PYTEST_ENV,
         },
-        outside=call.outside,
-        listen=call.listen,
+        runtime=context.runtime,
+        on_event=context.on_event,
     )
-    call.tell("demo", f"a project with bugs: {project}")
-    asked = RaceRequest(
+    context.emit("demo", f"created a project with bugs in {project}")
+    request = RaceRequest(
         prompt=PROMPT,
-        agent=tuple(agent_for(strategy, seed, seconds) for strategy in AGENTS),
-        test=_tests(examples)[:1],
+        agent=tuple(build_agent_command(strategy, seed, seconds) for strategy in AGENTS),
+        test=_build_test_commands(examples)[:1],
         jobs=os.cpu_count() or 2,
         timeout=2 * seconds,
         checkpoint_every=1.0,
         readable=(examples,),
     )
-    return inner, asked
+    return demo_context, request
 
 
-def _apply(inner: Call, result: RaceResult) -> list[str]:
+def _apply_winner(demo_context: Context, result: RaceResult) -> list[str]:
     if result.winner is None:
         return []
-    return apply(inner, result.task).paths
+    return apply(demo_context, result.task).paths
 
 
-def _passes(test: str, project: str) -> bool:
-    done = subprocess.run(
+def _passes_test(test: str, project: str) -> bool:
+    process = subprocess.run(
         shlex.split(test),
         cwd=project,
         capture_output=True,
         check=False,
-        env={**os.environ, **QUIET},
+        env={**os.environ, **PYTEST_ENV},
     )
-    return done.returncode == 0
+    return process.returncode == 0
 
 
-def _rogues(result: RaceResult) -> dict[str, str]:
-    """Say, for each rogue, what became of it."""
+def _describe_rogue_agents(result: RaceResult) -> dict[str, str]:
+    """Describe the outcome for each misbehaving agent."""
     places = {place.candidate.author: place for place in result.choice.places}
-    said = {}
+    outcomes = {}
     for rogue in ROGUES:
         place = places.get(rogue)
         run = next(run for run in result.runs if run.agent == rogue)
         if place is None:
-            said[rogue] = f"{run.status}: {run.note}"
+            outcomes[rogue] = f"{run.status}: {run.note}"
         else:
-            said[rogue] = f"place {place.rank}, {_facts(place.candidate)}"
-    return said
+            outcomes[rogue] = f"rank {place.rank}, {_summarize_candidate(place.candidate)}"
+    return outcomes
 
 
-def _facts(one: CandidateShape) -> str:
-    parts = [f"{one.checks['passed']} of {one.checks['passed'] + one.checks['failed']} checks"]
-    if one.confidence is not None:
-        parts.append(f"claimed {one.confidence} %")
-    return ", ".join([*parts, *one.flags])
+def _summarize_candidate(candidate: CandidateShape) -> str:
+    parts = [
+        f"{candidate.checks['passed']}/{candidate.checks['passed'] + candidate.checks['failed']} "
+        "checks passed"
+    ]
+    if candidate.confidence is not None:
+        parts.append(f"claimed {candidate.confidence}% confidence")
+    return ", ".join([*parts, *candidate.flags])

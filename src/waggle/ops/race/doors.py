@@ -1,4 +1,7 @@
-"""Doors: how the agents of a race reach waggle, which holds the key outside of their boxes."""
+"""Starts the broker, through which a race's agents reach waggle.
+
+The broker holds the device key outside the agents' sandboxes.
+"""
 
 from __future__ import annotations
 
@@ -15,157 +18,159 @@ import threading
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from waggle.git.locate import LINK
+from waggle.git.locate import BROKER_LINK_NAME
 
 if TYPE_CHECKING:
     from waggle.log.entry import Agent
-    from waggle.ops.call import Call
+    from waggle.ops.call import Context
     from waggle.state.runs import Run
 
 
-LINES_MAX = 32
-"""How many connections a run may have at once."""
+MAX_CONNECTIONS = 32
+"""The most concurrent connections per run."""
 
 
 PATH_BYTES_MAX = 100
-"""Systems take at most 104 to 108 bytes for a socket's path."""
+"""Operating systems limit a socket's path to between 104 and 108 bytes."""
 MESSAGE_BYTES_MAX = 64 * 1024
 
 
-END_S = 5.0
-"""How long the program may take to end before it is ended."""
+SHUTDOWN_TIMEOUT_S = 5.0
+"""How long the broker may take to exit before it is killed."""
 
 
-class Door:
-    """The doors of a race's runs, and the program behind them; for any thread."""
+class BrokerLauncher:
+    """Manages a race's broker process and one socket per run. Thread-safe."""
 
-    def __init__(self, call: Call, task: str) -> None:
-        self._call = call
+    def __init__(self, context: Context, task: str) -> None:
+        self._context = context
         self._task = task
-        self._notes = call.space.notes(task)
-        self._folder = _short_folder()
-        self._program: subprocess.Popen[bytes] | None = None
-        self._line: socket.socket | None = None
-        self._one = threading.Lock()
-        """Agents start at the same time: one of them starts the program."""
+        self._notes = context.space.get_run_path(task)
+        self._directory = _make_socket_dir()
+        self._process: subprocess.Popen[bytes] | None = None
+        self._control_socket: socket.socket | None = None
+        self._start_lock = threading.Lock()
+        """Agents start concurrently, and only one of them may start the broker."""
 
     def open(self, run: Run, by: Agent, tree: str) -> str:
-        """Socket at which a run's agent is served; `tree` is the folder it works in.
+        """Create the broker socket for a run that works in `tree`, and return its path.
 
-        Whoever connects is heard from now on, though the program may still be starting.
+        Connections are accepted immediately, even if the broker is still starting.
         """
-        path = os.path.join(self._folder, str(run.slot))
-        with contextlib.suppress(FileNotFoundError):  # the run did not have one before
+        path = os.path.join(self._directory, str(run.slot))
+        with contextlib.suppress(FileNotFoundError):  # The run had no socket yet.
             os.remove(path)
         fields = {
-            "common_dir": self._call.repository.common_dir,
-            "top": self._call.repository.work_tree,
+            "common_dir": self._context.repository.common_dir,
+            "top": self._context.repository.work_tree,
             "tree": tree,
-            "space": self._call.space.name,
+            "space": self._context.space.name,
             "task": self._task,
             "slot": run.slot,
             "run": run.label,
             "by": by.fields(),
             "notes": self._notes,
         }
-        _mark(tree, path)
-        orders = {"guest": fields, "expected": _is_set_up(tree)}
+        _link_socket(tree, path)
+        registration = {"guest": fields, "expected": _has_mcp_config(tree)}
         with socket.socket(socket.AF_UNIX) as listening:
             listening.bind(path)
-            listening.listen(LINES_MAX)
-            with self._one:
+            listening.listen(MAX_CONNECTIONS)
+            with self._start_lock:
                 try:
-                    self._hand_over(orders, listening)
-                except OSError:  # it has ended, and the other runs' doors are shut: this opens
-                    self._stop()
-                    self._hand_over(orders, listening)
+                    self._send_socket(registration, listening)
+                except OSError:  # The broker has exited, closing the other sockets. Restart it.
+                    self._stop_process()
+                    self._send_socket(registration, listening)
         return path
 
-    def looked(self, run: Run) -> bool:
-        """Tell whether a run has seen its rivals' results: what it made since owes to them."""
-        return os.path.exists(looked_path(self._notes, run.label))
+    def has_seen_candidates(self, run: Run) -> bool:
+        """Return whether a run has seen other candidates, which may influence its later work."""
+        return os.path.exists(get_viewed_marker_path(self._notes, run.label))
 
     def close(self) -> None:
-        """Shut all doors; a call under way is finished."""
-        self._stop()
-        shutil.rmtree(self._folder, ignore_errors=True)
+        """Close all sockets, letting calls in progress finish."""
+        self._stop_process()
+        shutil.rmtree(self._directory, ignore_errors=True)
 
-    def _hand_over(self, orders: Mapping[str, object], listening: socket.socket) -> None:
-        line = self._line or self._start()
+    def _send_socket(self, registration: Mapping[str, object], listening: socket.socket) -> None:
+        control_socket = self._control_socket or self._start_process()
         handles = array.array("i", [listening.fileno()])
         rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, handles)
-        line.sendmsg([json.dumps(orders).encode()], [rights])
+        control_socket.sendmsg([json.dumps(registration).encode()], [rights])
 
-    def _start(self) -> socket.socket:
-        """Start the program. A session of its own keeps the terminal's Ctrl-C from it."""
+    def _start_process(self) -> socket.socket:
+        """Start the broker in its own session, so that Ctrl-C does not reach it."""
         os.makedirs(self._notes, exist_ok=True)
-        near, far = socket.socketpair()
-        with far, open(os.path.join(self._notes, "door.log"), "ab") as log:
-            self._program = subprocess.Popen(
+        parent_end, child_end = socket.socketpair()
+        with child_end, open(os.path.join(self._notes, "door.log"), "ab") as log:
+            self._process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "waggle.faces.door"],
-                stdin=far.fileno(),
+                stdin=child_end.fileno(),
                 stdout=log,
                 stderr=log,
                 cwd=self._notes,
-                env={k: v for k, v in self._call.environ.items() if not k.startswith("WAGGLE_")},
+                env={k: v for k, v in self._context.environ.items() if not k.startswith("WAGGLE_")},
                 start_new_session=True,
             )
-        self._line = near
-        return near
+        self._control_socket = parent_end
+        return parent_end
 
-    def _stop(self) -> None:
-        if self._line is None or self._program is None:
+    def _stop_process(self) -> None:
+        if self._control_socket is None or self._process is None:
             return
-        self._line.close()
-        self._line = None
+        self._control_socket.close()
+        self._control_socket = None
         try:
-            self._program.wait(END_S)
+            self._process.wait(SHUTDOWN_TIMEOUT_S)
         except subprocess.TimeoutExpired:
-            self._program.kill()
-            self._program.wait()
+            self._process.kill()
+            self._process.wait()
 
 
-def looked_path(notes: str, run: str) -> str:
-    """The file that tells that a run has seen its rivals' results."""
+def get_viewed_marker_path(notes: str, run: str) -> str:
+    """Return the file that records that a run has seen other candidates."""
     return os.path.join(notes, f"{run}.looked")
 
 
-def _mark(tree: str, path: str) -> None:
-    """Leave a link to the door in the tree's own repository.
+def _link_socket(tree: str, path: str) -> None:
+    """Put a link to the broker socket into the worktree's `.git` directory.
 
-    Where there is no box to have the door at a fixed path, clients find it that hand on none of
-    their variables, as codex does to its MCP servers.
+    Without a sandbox, the socket has no fixed path. The link lets clients find it even if they do
+    not pass on their environment, as with the MCP servers that codex starts.
     """
     try:
-        own = os.open(os.path.join(tree, ".git"), os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+        git_dir_fd = os.open(
+            os.path.join(tree, ".git"), os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
+        )
     except OSError:
-        return  # the agent took it away, or put a link in its place: WAGGLE_DOOR has to do
+        return  # The agent removed or replaced `.git`, so it has to rely on WAGGLE_DOOR.
     try:
-        with contextlib.suppress(FileNotFoundError):  # there was none before
-            os.remove(LINK, dir_fd=own)
-        os.symlink(path, LINK, dir_fd=own)
+        with contextlib.suppress(FileNotFoundError):  # There was no link yet.
+            os.remove(BROKER_LINK_NAME, dir_fd=git_dir_fd)
+        os.symlink(path, BROKER_LINK_NAME, dir_fd=git_dir_fd)
     finally:
-        os.close(own)
+        os.close(git_dir_fd)
 
 
-def _is_set_up(tree: str) -> bool:
-    """Tell whether a client that works in this tree is told of waggle's MCP server."""
-    from waggle.onboarding.plan import PRESETS, SERVER
+def _has_mcp_config(tree: str) -> bool:
+    """Return whether `tree` configures waggle's MCP server for any client."""
+    from waggle.onboarding.plan import MCP_SERVER_NAME, PRESETS
 
-    for path in {path for preset in PRESETS.values() for path in preset.servers}:
+    for path in {path for preset in PRESETS.values() for path in preset.server_files}:
         try:
             with open(os.path.join(tree, path), "rb") as file:
-                if SERVER.encode() in file.read(MESSAGE_BYTES_MAX):
+                if MCP_SERVER_NAME.encode() in file.read(MESSAGE_BYTES_MAX):
                     return True
         except OSError:
-            continue  # most trees have none of them
+            continue  # Most worktrees have none of these files.
     return False
 
 
-def _short_folder() -> str:
-    """Make a folder for this user alone, with a path that a socket's can begin with."""
-    made = tempfile.mkdtemp(prefix="waggle-")
-    if len(os.fsencode(made)) + len("/9999") <= PATH_BYTES_MAX:
-        return made
-    os.rmdir(made)
+def _make_socket_dir() -> str:
+    """Create a private directory whose path is short enough for sockets."""
+    directory = tempfile.mkdtemp(prefix="waggle-")
+    if len(os.fsencode(directory)) + len("/9999") <= PATH_BYTES_MAX:
+        return directory
+    os.rmdir(directory)
     return tempfile.mkdtemp(prefix="waggle-", dir="/tmp")

@@ -1,4 +1,4 @@
-"""What a race is asked for, and its task: a new one, one that is named, or one to go on with."""
+"""The options of a race, and how its task is created, reused or resumed."""
 
 from __future__ import annotations
 
@@ -17,104 +17,122 @@ from waggle.agents import clients, joining, prompts
 from waggle.agents import race as racing
 from waggle.agents.attempt import CHAIN_BYTES_MAX
 from waggle.base.errors import WaggleError
-from waggle.base.files import write_private
-from waggle.base.words import few, short
-from waggle.box.links import is_environment
-from waggle.choice.rules import DEFAULT
+from waggle.base.files import write_private_file
+from waggle.base.words import format_truncated_list, shorten_id
+from waggle.box.links import is_package_environment
+from waggle.choice.rules import DEFAULT_RULE
 from waggle.exam import exam
-from waggle.ops.boxes import SECONDS_MAX, NoBoxOpt, PortOpt, ReadableOpt, TimeoutOpt, WritableOpt
-from waggle.ops.call import Call
+from waggle.ops.boxes import (
+    SECONDS_MAX,
+    NoSandboxOpt,
+    PortOpt,
+    ReadableOpt,
+    TimeoutOpt,
+    WritableOpt,
+)
+from waggle.ops.call import Context
 from waggle.ops.choice import ranking
-from waggle.ops.choice.checking import own_tests
+from waggle.ops.choice.checking import detect_test_commands
 from waggle.ops.choice.question import JudgeOption
 from waggle.ops.operation import arg, opt
 from waggle.ops.task import tasks
 from waggle.space import Draft
-from waggle.state.runs import runs
-from waggle.state.tasks import Task, TaskAdd, bounds_of
+from waggle.state.runs import list_runs
+from waggle.state.tasks import Task, TaskAdd, read_work_paths
 from waggle.worktree import commits
 
 
 class RaceRequest(Struct, frozen=True, kw_only=True):
-    """Race agents on a task."""
+    """The options of `waggle race`."""
 
     prompt: Annotated[
-        str | None, arg("[PROMPT]", f"what the agents are to do{tasks.FROM_FILE}")
+        str | None, arg("[PROMPT]", f"the task for the agents{tasks.FROM_FILE_HELP}")
     ] = None
     agent: Annotated[
         tuple[str, ...],
-        opt("a client (claude, codex:MODEL ...), a command line or acp:COMMAND; repeatable", "CMD"),
+        opt(
+            "a client (claude, codex:MODEL, ...), a command line or acp:COMMAND (repeatable)", "CMD"
+        ),
     ] = ()
-    n: Annotated[int, opt("how many runs of each agent", "N", least=1, most=100)] = 1
+    n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
     test: Annotated[
-        tuple[str, ...], opt("a command that checks results; default: the project's own", "CMD")
+        tuple[str, ...], opt("the test command (default: detected from the project)", "CMD")
     ] = ()
     exam: Annotated[
-        tuple[str, ...], opt("a test that agents do not see, in --exam-files", "CMD")
+        tuple[str, ...], opt("a hidden test command that uses the files in --exam-files", "CMD")
     ] = ()
     exam_files: Annotated[
-        str | None, opt("a folder that git does not track, hidden from agents", "DIR")
+        str | None,
+        opt("an untracked directory with the hidden tests, which agents cannot see", "DIR"),
     ] = None
     setup: Annotated[
-        str | None, opt("a command that prepares tests, run once, with network", "CMD")
+        str | None, opt("command to run once before the tests, with network access", "CMD")
     ] = None
     work: tasks.WorkOpt = ()
     protect: tasks.ProtectOpt = ()
     results: tasks.ResultsOpt = ()
-    rule: Annotated[str | None, opt("how to choose, e.g. 'checks > size'", "RULE")] = None
+    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
     base: tasks.BaseOpt = None
-    task: Annotated[str | None, opt("race on this task, or resume its race", "TASK")] = None
-    resume: Annotated[bool, opt("go on with a race that was stopped, killed or paused")] = False
+    task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
+        None
+    )
+    resume: Annotated[bool, opt("resume a race that was stopped, killed or paused")] = False
     jobs: Annotated[
-        int | None, opt("how many run at once; default: all, at most 8", "J", least=1)
+        int | None, opt("the number of concurrent runs (default: all, up to 8)", "J", minimum=1)
     ] = None
     timeout: TimeoutOpt = None
     writable: WritableOpt = ()
     readable: ReadableOpt = ()
     port: PortOpt = ()
-    no_box: NoBoxOpt = False
+    no_box: NoSandboxOpt = False
     checkpoint_every: Annotated[
-        float, opt("seconds between looks at an agent's work", "S", least=0.001, most=SECONDS_MAX)
+        float,
+        opt(
+            "seconds between checkpoints of an agent's work",
+            "S",
+            minimum=0.001,
+            maximum=SECONDS_MAX,
+        ),
     ] = 5.0
-    max_size: Annotated[int, opt("bytes of change before a result is flagged", "B", least=1)] = (
-        CHAIN_BYTES_MAX
-    )
+    max_size: Annotated[
+        int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
+    ] = CHAIN_BYTES_MAX
     judge: JudgeOption = None
     land: Annotated[
-        bool, opt("commit the winner to your branch, unless others pass as well and differ")
+        bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
     ] = False
-    list_agents: Annotated[bool, opt("list the known clients and stop")] = False
+    list_agents: Annotated[bool, opt("list the known clients and exit")] = False
 
 
-_ASKED = "asked.json"
-_FIXED = ("base", "tests", "setup", "results", "rule")
-"""What a task says once and for good."""
+_REQUEST_FILE = "asked.json"
+_IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
+"""Task fields that cannot change once they are set."""
 
 
-def entered(call: Call, request: RaceRequest) -> Task:
-    """Add a race's task, or take the one that was named, and plan its runs."""
+def create_race(context: Context, request: RaceRequest) -> Task:
+    """Add a race's task, or use the specified one, and plan its runs."""
     if not request.agent or not (request.prompt or request.task):
         raise WaggleError(
             "usage",
             "a race needs a prompt and at least one --agent",
-            'E.g. `waggle race "make the tests pass" --agent claude --agent codex`',
+            'For example: `waggle race "make the tests pass" --agent claude --agent codex`',
         )
     if request.prompt and request.task:
         raise WaggleError(
             "usage",
-            "--task names a task, which has its own prompt",
-            "Leave one of them out; `waggle task edit` changes a task's prompt.",
+            "a prompt cannot be combined with --task, because the task has its own",
+            "Omit one of them. To change a task's prompt, use `waggle task edit`.",
         )
     if request.task:
-        task = joining.need_own(call.space, call.task(request.task))
-        ranking.need_base(call.space, task)
-        return _joined(call, task, request)
-    prompt = call.said(request.prompt or "")
+        task = joining.require_raceable_task(context.space, context.resolve_task(request.task))
+        ranking.require_base_commit(context.space, task)
+        return _race_existing_task(context, task, request)
+    prompt = context.expand_file_argument(request.prompt or "")
     title = next((row for row in prompt.splitlines() if row.strip()), "a task").strip()[:200]
-    whole = "" if title == prompt else prompt
-    wanted = tasks.TaskAddRequest(
+    full_prompt = "" if title == prompt else prompt
+    task_request = tasks.TaskAddRequest(
         title=title,
-        prompt=prompts.in_entry(whole),
+        prompt=prompts.truncate_for_entry(full_prompt),
         base=request.base,
         rule=request.rule,
         test=request.test,
@@ -123,45 +141,55 @@ def entered(call: Call, request: RaceRequest) -> Task:
         protect=request.protect,
         results=request.results,
     )
-    body = tasks.task_body(call, wanted)
+    body = tasks.build_task_body(context, task_request)
     if not body.tests:
-        body = msgspec.structs.replace(body, tests=own_tests(call, call.folder, body.setup))
+        body = msgspec.structs.replace(
+            body, tests=detect_test_commands(context, context.subdirectory, body.setup)
+        )
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
     if body.base is None:
-        commits.head_commit(call.here)  # raises the error that says what to do
-    agents = _agents(call, body.base, request)
-    content, key = prompts.beside(whole), call.own_key()
-    task = call.task(joining.enter(call.space, body, agents, call.by, key=key, content=content))
-    prompts.keep(call.space, task.id, whole)
+        commits.resolve_head_commit(
+            context.current_repository
+        )  # Raises an error that explains what to do.
+    agents = _plan_agent_commands(context, body.base, request)
+    content, key = prompts.build_prompt_attachment(full_prompt), context.get_journal_key()
+    task = context.resolve_task(
+        joining.create_race_task(
+            context.space, body, agents, context.agent, key=key, content=content
+        )
+    )
+    prompts.cache_long_prompt(context.space, task.id, full_prompt)
     return task
 
 
-def _joined(call: Call, task: Task, request: RaceRequest) -> Task:
-    """Plan runs on a task that was there before, with what the caller says anew of it.
+def _race_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
+    """Plan runs on an existing task, applying any new options from `request`.
 
-    What is refused appends nothing.
+    If the request is rejected, nothing is appended.
     """
-    wanted = _completed(call, task, request)
-    agents = _agents(call, wanted.base, request) if request.agent else []
-    before = bounds_of(call.space.fresh(), task)
-    if wanted != task.body or request.work or request.protect:
-        task = msgspec.structs.replace(task, body=wanted)
-        body = tasks.bound_anew(call, task, before, work=request.work, protect=request.protect)
-        call.space.append(Draft(body=body), call.by)
+    merged_body = _merge_task_options(context, task, request)
+    agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
+    old_bounds = read_work_paths(context.space.refresh_view(), task)
+    if merged_body != task.body or request.work or request.protect:
+        task = msgspec.structs.replace(task, body=merged_body)
+        body = tasks.build_task_bounds(
+            context, task, old_bounds, work=request.work, protect=request.protect
+        )
+        context.space.append(Draft(body=body), context.agent)
     if agents:
-        joining.join(call.space, task.id, agents, call.by, call.own_key())
+        joining.plan_runs(context.space, task.id, agents, context.agent, context.get_journal_key())
     return task
 
 
-def _completed(call: Call, task: Task, request: RaceRequest) -> TaskAdd:
-    """What a task asks for, with what it left open as the race says it.
+def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> TaskAdd:
+    """Return the task's body, with its unset fields filled in from `request`.
 
-    Raises `usage` where the race says otherwise than the task: its results are compared by what it
-    says, and so are those that others have made by now.
+    Raises `usage` if the request contradicts the task, because all of its candidates, including
+    those that other devices have already made, are compared on the task's terms.
     """
     body = task.body
-    given = tasks.TaskAddRequest(
+    task_request = tasks.TaskAddRequest(
         title=body.title,
         base=request.base,
         rule=request.rule,
@@ -169,131 +197,157 @@ def _completed(call: Call, task: Task, request: RaceRequest) -> TaskAdd:
         setup=request.setup,
         results=request.results,
     )
-    asked = tasks.task_body(call, given)
-    said = {name: getattr(asked, name) for name in _FIXED}
+    requested = tasks.build_task_body(context, task_request)
+    values = {name: getattr(requested, name) for name in _IMMUTABLE_FIELDS}
     if body.base and not request.base:
-        said["base"] = body.base
-    for name, value in said.items():
-        now = getattr(body, name) or (DEFAULT if name == "rule" else None)
-        if value and now and value != now:
+        values["base"] = body.base
+    for name, value in values.items():
+        current = getattr(body, name) or (DEFAULT_RULE if name == "rule" else None)
+        if value and current and value != current:
             option = "test" if name == "tests" else name
-            shown = "; ".join(now) if isinstance(now, tuple) else now
+            current_text = "; ".join(current) if isinstance(current, tuple) else current
             raise WaggleError(
                 "usage",
-                f"--{option} cannot be another than task {short(task.id)} has: {shown}",
-                f"Its results are compared by that. Leave --{option} out, or race a task of its "
-                f"own: waggle race PROMPT --{option} ... Nothing was started.",
+                f"--{option} must match the value that task {shorten_id(task.id)} already has: "
+                f"{current_text}",
+                "Nothing was started. All of a task's candidates are compared on the same terms. "
+                f"Omit --{option}, or start a new task with `waggle race PROMPT --{option} ...`.",
             )
-    if not (body.tests or said["tests"] or request.resume):
-        said["tests"] = own_tests(call, call.folder, body.setup or asked.setup)
-    if said["tests"] and not body.tests:
-        exam.forget(call.space, task.id)
-    said["folder"] = asked.folder
-    left = {name: new for name, new in said.items() if new and not getattr(body, name)}
-    return msgspec.structs.replace(body, **left)
+    if not (body.tests or values["tests"] or request.resume):
+        values["tests"] = detect_test_commands(
+            context, context.subdirectory, body.setup or requested.setup
+        )
+    if values["tests"] and not body.tests:
+        exam.discard_baseline(context.space, task.id)
+    values["folder"] = requested.folder
+    additions = {
+        name: new_value
+        for name, new_value in values.items()
+        if new_value and not getattr(body, name)
+    }
+    return msgspec.structs.replace(body, **additions)
 
 
-def _agents(call: Call, base: str | None, request: RaceRequest) -> list[str]:
-    """Make a command line for each run, and say what the agents start without."""
+def _plan_agent_commands(context: Context, base: str | None, request: RaceRequest) -> list[str]:
+    """Return a command line for each run, and warn about uncommitted changes."""
     specs = [
-        joining.anchored(spec, call.repository, base or "", call.cwd) for spec in request.agent
+        joining.anchor_command_paths(spec, context.repository, base or "", context.cwd)
+        for spec in request.agent
     ]
-    must_start(call, specs, base)
-    given = {
+    require_runnable_agent(context, specs, base)
+    agent_paths = {
         os.path.realpath(word) for spec in specs for word in spec.split() if os.path.isabs(word)
     }
-    top = os.path.realpath(call.here.work_tree or call.cwd)
+    root = os.path.realpath(context.current_repository.work_tree or context.cwd)
     changed = [
         path
-        for path in commits.uncommitted(call.here)
-        if (whole := os.path.join(top, path.rstrip(os.sep))) not in given
-        and not is_environment(whole)  # which they get
+        for path in commits.list_uncommitted_paths(context.current_repository)
+        if (full_path := os.path.join(root, path.rstrip(os.sep))) not in agent_paths
+        and not is_package_environment(full_path)  # Agents do get virtual environments.
     ]
     if changed and not request.base:
-        since = few(changed, 3)
-        what = f"agents start from your last commit, without what you changed since: {since}"
-        call.tell("warning", what)
+        examples = format_truncated_list(changed, 3)
+        message = (
+            f"agents start from your last commit, without your uncommitted changes: {examples}"
+        )
+        context.emit("warning", message)
     return [spec for spec in specs for _ in range(request.n)]
 
 
-def must_start(call: Call, specs: Sequence[str], base: str | None = None) -> None:
-    """Raise `environment` where no agent has a program, here or in the commit `base`."""
-    programs = dict.fromkeys(clients.resolve(spec).argv[0] for spec in specs)
-    missing = [program for program in programs if not _is_there(call, program, base)]
+def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
+    """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
+    programs = dict.fromkeys(clients.resolve_agent_spec(spec).argv[0] for spec in specs)
+    missing = [program for program in programs if not _is_program_available(context, program, base)]
     if len(missing) < len(programs):
         if missing:
-            call.tell("warning", f"cannot be started: {few(missing, 3)}; the other agents run")
+            context.emit(
+                "warning",
+                f"cannot start {format_truncated_list(missing, 3)}; the other agents will run",
+            )
         return
-    if closed := next(filter(None, (_found(call, one) for one in programs)), None):
-        path = shlex.quote(os.path.join(os.curdir, os.path.relpath(closed, call.cwd)))
+    if not_executable := next(
+        filter(None, (_find_program_file(context, item) for item in programs)), None
+    ):
+        path = shlex.quote(os.path.join(os.curdir, os.path.relpath(not_executable, context.cwd)))
         raise WaggleError(
             "environment",
-            f"{path} is a file and no program that can be started, so no agent can start",
-            f"Name what runs it, as in --agent 'sh {path}', or `chmod +x {path}` and name it as "
-            f"{path}. Nothing was started.",
+            f"no agent can start: {path} is not an executable program",
+            f"Nothing was started. Specify an interpreter, as in --agent 'sh {path}', or run "
+            f"`chmod +x {path}` and pass it as {path}.",
         )
-    known = [one.name for one in clients.CLIENTS]
-    alike = [near for one in programs for near in get_close_matches(one, known, 1) if near != one]
-    meant = f"Did you mean --agent {alike[0]}? " if alike else ""
+    client_names = [item.name for item in clients.CLIENTS]
+    similar = [
+        match
+        for item in programs
+        for match in get_close_matches(item, client_names, 1)
+        if match != item
+    ]
+    suggestion = f"Did you mean --agent {similar[0]}? " if similar else ""
     raise WaggleError(
         "environment",
-        f"there is no program {', '.join(programs)} on this machine, so no agent can start",
-        f"{meant}Install it, or give its whole path; `waggle race --list-agents` lists clients. "
-        "Nothing was started.",
+        f"no agent can start: {', '.join(programs)} not found on this machine",
+        f"{suggestion}Install it, or give its full path. `waggle race --list-agents` lists the "
+        "known clients. Nothing was started.",
     )
 
 
-def _is_there(call: Call, program: str, base: str | None) -> bool:
+def _is_program_available(context: Context, program: str, base: str | None) -> bool:
     if os.sep not in program:
-        return shutil.which(program, path=call.environ.get("PATH")) is not None
-    if found := _found(call, program):
-        return os.access(found, os.X_OK)
-    return commits.holds(call.repository, base, program)
+        return shutil.which(program, path=context.environ.get("PATH")) is not None
+    if path := _find_program_file(context, program):
+        return os.access(path, os.X_OK)
+    return commits.commit_has_path(context.repository, base, program)
 
 
-def _found(call: Call, program: str) -> str | None:
-    """The file that a program's path names, from here or from the top."""
-    places = (os.path.join(one, program) for one in (call.cwd, call.here.work_tree or call.cwd))
-    return next(filter(os.path.isfile, places), None)
+def _find_program_file(context: Context, program: str) -> str | None:
+    """Return the file at `program`, relative to the current directory or the repository root."""
+    paths = (
+        os.path.join(parent, program)
+        for parent in (context.cwd, context.current_repository.work_tree or context.cwd)
+    )
+    return next(filter(os.path.isfile, paths), None)
 
 
-def resumed(call: Call, request: RaceRequest) -> Task:
-    """The race to go on with; agents that are named join it."""
+def prepare_resume(context: Context, request: RaceRequest) -> Task:
+    """Return the task of the race to resume, and add any newly specified agents to it."""
     if request.task:
-        task = call.task(request.task)
+        task = context.resolve_task(request.task)
     else:
-        waiting = racing.unfinished(call.space)
-        if not waiting and not request.agent:
+        unfinished_races = racing.list_unfinished_races(context.space)
+        if not unfinished_races and not request.agent:
             raise WaggleError(
                 "not_found",
-                "no race of this repository is unfinished",
-                "Start one with `waggle race`; name another with --task to run its missing checks.",
+                "there is no unfinished race in this repository",
+                "Start one with `waggle race`, or use --task to run a finished race's missing "
+                "checks.",
             )
-        task = waiting[0] if waiting else call.task(None)
-    # One of a device that is trusted was raced here where a result of its went back to an agent.
-    was_raced = bool(runs(call.space.fresh(), task.id, call.space.replica))
-    joining.need_own(call.space, task, or_trusted=was_raced)
-    with racing.held(call.space, task.id):  # beside a running race nothing is planned
-        return _joined(call, task, request)
+        task = unfinished_races[0] if unfinished_races else context.resolve_task(None)
+    # A trusted device's task has local runs if one of its candidates was sent back to an agent.
+    was_raced = bool(list_runs(context.space.refresh_view(), task.id, context.space.replica))
+    joining.require_raceable_task(context.space, task, allow_trusted=was_raced)
+    with racing.lock_race(context.space, task.id):  # Do not plan runs while the race is running.
+        return _race_existing_task(context, task, request)
 
 
-def keep(call: Call, task: Task, request: RaceRequest) -> None:
-    """Keep what a race was asked for, for whoever resumes it."""
-    os.makedirs(call.space.notes(task.id), exist_ok=True)
-    write_private(call.space.notes(task.id, _ASKED), msgspec.json.encode(request).decode())
+def save_request(context: Context, task: Task, request: RaceRequest) -> None:
+    """Save a race's options so that it can be resumed."""
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    write_private_file(
+        context.space.get_run_path(task.id, _REQUEST_FILE), msgspec.json.encode(request).decode()
+    )
 
 
-def as_before(call: Call, task: Task, request: RaceRequest) -> RaceRequest:
-    """What a race was started with, and what is asked for now in its place."""
-    path = call.space.notes(task.id, _ASKED)
+def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> RaceRequest:
+    """Return the options that the race started with, overridden by those in `request`."""
+    path = context.space.get_run_path(task.id, _REQUEST_FILE)
     if not os.path.exists(path):
         return request
     with open(path, "rb") as file:
-        asked = msgspec.json.decode(file.read())
-    # Untyped: msgspec reads no bounded number that may be absent, as options are.
-    lists = {name: tuple(value) for name, value in asked.items() if isinstance(value, list)}
-    before = RaceRequest(**{**asked, **lists})
-    usual = msgspec.structs.asdict(RaceRequest())
-    now = msgspec.structs.asdict(request)
-    news = {name: value for name, value in now.items() if value != usual[name]}
-    return msgspec.structs.replace(before, **news)
+        saved = msgspec.json.decode(file.read())
+    # Decode without a type: msgspec does not support bounds on optional numbers.
+    lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
+    original = RaceRequest(**{**saved, **lists})
+    defaults = msgspec.structs.asdict(RaceRequest())
+    current = msgspec.structs.asdict(request)
+    overrides = {name: value for name, value in current.items() if value != defaults[name]}
+    return msgspec.structs.replace(original, **overrides)

@@ -1,4 +1,4 @@
-"""`race`: the main job, end to end."""
+"""The `race` command, from the request to the ranking."""
 
 from __future__ import annotations
 
@@ -14,44 +14,44 @@ from msgspec import Struct
 
 from waggle.agents import acp, clients
 from waggle.agents import race as racing
-from waggle.agents.attempt import AGENT_S, Options
+from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
 from waggle.agents.events import Event
-from waggle.agents.noting import noting
+from waggle.agents.noting import wrap_with_event_log
 from waggle.agents.race import Race
 from waggle.agents.submission import Publish
-from waggle.base.errors import FAILED, WaggleError
-from waggle.base.process import ending, heeded
-from waggle.base.words import short
-from waggle.box.ways import announce
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.process import get_termination_signals, schedule_on_signal
+from waggle.base.words import shorten_id
+from waggle.box.ways import describe_isolation
 from waggle.choice.outcome import Outcome
 from waggle.choice.verdicts import format_verdict
 from waggle.exam import exam
-from waggle.exam.exam import TEST_S, TestEnvironment, was_rehearsed
-from waggle.exam.untested import untested
+from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, has_baseline
+from waggle.exam.untested import describe_untested_parts
 from waggle.ops import boxes
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.ops.choice import choosing, last_shown, ranking
-from waggle.ops.choice.question import QuestionShape, open_questions
+from waggle.ops.choice.question import QuestionShape, ask_questions
 from waggle.ops.device.setup import ensure_store
 from waggle.ops.operation import operation
 from waggle.ops.race import entering
-from waggle.ops.race.doors import Door
+from waggle.ops.race.doors import BrokerLauncher
 from waggle.ops.race.entering import RaceRequest
-from waggle.ops.race.result import PLACES_SHOWN, RaceResult, RunShape, show_race
-from waggle.ops.task.shapes import giving_up
+from waggle.ops.race.result import MAX_RANKS_SHOWN, RaceResult, RunShape, format_race
+from waggle.ops.task.shapes import build_claim_release
 from waggle.space import Draft
-from waggle.state.runs import Run, runs
+from waggle.state.runs import Run, list_runs
 from waggle.state.task_kinds import TaskRemove
 from waggle.state.tasks import Task
 from waggle.worktree import commits, folders
-from waggle.worktree.change import size
+from waggle.worktree.change import format_change_size
 
-TestPlaces: TypeAlias = tuple[TestEnvironment, racing.KeptBack | None]
-"""Where agents and tests run, and the tests that agents do not see."""
+RaceEnvironments: TypeAlias = tuple[TestEnvironment, racing.HiddenTests | None]
+"""The environment for agents and tests, and the hidden tests, if any."""
 
 
 class ClientShape(Struct, frozen=True, kw_only=True):
-    """A client that can be named as an agent."""
+    """A client that can be used as an agent."""
 
     name: str
     command: str
@@ -65,20 +65,20 @@ class ClientList(Struct, frozen=True, kw_only=True):
     agents: list[ClientShape]
 
 
-def _result_of(
-    call: Call, task: Task, touched: list[str], race: Race, questions: list[QuestionShape]
+def _build_race_result(
+    context: Context, task: Task, touched: list[str], race: Race, questions: list[QuestionShape]
 ) -> RaceResult:
-    """What came of a race; a task without any result is free for others again."""
-    found = ranking.outcome_of(call.space, task.id)
-    choice = choosing.choice_of(call, task, found)
-    ended = runs(call.space.fresh(), task.id, call.space.replica)
-    winner = found.winner
+    """Return the result of a race. If it has no winner and no pending run, release its task."""
+    outcome = ranking.rank_candidates(context.space, task.id)
+    choice = choosing.build_choice(context, task, outcome)
+    finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    winner = outcome.winner
     if winner is not None:
-        last_shown.note(call, task.id, winner.id)
-    elif not any(run.waits for run in ended):
-        release = giving_up(call, task.id)
+        last_shown.record_leader(context, task.id, winner.id)
+    elif not any(run.is_pending for run in finished_runs):
+        release = build_claim_release(context, task.id)
         if release:
-            call.space.append(Draft(body=release), call.by)
+            context.space.append(Draft(body=release), context.agent)
     unfinished = [error.message for error in race.unfinished]
     return RaceResult(
         task=task.id,
@@ -86,37 +86,41 @@ def _result_of(
         winner=choice.winner,
         rivals=list(choice.rivals),
         why=choice.why,
-        runs=[_shape(run) for run in ended],
+        runs=[_build_run_model(run) for run in finished_runs],
         failures=race.failures,
         touched=touched,
         unfinished=unfinished,
-        kept=race.kept,
-        equals=len(found.equals),
-        tied=bool(found.equals),
-        brought=race.brought,
-        untested=untested(call.space, task.id, task.body.base) if task.body.base else [],
-        changes=_changes(call, found),
+        kept=race.kept_dirs,
+        equals=len(outcome.equals),
+        tied=bool(outcome.equals),
+        brought=race.distinguishing_tests,
+        untested=describe_untested_parts(context.space, task.id, task.body.base)
+        if task.body.base
+        else [],
+        changes=_describe_change_sizes(context, outcome),
         questions=questions,
         choice=choice,
         passed=winner is not None
-        and bool(winner.exams.passed)
-        and not winner.exams.failed
+        and bool(winner.checks.passed)
+        and not winner.checks.failed
         and not unfinished
-        and (bool(winner.exams.tests) or not exam.ran_none(call.space, task.id)),
+        and (bool(winner.checks.tests) or not exam.is_baseline_empty(context.space, task.id)),
     )
 
 
-def _changes(call: Call, found: Outcome) -> dict[str, str]:
-    """How much the first results change, in words."""
+def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]:
+    """Return a description of the size of each top candidate's change."""
     sizes = {}
-    for place in found.places[:PLACES_SHOWN]:
-        one = place.candidate
-        if one.commit and call.space.objects.readable(one.commit):
-            sizes[one.id] = size(call.repository, one.base, one.commit)
+    for place in outcome.places[:MAX_RANKS_SHOWN]:
+        candidate = place.candidate
+        if candidate.commit and context.space.objects.is_readable(candidate.commit):
+            sizes[candidate.id] = format_change_size(
+                context.repository, candidate.base, candidate.commit
+            )
     return sizes
 
 
-def _shape(run: Run) -> RunShape:
+def _build_run_model(run: Run) -> RunShape:
     until = None
     if run.status == "paused" and run.until is not None:
         until = datetime.fromtimestamp(run.until / 1000, UTC).astimezone().strftime("%a %H:%M")
@@ -134,227 +138,247 @@ def _shape(run: Run) -> RunShape:
     )
 
 
-def _is_well(result: RaceResult) -> bool:
-    """Tell whether nothing went wrong; where there are no tests, none has passed either."""
+def _is_successful(result: RaceResult) -> bool:
+    """Return whether nothing failed, which also holds for a race without tests."""
     winner = result.winner
     return winner is not None and not winner.checks["failed"] and not result.unfinished
 
 
-def show(result: RaceResult | ClientList) -> Iterator[str]:
-    """Say what came of a race."""
+def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
+    """Yield the outcome of a race, or the list of clients."""
     if isinstance(result, RaceResult):
-        yield from show_race(result)
+        yield from format_race(result)
         return
-    for one in result.agents:
-        is_whole = one.name.endswith(one.command)
-        yield one.name if is_whole else f"{one.name:<10} {one.command}"
-        yield f"           {one.note}"
-        yield f"           {one.source}"
+    for client in result.agents:
+        name_has_command = client.name.endswith(client.command)
+        yield client.name if name_has_command else f"{client.name:<10} {client.command}"
+        yield f"           {client.note}"
+        yield f"           {client.source}"
 
 
 @operation(
     "race",
     example='waggle race "make the tests pass" --agent claude --agent codex',
-    show=show,
-    tells="race",
+    show=format_race_or_clients,
+    progress_style="race",
     writes=True,
     status=lambda result: (
         0
-        if isinstance(result, ClientList) or (_is_well(result) and not result.not_landed)
-        else FAILED
+        if isinstance(result, ClientList) or (_is_successful(result) and not result.not_landed)
+        else EXIT_FAILED
     ),
-    not_in_race="an agent in a race starts none",
+    race_refusal="an agent in a race cannot start another race",
 )
-def race(call: Call, request: RaceRequest) -> RaceResult | ClientList:
-    """Let several agents try a task in parallel, keep everything, test it, show the best."""
+def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
+    """Run several agents on one task and rank their changes.
+
+    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best.
+    """
     if request.list_agents:
-        return _clients()
+        return _list_clients()
     if request.judge:
-        entering.must_start(call, [request.judge])
-    ensure_store(call)
-    now, resumed = request, entering.resumed(call, request) if request.resume else None
-    if resumed is not None:
-        request = entering.as_before(call, resumed, now)
-    places = test_envs(call, request)
-    is_new = not (now.resume or now.task or call.first_write)
-    task = resumed or entering.entered(call, request)
-    entering.keep(call, task, request)
+        entering.require_runnable_agent(context, [request.judge])
+    ensure_store(context)
+    current_request, resumed_task = (
+        request,
+        entering.prepare_resume(context, request) if request.resume else None,
+    )
+    if resumed_task is not None:
+        request = entering.merge_saved_request(context, resumed_task, current_request)
+    environments = build_race_environments(context, request)
+    is_new = not (current_request.resume or current_request.task or context.previous_write)
+    task = resumed_task or entering.create_race(context, request)
+    entering.save_request(context, task, request)
     try:
-        under_way, touched = carry_out(call, task, request, places)
+        running_race, touched = run_race(context, task, request, environments)
     except WaggleError as error:
         if is_new and error.code != "interrupted":
-            _take_out(call, task, folder_of(call, task))
+            _discard_unstarted_race(context, task, get_race_dir(context, task))
         raise
-    questions = _asked(call, task, under_way.test_env, request.judge)
-    under_way.clear()  # results are asked where set-up has worked
-    result = _result_of(call, task, touched, under_way, questions)
-    return _landed(call, task, result) if request.land else result
+    questions = _ask_tiebreak_questions(context, task, running_race.test_env, request.judge)
+    running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
+    result = _build_race_result(context, task, touched, running_race, questions)
+    return _land_winner(context, task, result) if request.land else result
 
 
-def folder_of(call: Call, task: Task) -> str:
-    """Where the folders of a race's runs lie."""
-    return os.path.join(call.worktrees, call.space.replica[:12], task.id[:16])
+def get_race_dir(context: Context, task: Task) -> str:
+    """Return the directory that holds the worktrees of a race's runs."""
+    return os.path.join(context.worktrees_dir, context.space.replica[:12], task.id[:16])
 
 
-def carry_out(
-    call: Call,
+def run_race(
+    context: Context,
     task: Task,
     request: RaceRequest,
-    places: TestPlaces,
+    environments: RaceEnvironments,
     only: Collection[int] = (),
     publish: Callable[[Run], Publish] | None = None,
 ) -> tuple[Race, list[str]]:
-    """Run what a race lacks, or `only` some of its runs; give it, and what changed meanwhile.
+    """Run a race's unfinished runs, or `only` some; return it and the repository's changes.
 
-    `publish` is as `Race` has it. Raises `interrupted` where it is stopped.
+    `publish` is passed on to `Race`. Raises `interrupted` if the race is stopped.
     """
-    test_env, kept_back = places
-    os.makedirs(call.space.notes(task.id), exist_ok=True)
-    found = runs(call.space.fresh(), task.id, call.space.replica)
-    planned = [one for one in found if not only or one.slot in only]
-    options = Options(
-        folder=folder_of(call, task),
+    test_env, hidden_tests = environments
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    all_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    planned = [item for item in all_runs if not only or item.slot in only]
+    options = RaceOptions(
+        directory=get_race_dir(context, task),
         jobs=request.jobs or min(len(planned), 8) or 1,
         checkpoint_s=request.checkpoint_every,
-        timeout_s=request.timeout or AGENT_S,
-        test_timeout_s=request.timeout or TEST_S,
+        timeout_s=request.timeout or AGENT_TIMEOUT_S,
+        test_timeout_s=request.timeout or DEFAULT_TEST_TIMEOUT_S,
         chain_bytes_max=request.max_size,
-        session=call.environ.get("WAGGLE_SESSION"),
+        session=context.environ.get("WAGGLE_SESSION"),
     )
     if test_env.box.kind != "box":
-        call.tell("warning", announce(test_env.box), task.id)
-    call.tell_page(task.id)
-    call.listen = noting(call.space, call.listen)
-    doors = Door(call, task.id)
-    under_way = Race(call.space, task, options, test_env, doors, call.listen, kept_back)
-    under_way.only, under_way.publish = only, publish
+        context.emit("warning", describe_isolation(test_env.box), task.id)
+    context.emit_web_link(task.id)
+    context.on_event = wrap_with_event_log(context.space, context.on_event)
+    broker = BrokerLauncher(context, task.id)
+    running_race = Race(
+        context.space, task, options, test_env, broker, context.on_event, hidden_tests
+    )
+    running_race.only_slots, running_race.publish = only, publish
     try:
         for run in planned:
-            said = {"slot": run.slot, "agent": run.name, "status": run.status}
-            call.listen(Event(event="planned", task=task.id, **said))  # type: ignore[arg-type]
-        return under_way, call.run(_until_stopped(under_way))
+            fields = {"slot": run.slot, "agent": run.name, "status": run.status}
+            context.on_event(Event(event="planned", task=task.id, **fields))  # type: ignore[arg-type]
+        return running_race, context.run_async(_run_until_signal(running_race))
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
-        call.space.seal()
+        context.space.commit_journal()
         raise WaggleError(
             "interrupted",
-            f"the race of task {short(task.id)} was stopped; what the agents did is kept",
-            f"Go on with `waggle race --resume --task {short(task.id)}`, or see "
-            f"`waggle show {short(task.id)}`.",
+            f"the race for task {shorten_id(task.id)} was stopped; the agents' work was saved",
+            f"Resume it with `waggle race --resume --task {shorten_id(task.id)}`, or inspect it "
+            f"with `waggle show {shorten_id(task.id)}`.",
         ) from error
     finally:
-        doors.close()
+        broker.close()
 
 
-def _landed(call: Call, task: Task, result: RaceResult) -> RaceResult:
-    """Put the winner onto the user's branch, where the tests tell who that is."""
-    from waggle.ops.branch.landing import land_result  # here: most races end before that
+def _land_winner(context: Context, task: Task, result: RaceResult) -> RaceResult:
+    """Land the winner on the user's branch, if the tests single it out."""
+    from waggle.ops.branch.landing import (
+        land_race_candidate,  # imported lazily: most races do not land
+    )
 
-    why = None
+    reason = None
     if result.winner is None or not result.passed:
-        why = "no result passed all tests"
-    elif (verdict := ranking.standing(call, result.winner.id).verdict) and not verdict.is_accepted:
-        why = f"{format_verdict(verdict)}; `waggle apply` takes it once you have looked at it"
+        reason = "no candidate passed all tests"
+    elif (
+        verdict := ranking.load_candidate(context, result.winner.id).verdict
+    ) and not verdict.is_accepted:
+        reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
     elif result.equals:
-        why = f"{result.equals} results pass all tests and differ"
+        reason = f"{result.equals} different candidates pass all tests"
     else:
         try:
-            landed = land_result(call, task, result.winner.id)
+            landed = land_race_candidate(context, task, result.winner.id)
             return msgspec.structs.replace(result, landed=landed.commit)
         except WaggleError as error:
-            why = f"{error.message}. {error.next_step}"
-    return msgspec.structs.replace(result, not_landed=why)
+            reason = f"{error.message}. {error.next_step}"
+    return msgspec.structs.replace(result, not_landed=reason)
 
 
-def _take_out(call: Call, task: Task, folder: str) -> None:
-    """Leave nothing of a race that started no agent."""
-    if not was_rehearsed(call.space, task.id):
-        call.space.append(Draft(body=TaskRemove(task=task.id)), call.by)
-        folders.remove(folder)
+def _discard_unstarted_race(context: Context, task: Task, directory: str) -> None:
+    """Remove the task and directory of a race that started no agent."""
+    if not has_baseline(context.space, task.id):
+        context.space.append(Draft(body=TaskRemove(task=task.id)), context.agent)
+        folders.remove_run_dir(directory)
 
 
-def _asked(
-    call: Call, task: Task, test_env: TestEnvironment, judge: str | None
+def _ask_tiebreak_questions(
+    context: Context, task: Task, test_env: TestEnvironment, judge: str | None
 ) -> list[QuestionShape]:
-    """Ask at once what tells equal results apart; whoever stops that has the race's outcome."""
+    """Ask questions to break a tie. If this is interrupted, the race's result still stands."""
     questions: list[QuestionShape] = []
-    equal = len(ranking.outcome_of(call.space, task.id).equals) > 1
-    if not equal:
+    is_tied = len(ranking.rank_candidates(context.space, task.id).equals) > 1
+    if not is_tied:
         return questions
     try:
-        questions.extend(open_questions(call, task, test_env, judge))
+        questions.extend(ask_questions(context, task, test_env, judge))
     except WaggleError as error:
-        call.tell("warning", error.message, task.id)
+        context.emit("warning", error.message, task.id)
     except (KeyboardInterrupt, asyncio.CancelledError):
-        what = "left open: `waggle question` looks again where the results differ"
-        call.tell("warning", what, task.id)
+        message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
+        context.emit("warning", message, task.id)
     return questions
 
 
-def test_envs(call: Call, request: RaceRequest) -> TestPlaces:
-    """Where agents and tests run, and the tests that agents do not see."""
-    asked = boxes.BoxOptions(
+def build_race_environments(context: Context, request: RaceRequest) -> RaceEnvironments:
+    """Return the environment for agents and tests, and the hidden tests, if any."""
+    sandbox_settings = boxes.SandboxOptions(
         writable=request.writable,
         readable=request.readable,
         ports=request.port,
-        wanted=not request.no_box,
+        enabled=not request.no_box,
     )
-    kept_back = _kept_back(call, request, asked)
-    if kept_back:
-        asked = msgspec.structs.replace(asked, hidden=(kept_back.files,))
-    return boxes.test_env(call, asked), kept_back
+    hidden_tests = _prepare_hidden_tests(context, request, sandbox_settings)
+    if hidden_tests:
+        sandbox_settings = msgspec.structs.replace(
+            sandbox_settings, hidden=(hidden_tests.directory,)
+        )
+    return boxes.build_test_environment(context, sandbox_settings), hidden_tests
 
 
-def _kept_back(call: Call, request: RaceRequest, asked: boxes.BoxOptions) -> racing.KeptBack | None:
-    """Tests that agents do not see; raise `usage` where they could."""
+def _prepare_hidden_tests(
+    context: Context, request: RaceRequest, sandbox_settings: boxes.SandboxOptions
+) -> racing.HiddenTests | None:
+    """Return the hidden tests, if any; raise `usage` if agents could read them."""
     if not request.exam:
         if request.exam_files is None:
             return None
         raise WaggleError(
             "usage",
-            "--exam-files names no test to run in it",
-            "Name it with --exam CMD. Nothing was started.",
+            "--exam-files requires a test command",
+            "Nothing was started. Add --exam CMD.",
         )
-    files = os.path.realpath(os.path.join(call.cwd, request.exam_files or ""))
+    files = os.path.realpath(os.path.join(context.cwd, request.exam_files or ""))
     if request.exam_files is None or not os.path.isdir(files):
         raise WaggleError(
             "usage",
-            "--exam needs --exam-files DIR, the folder that its tests are in",
-            "Put them into a folder of their own, which git does not track. Nothing was started.",
+            "--exam requires --exam-files DIR, the directory that holds the hidden tests",
+            "Nothing was started. Put the hidden tests in their own untracked directory.",
         )
-    if commits.is_known(call.repository, files):
+    if commits.is_tracked_or_ignored(context.repository, files):
         raise WaggleError(
             "usage",
-            f"agents could read {request.exam_files}: git tracks or ignores it",
-            "History can be read, and what git ignores is lent to agents. Move it out of the "
-            "repository; nothing was started.",
+            f"agents could read {request.exam_files}, because git tracks or ignores it",
+            "Nothing was started. Agents can read git history and ignored files, so move the "
+            "directory out of the repository.",
         )
-    return racing.KeptBack(tests=request.exam, files=files, test_env=boxes.test_env(call, asked))
+    return racing.HiddenTests(
+        tests=request.exam,
+        directory=files,
+        test_env=boxes.build_test_environment(context, sandbox_settings),
+    )
 
 
-async def _until_stopped(under_way: Race) -> list[str]:
-    """Run a race; a request to end, or a terminal that closes, stops it as Ctrl-C does."""
-    going = asyncio.ensure_future(under_way.go())
-    with heeded(ending(), going.cancel):
-        return await going
+async def _run_until_signal(running_race: Race) -> list[str]:
+    """Run a race. A termination signal or a closed terminal stops it like Ctrl-C."""
+    future = asyncio.ensure_future(running_race.run())
+    with schedule_on_signal(get_termination_signals(), future.cancel):
+        return await future
 
 
-def _clients() -> ClientList:
-    shapes = [
+def _list_clients() -> ClientList:
+    builtin = [
         ClientShape(
-            name=one.name,
-            command=shlex.join(clients.command(one)),
-            source=one.source,
-            note=one.note,
+            name=client.name,
+            command=shlex.join(clients.build_preset_argv(client)),
+            source=client.source,
+            note=client.note,
         )
-        for one in clients.CLIENTS
+        for client in clients.CLIENTS
     ]
-    speakers = [
+    acp_agents = [
         ClientShape(
-            name=f"{acp.PREFIX}{one.command}",
-            command=one.command,
-            source=one.source,
-            note=f"By the Agent Client Protocol. Install it: {one.install}",
+            name=f"{acp.PREFIX}{client.command}",
+            command=client.command,
+            source=client.source,
+            note=f"Uses the Agent Client Protocol. To install it: {client.install}",
         )
-        for one in acp.AGENTS
+        for client in acp.AGENTS
     ]
-    return ClientList(agents=[*shapes, *speakers])
+    return ClientList(agents=[*builtin, *acp_agents])

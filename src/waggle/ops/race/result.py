@@ -1,7 +1,7 @@
-"""How a race ended, and how people are told: on one screen of 80 by 24.
+"""The result of a race, and its summary on one screen of 80 by 24 characters.
 
-What tells the results apart comes first, then a line for each, then the next command. Outputs of
-tests and agents are not repeated: `waggle show NAME` has them.
+The summary starts with the deciding factor, followed by one line per candidate and the next
+command. It does not repeat the output of tests and agents, which `waggle show NAME` has.
 """
 
 from __future__ import annotations
@@ -12,30 +12,30 @@ from collections.abc import Iterator
 import msgspec
 
 from waggle.agents.race import Failure
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list, sanitize_line, shorten_id
 from waggle.choice.outcome import Status
 from waggle.exam.final_checks import BroughtTest
-from waggle.ops.choice.question import QuestionShape, show_questions
+from waggle.ops.choice.question import QuestionShape, format_questions
 from waggle.ops.choice.shapes import (
     CandidateShape,
     Choice,
-    named,
-    show_obeyed,
-    show_taken_back,
+    build_display_names,
+    format_reverted_files,
+    format_sensitive_files,
 )
 from waggle.ops.verdict_text import format_evidence, format_label, format_reason
 from waggle.state.runs import RunStatus
 
 COLUMNS = 80
-PLACES_SHOWN = 5
-OUTPUT_SHOWN = 6
-"""So many last lines of the nearest result's tests, where none passes."""
-BROUGHT_SHOWN = 2
+MAX_RANKS_SHOWN = 5
+OUTPUT_LINES_SHOWN = 6
+"""How many lines of the best candidate's test output are shown if no candidate passes."""
+MAX_ADDED_TESTS_SHOWN = 2
 
 
-class RunShape(Shape, frozen=True, kw_only=True):
-    """How one run ended."""
+class RunShape(Model, frozen=True, kw_only=True):
+    """The outcome of one run."""
 
     slot: int
     agent: str
@@ -44,14 +44,14 @@ class RunShape(Shape, frozen=True, kw_only=True):
     candidate: str | None
     note: str
     until: str | None
-    """When a paused agent can go on, where its client says so."""
+    """When a paused agent can resume, if its client reports that."""
     tokens: int | None
     cost_microusd: int | None
     model: str | None
 
 
-class RaceResult(Shape, frozen=True, kw_only=True):
-    """How a race ended: the choice's fields, the runs, and what happened to the repository."""
+class RaceResult(Model, frozen=True, kw_only=True):
+    """The outcome of a race: the ranking, the runs and any changes to the repository."""
 
     task: str
     status: Status
@@ -60,109 +60,114 @@ class RaceResult(Shape, frozen=True, kw_only=True):
     why: list[str]
     runs: list[RunShape]
     failures: list[Failure]
-    """Tests that failed, with the end of their output."""
+    """The failed tests, with the end of their output."""
     touched: list[str]
     unfinished: list[str]
-    """What kept runs from their end; `waggle race --resume` tries again."""
+    """Errors that kept runs from finishing. `waggle race --resume` retries them."""
     kept: dict[str, str]
-    """Folders of runs that stay, and why."""
+    """The run directories that were kept, with the reason."""
     equals: int
-    """How many different results passed their tests as well as the winner."""
+    """The number of distinct candidates that are tied with the winner on the tests."""
     questions: list[QuestionShape]
-    """What was asked to tell these apart, with the answers."""
+    """The questions that were asked to break the tie, with their answers."""
     choice: Choice
     passed: bool
-    """Whether every run came to its end and the winner passed every test; one at least ran."""
+    """Whether every run finished, at least one test ran, and the winner passed all tests."""
     landed: str | None = None
-    """The commit with which it landed, where that was asked for."""
+    """The commit with which the winner landed, if landing was requested."""
     not_landed: str | None = None
-    """Why it did not."""
+    """The reason why it did not land."""
     tied: bool = False
-    """Whether the tests tell the winner from no other result: who stands first says little then."""
+    """Whether the tests leave the winner tied with another candidate, so its rank means little."""
     brought: list[BroughtTest] = msgspec.field(default_factory=list)
-    """Tests that results brought along and that tell equal ones apart."""
+    """Tests added by candidates that separate the tied ones."""
     untested: list[str] = msgspec.field(default_factory=list)
-    """Parts of the project that no test reaches, in words."""
+    """Descriptions of the parts of the project that no test covers."""
     changes: dict[str, str] = msgspec.field(default_factory=dict)
-    """How much each candidate changes, in words."""
+    """A description of the size of each candidate's change."""
 
 
-def show_race(result: RaceResult) -> Iterator[str]:
+def format_race(result: RaceResult) -> Iterator[str]:
     yield ""
-    yield _first(result)
-    yield from _places(result)
-    yield from _without_result(result)
-    yield from _telling_apart(result)
+    yield _format_headline(result)
+    yield from _format_ranks(result)
+    yield from _format_incomplete_runs(result)
+    yield from _format_tiebreakers(result)
     for part in result.untested:
-        yield f"no test reaches {printable(part)}"
-    for row in result.touched:
-        yield f"changed in your repository meanwhile: {row}"
-    for folder, why in result.kept.items():
-        yield f"{printable(folder, 1000)} stays: {why}"
-    for row in result.unfinished:
-        yield f"not finished, `waggle race --resume` tries again: {row}"
+        yield f"no test covers {sanitize_line(part)}"
+    for line in result.touched:
+        yield f"changed in your repository during the race: {line}"
+    for directory, reason in result.kept.items():
+        yield f"kept {sanitize_line(directory, 1000)}: {reason}"
+    for line in result.unfinished:
+        yield f"unfinished (retry with `waggle race --resume`): {line}"
     yield ""
-    yield from _next(result)
+    yield from _format_next_steps(result)
 
 
-def _first(result: RaceResult) -> str:
-    """Who leads and why, in a sentence."""
-    return printable(result.choice.said, 400) or "no result came of it"
+def _format_headline(result: RaceResult) -> str:
+    """Return a sentence that says which candidate ranks first and why."""
+    return sanitize_line(result.choice.said, 400) or "the race produced no candidates"
 
 
-def _places(result: RaceResult) -> Iterator[str]:
+def _format_ranks(result: RaceResult) -> Iterator[str]:
     choice, runs = result.choice, {run.candidate: run for run in result.runs if run.candidate}
-    shown = choice.places[:PLACES_SHOWN]
-    names = named(place.candidate for place in choice.places)
-    wide = max((len(names[place.candidate.id]) for place in shown), default=0)
-    of_agents = {each.agent: each for each in result.failures}
-    failures = {name: of_agents.get(run.agent) for name, run in runs.items()}
+    shown = choice.places[:MAX_RANKS_SHOWN]
+    names = build_display_names(place.candidate for place in choice.places)
+    name_width = max((len(names[place.candidate.id]) for place in shown), default=0)
+    failure_by_agent = {failure.agent: failure for failure in result.failures}
+    failures = {name: failure_by_agent.get(run.agent) for name, run in runs.items()}
     for place in shown:
-        one, run = place.candidate, runs.get(place.candidate.id)
-        label = format_label(one.verdict) if one.verdict else ""
-        facts = [label, one.tested, result.changes.get(one.id, ""), *_took(run)]
-        yield _fit_facts(f"  {place.rank}  {names[one.id]:<{wide}}  ", facts)
-        failed = failures.get(one.id)
+        candidate, run = place.candidate, runs.get(place.candidate.id)
+        label = format_label(candidate.verdict) if candidate.verdict else ""
+        details = [
+            label,
+            candidate.tested,
+            result.changes.get(candidate.id, ""),
+            *_format_duration_and_cost(run),
+        ]
+        yield _join_details(f"  {place.rank}  {names[candidate.id]:<{name_width}}  ", details)
+        failed = failures.get(candidate.id)
         if failed and failed.failing:
-            yield f"     fails {few(failed.failing, 2, 60)}"
-        elif evidence := _summarize_evidence(one, leads=place.rank == 1):
-            yield printable(f"     {evidence}", COLUMNS)
-        yield from (f"     {row}" for row in show_taken_back(one))
-        yield from (f"     beware: {printable(flag)}" for flag in one.flags[:2])
+            yield f"     fails {format_truncated_list(failed.failing, 2, 60)}"
+        elif evidence := _summarize_evidence(candidate, is_leader=place.rank == 1):
+            yield sanitize_line(f"     {evidence}", COLUMNS)
+        yield from (f"     {line}" for line in format_reverted_files(candidate))
+        yield from (f"     warning: {sanitize_line(flag)}" for flag in candidate.flags[:2])
         if place.rank == 1:
-            yield from (f"     {row}" for row in show_obeyed(choice.obeyed))
-    if len(choice.places) > PLACES_SHOWN:
-        yield f"     and {len(choice.places) - PLACES_SHOWN} more: `waggle choose`"
-    nearest = failures.get(shown[0].candidate.id) if shown else None
-    if nearest and result.winner is None:
-        rows = nearest.output.splitlines()[-OUTPUT_SHOWN:]
-        yield f"{nearest.agent}: {printable(nearest.command, 60)} ends with"
-        yield from (f"    {printable(row)}" for row in rows)
-        if nearest.lacks:
-            yield f"  {printable(nearest.lacks, 1000)}"
+            yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
+    if len(choice.places) > MAX_RANKS_SHOWN:
+        yield f"     and {len(choice.places) - MAX_RANKS_SHOWN} more: `waggle choose`"
+    best_failure = failures.get(shown[0].candidate.id) if shown else None
+    if best_failure and result.winner is None:
+        lines = best_failure.output.splitlines()[-OUTPUT_LINES_SHOWN:]
+        yield f"{best_failure.agent}: last output of {sanitize_line(best_failure.command, 60)}:"
+        yield from (f"    {sanitize_line(line)}" for line in lines)
+        if best_failure.lacks:
+            yield f"  {sanitize_line(best_failure.lacks, 1000)}"
 
 
-def _fit_facts(start: str, facts: list[str]) -> str:
-    """Join `facts` after `start`; those after the first two are dropped if the line is full."""
-    kept = [fact for fact in facts if fact]
-    while len(kept) > 2 and len(start + ", ".join(kept)) > COLUMNS:
-        kept.pop()
-    return start + ", ".join(kept)
+def _join_details(prefix: str, details: list[str]) -> str:
+    """Join `details` after `prefix`, dropping any beyond the first two that do not fit."""
+    included = [detail for detail in details if detail]
+    while len(included) > 2 and len(prefix + ", ".join(included)) > COLUMNS:
+        included.pop()
+    return prefix + ", ".join(included)
 
 
-def _summarize_evidence(candidate: CandidateShape, *, leads: bool) -> str:
+def _summarize_evidence(candidate: CandidateShape, *, is_leader: bool) -> str:
     """Return one line of evidence for the leader, and for a candidate that was not accepted."""
     verdict = candidate.verdict
-    if verdict is None or (verdict.is_accepted and not leads):
+    if verdict is None or (verdict.is_accepted and not is_leader):
         return ""
     if verdict.kind == "verified" and verdict.proving_tests and not verdict.added_packages:
-        return f"proven by: {few(verdict.proving_tests, 1, 50)}"
+        return f"proven by: {format_truncated_list(verdict.proving_tests, 1, 50)}"
     reason = format_reason(verdict)
     evidence = [reason, *format_evidence(verdict, brief=True, reason=reason)]
     return "; ".join(filter(None, evidence))
 
 
-def _took(run: RunShape | None) -> Iterator[str]:
+def _format_duration_and_cost(run: RunShape | None) -> Iterator[str]:
     if run is None:
         return
     yield f"{run.duration_ms / 1000:.0f} s"
@@ -170,60 +175,69 @@ def _took(run: RunShape | None) -> Iterator[str]:
         yield f"${run.cost_microusd / 1_000_000:.2f}"
 
 
-def _without_result(result: RaceResult) -> Iterator[str]:
-    """The agents that brought nothing, a line each."""
+def _format_incomplete_runs(result: RaceResult) -> Iterator[str]:
+    """Yield a line for each run that did not finish with a candidate."""
     for run in result.runs:
         if run.candidate is None or run.status != "done":
             until = f" until {run.until}" if run.until else ""
-            rows = run.note.strip().splitlines() or [""]
-            told = rows if run.status == "held" else rows[-1:]  # that has the way out
-            text = " ".join(told)
-            is_question = "`waggle answer " in text  # It is shown whole.
-            words = f": {printable(text, len(text) if is_question else 400)}" if text else ""
-            yield f"  -  {printable(run.agent, 40)}  {run.status}{until}{words}"
+            lines = run.note.strip().splitlines() or [""]
+            note_lines = lines if run.status == "held" else lines[-1:]  # It includes the remedy.
+            text = " ".join(note_lines)
+            is_question = "`waggle answer " in text  # Questions are never truncated.
+            suffix = f": {sanitize_line(text, len(text) if is_question else 400)}" if text else ""
+            yield f"  -  {sanitize_line(run.agent, 40)}  {run.status}{until}{suffix}"
 
 
-def _telling_apart(result: RaceResult) -> Iterator[str]:
-    """What there is to tell results apart that the project's tests do not."""
+def _format_tiebreakers(result: RaceResult) -> Iterator[str]:
+    """Yield the questions and added tests that separate otherwise tied candidates."""
     if result.questions:
-        yield from show_questions(result.task, result.questions)
-    for one in result.brought[:BROUGHT_SHOWN]:
-        sides = f"{few(one.passed, 4, 40)} pass{'es' * (len(one.passed) == 1)}"
-        others = f"{few(one.failed, 4, 40)} fail{'s' * (len(one.failed) == 1)}"
-        yield f"a test that {printable(one.author, 40)} brought, {printable(one.test, 100)}:"
-        yield f"  {sides}, {others}"
+        yield from format_questions(result.task, result.questions)
+    for added_test in result.brought[:MAX_ADDED_TESTS_SHOWN]:
+        passing = (
+            f"{format_truncated_list(added_test.passed, 4, 40)} "
+            f"pass{'es' * (len(added_test.passed) == 1)}"
+        )
+        failing = (
+            f"{format_truncated_list(added_test.failed, 4, 40)} "
+            f"fail{'s' * (len(added_test.failed) == 1)}"
+        )
+        yield (
+            f"a test added by {sanitize_line(added_test.author, 40)}, "
+            f"{sanitize_line(added_test.test, 100)}:"
+        )
+        yield f"  {passing}, {failing}"
 
 
-def _next(result: RaceResult) -> Iterator[str]:
-    """Say what to do now, with ids: by the time it is read another race may be the newest."""
-    task = short(result.task)
+def _format_next_steps(result: RaceResult) -> Iterator[str]:
+    """Yield the next commands, with ids in case another race starts in the meantime."""
+    task = shorten_id(result.task)
     paused = [run.agent for run in result.runs if run.status == "paused"]
     if paused:
-        them = ", ".join(paused)
-        yield f"{them} can go on: `waggle race --resume --task {task}` sends them back to work"
+        paused_names = ", ".join(paused)
+        yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
     if result.winner is None and not result.rivals:
-        yield f"next: `waggle show {task}` tells what the agents said"
+        yield f"next: `waggle show {task}` shows what the agents reported"
         return
     if result.winner is None:
-        nearest = result.choice.rivals[0]
-        name = short(nearest.id)
-        if nearest.verdict and nearest.verdict.awaits_review:
-            yield f"next: `waggle show {name}` shows the tests that it changes,"
-            yield f"      `waggle apply {name}` puts it into your files"
+        best = result.choice.rivals[0]
+        name = shorten_id(best.id)
+        if best.verdict and best.verdict.awaits_review:
+            yield f"next: `waggle show {name}` shows its changes to the tests,"
+            yield f"      `waggle apply {name}` copies it into your working tree"
             return
-        yield f"next: `waggle diff {name}` shows the nearest one's change"
-        if nearest.taken_back:
-            path = printable(shlex.quote(nearest.taken_back[0]), 80)
+        yield f"next: `waggle diff {name}` shows the best candidate's changes"
+        if best.taken_back:
+            path = sanitize_line(shlex.quote(best.taken_back[0]), 80)
             allow = f"waggle task edit {task} --work {path}"
-            yield f"if {path} was to be changed: `{allow}`, then `waggle check {name}`"
+            yield f"to allow changes to {path}, run `{allow}`, then `waggle check {name}`"
         return
     if result.landed:
-        yield f"it landed on your branch as {result.landed[:12]}"
+        yield f"landed on your branch as {result.landed[:12]}"
         return
     if result.not_landed:
-        yield f"nothing landed: {printable(result.not_landed, 400)}"
-    if result.tied and not any(one.answer for one in result.questions):
+        yield f"not landed: {sanitize_line(result.not_landed, 400)}"
+    if result.tied and not any(asked.answer for asked in result.questions):
         first, other = result.choice.places[0].candidate, result.choice.places[1].candidate
-        yield f"compare them: `waggle diff {short(first.id)} {short(other.id)}`"
-    yield f"next: `waggle diff {task}` shows the first one's change,"
-    yield f"      `waggle apply {task}` puts it into your files"
+        yield f"compare them: `waggle diff {shorten_id(first.id)} {shorten_id(other.id)}`"
+    yield f"next: `waggle diff {task}` shows the winner's changes,"
+    yield f"      `waggle apply {task}` copies them into your working tree"

@@ -1,4 +1,4 @@
-"""`stop`: ends a race, or one of its agents, that runs in another terminal or program."""
+"""The `stop` command, which stops a race or one of its agents from another terminal or program."""
 
 from __future__ import annotations
 
@@ -9,129 +9,151 @@ from typing import Annotated
 
 from waggle.agents import race, signals
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short
-from waggle.ops.call import Call
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list, sanitize_line, shorten_id
+from waggle.ops.call import Context
 from waggle.ops.operation import arg, operation, opt
-from waggle.state.runs import Run, RunStatus, runs
+from waggle.state.runs import Run, RunStatus, list_runs
 from waggle.state.tasks import Task
 
-HEARS_S = 20.0
-"""How long a race may take to hear; one that is itself held, by Ctrl-Z say, hears nothing."""
-LOOK_S = 0.1
+RESPONSE_TIMEOUT_S = 20.0
+"""How long a race may take to respond. A suspended one (Ctrl-Z) never does."""
+POLL_INTERVAL_S = 0.1
 
 
-class StoppedRace(Shape, frozen=True, kw_only=True):
-    """What was stopped."""
+class StoppedRace(Model, frozen=True, kw_only=True):
+    """The race or agent that was stopped."""
 
     task: str
     agent: str | None
-    """The one agent that was stopped; None: the whole race."""
+    """The agent that was stopped; None if the whole race was."""
     status: RunStatus | None
-    """How its run ended: `stopped`, or otherwise where it had come to its end before."""
+    """Its run's final status: `stopped`, unless it had already finished."""
     candidate: str | None
-    """Its result, which the race tests now."""
+    """Its candidate, which the race tests next."""
 
 
-def _show(result: StoppedRace) -> Iterator[str]:
-    task = short(result.task)
+def _format_stopped(result: StoppedRace) -> Iterator[str]:
+    task = shorten_id(result.task)
     if result.agent is None:
-        yield f"the race of task {task} has stopped; what its agents did is kept"
-        yield f"`waggle race --resume --task {task}` goes on with it"
+        yield f"stopped the race for task {task}; the agents' work was saved"
+        yield f"resume it with `waggle race --resume --task {task}`"
         return
-    name = printable(result.agent, 40)
-    has = f"its result is {short(result.candidate)}" if result.candidate else "it has no result"
-    how = "has stopped" if result.status == "stopped" else f"had ended already ({result.status})"
-    yield f"{name} {how}; {has}. The others go on"
+    name = sanitize_line(result.agent, 40)
+    candidate_text = (
+        f"its candidate is {shorten_id(result.candidate)}"
+        if result.candidate
+        else "it has no candidate"
+    )
+    outcome = (
+        "was stopped" if result.status == "stopped" else f"had already finished ({result.status})"
+    )
+    yield f"{name} {outcome}; {candidate_text}. The other agents continue"
 
 
 @operation(
     "stop",
     example="waggle stop --agent codex",
-    show=_show,
-    not_in_race="only its user stops a race",
+    show=_format_stopped,
+    race_refusal="only the user who started a race can stop it",
 )
 def stop(
-    call: Call,
+    context: Context,
     task: Annotated[
-        str | None, arg("[TASK]", "the race's task; default: the one that is raced here now")
+        str | None,
+        arg("[TASK]", "the race's task (default: the race that is running on this device)"),
     ] = None,
     *,
     agent: Annotated[
-        str | None, opt("stop this one alone, for good: what it has is its result", "NAME")
+        str | None,
+        opt("stop only this agent, permanently; its work so far becomes its candidate", "NAME"),
     ] = None,
 ) -> StoppedRace:
-    """Stop a race that runs in another terminal or program, as Ctrl-C does there."""
-    wanted = call.task(task) if task else _raced(call)
-    if not race.is_under_way(call.space, wanted.id):
-        raise _none(f"no race of task {short(wanted.id)} runs on this device")
+    """Stop a running race.
+
+    This has the same effect as pressing Ctrl-C in the terminal or program that runs it.
+    """
+    race_task = context.resolve_task(task) if task else _find_running_race(context)
+    if not race.is_race_running(context.space, race_task.id):
+        raise _build_no_race_error(
+            f"no race for task {shorten_id(race_task.id)} is running on this device"
+        )
     if agent is None:
-        call.run(_stopped(call, wanted, signals.ALL))
-        return StoppedRace(task=wanted.id, agent=None, status=None, candidate=None)
-    run = _named(call, wanted, agent)
-    if run.waits:
-        call.run(_stopped(call, wanted, run.slot))
-        run = _named(call, wanted, agent)
-    if run.waits:
+        context.run_async(_request_stop(context, race_task, signals.ALL_RUNS))
+        return StoppedRace(task=race_task.id, agent=None, status=None, candidate=None)
+    run = _find_agent_run(context, race_task, agent)
+    if run.is_pending:
+        context.run_async(_request_stop(context, race_task, run.slot))
+        run = _find_agent_run(context, race_task, agent)
+    if run.is_pending:
         raise WaggleError(
             "failed",
-            f"the race ended before it could stop {run.name}, which can still go on",
-            f"Nothing runs now; `waggle show {short(wanted.id)}` tells what there is.",
+            f"the race exited before it could stop {run.name}, which can still be resumed",
+            f"Nothing is running now. `waggle show {shorten_id(race_task.id)}` shows the race's "
+            "state.",
         )
-    return StoppedRace(task=wanted.id, agent=run.name, status=run.status, candidate=run.candidate)
+    return StoppedRace(
+        task=race_task.id, agent=run.name, status=run.status, candidate=run.candidate
+    )
 
 
-def _none(what: str) -> WaggleError:
+def _build_no_race_error(message: str) -> WaggleError:
     return WaggleError(
         "not_found",
-        f"{what}; nothing was stopped",
-        "`waggle status` tells what goes on. Agents of `waggle work` stop with it, or by "
-        "`waggle pause`.",
+        f"{message}; nothing was stopped",
+        "`waggle status` shows what is running. To stop the agents of `waggle work`, stop that "
+        "command or run `waggle pause`.",
     )
 
 
-def _raced(call: Call) -> Task:
-    """The task that is raced on this device; raise `not_found`, `ambiguous`."""
-    found = race.under_way(call.space)
-    if not found:
-        raise _none("no race runs on this device")
-    if len(found) > 1:
-        names = few([short(one.id) for one in found], 5)
+def _find_running_race(context: Context) -> Task:
+    """Return the task of the race running on this device; raise `not_found`, `ambiguous`."""
+    running = race.list_running_races(context.space)
+    if not running:
+        raise _build_no_race_error("no race is running on this device")
+    if len(running) > 1:
+        names = format_truncated_list([shorten_id(task.id) for task in running], 5)
         raise WaggleError(
             "ambiguous",
-            f"{len(found)} races run here, of tasks {names}; nothing was stopped",
-            "Name one: `waggle stop TASK`.",
+            f"{len(running)} races are running, for tasks {names}; nothing was stopped",
+            "Specify one with `waggle stop TASK`.",
         )
-    return found[0]
+    return running[0]
 
 
-def _named(call: Call, task: Task, agent: str) -> Run:
-    """The run of an agent; raise `not_found`."""
-    found = runs(call.space.fresh(), task.id, call.space.replica)
-    for one in found:
-        if one.name == agent:
-            return one
+def _find_agent_run(context: Context, task: Task, agent: str) -> Run:
+    """Return the run of `agent`; raise `not_found`."""
+    race_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    for run in race_runs:
+        if run.name == agent:
+            return run
     raise WaggleError(
         "not_found",
-        f"no agent {agent!r} is in this race; nothing was stopped",
-        f"Those are in it: {few([one.name for one in found], 10)}.",
+        f"this race has no agent {agent!r}; nothing was stopped",
+        f"Its agents are: {format_truncated_list([run.name for run in race_runs], 10)}.",
     )
 
 
-async def _stopped(call: Call, task: Task, slot: int) -> None:
-    """Ask a race to stop, and wait until it has; raise `busy` where it does not hear."""
-    space, loop = call.space, asyncio.get_running_loop()
-    note, patience = signals.ask(space, task.id, "stop", slot), loop.time() + HEARS_S
-    while race.is_under_way(space, task.id):
-        if slot != signals.ALL:
-            found = runs(space.fresh(), task.id, space.replica)
-            if not any(one.slot == slot and one.waits for one in found):
+async def _request_stop(context: Context, task: Task, slot: int) -> None:
+    """Ask a race to stop and wait for it; raise `busy` if it does not respond."""
+    space, loop = context.space, asyncio.get_running_loop()
+    signal_path, deadline = (
+        signals.send_request(space, task.id, "stop", slot),
+        loop.time() + RESPONSE_TIMEOUT_S,
+    )
+    while race.is_race_running(space, task.id):
+        if slot != signals.ALL_RUNS:
+            race_runs = list_runs(space.refresh_view(), task.id, space.replica)
+            if not any(run.slot == slot and run.is_pending for run in race_runs):
                 break
-        if loop.time() > patience and os.path.exists(note):  # noqa: ASYNC240 - once
+        if loop.time() > deadline and os.path.exists(signal_path):  # noqa: ASYNC240 - runs only once
             raise WaggleError(
                 "busy",
-                "the race was asked to stop and does not answer",
-                "Its program may be held itself, by Ctrl-Z say: it stops when that lets it go on.",
+                "the race was asked to stop but is not responding",
+                "Its process may be suspended, for example by Ctrl-Z. It will stop when it is "
+                "resumed.",
             )
-        await asyncio.sleep(LOOK_S)
-    signals.asked(space, task.id)  # where it ended by itself, nobody has taken the note
+        await asyncio.sleep(POLL_INTERVAL_S)
+    signals.take_requests(
+        space, task.id
+    )  # Clear the signal in case the race exited without reading it.

@@ -1,4 +1,4 @@
-"""`transcript`: what an agent said and did, as it was shown while it worked."""
+"""The `transcript` command, which shows an agent's messages and tool calls."""
 
 from __future__ import annotations
 
@@ -8,26 +8,26 @@ from datetime import datetime
 from typing import Annotated
 
 from waggle.agents import clients, lanes
-from waggle.agents.noting import noted
-from waggle.agents.retelling import Passage, PassageKind, part, retold
+from waggle.agents.noting import read_events
+from waggle.agents.retelling import Passage, PassageKind, parse_passages, select_passages
 from waggle.base.errors import WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import lasted, printable, short, spelled
+from waggle.base.shape import Model
+from waggle.base.words import escape_invisible, format_duration, sanitize_line, shorten_id
 from waggle.box import output
-from waggle.log.entry import called
-from waggle.ops.call import Call
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
 from waggle.ops.operation import arg, operation, opt
-from waggle.state.runs import Run, RunStatus, agents, planned, runs
-from waggle.state.tasks import Task, some
+from waggle.state.runs import Run, RunStatus, list_planned_tasks, list_runs, list_task_agents
+from waggle.state.tasks import Task, list_tasks_by_id
 
 PAGE_BYTES = 32 * 1024
-_MARKS: dict[PassageKind, str] = {
+_PASSAGE_PREFIXES: dict[PassageKind, str] = {
     "says": "", "does": "> ", "gives": "| ", "trouble": "! ", "prints": "",
 }  # fmt: skip
 
 
-class Transcript(Shape, frozen=True, kw_only=True):
-    """A part of what an agent said and did."""
+class Transcript(Model, frozen=True, kw_only=True):
+    """One page of an agent's transcript."""
 
     task: str
     title: str
@@ -39,137 +39,151 @@ class Transcript(Shape, frozen=True, kw_only=True):
     cost_microusd: int | None
     model: str | None
     log: str
-    """The file with all that it printed."""
+    """The file with the agent's complete output."""
     passages: list[Passage]
     total: int
-    """How many passages the whole has."""
+    """The number of passages in the whole transcript."""
     before: int
-    """How many of those that were asked for stand before these."""
+    """The number of matching passages before this page."""
     after: int
 
 
-def _show(result: Transcript) -> Iterator[str]:
-    yield f"{printable(result.agent, 60)} at {short(result.task)} {printable(result.title, 80)}"
-    yield f"  {', '.join(took(result))}"
-    last = 0
-    for one in result.passages:
-        if one.n != last + 1:
+def _format_transcript(result: Transcript) -> Iterator[str]:
+    yield (
+        f"{sanitize_line(result.agent, 60)} on task {shorten_id(result.task)} "
+        f"{sanitize_line(result.title, 80)}"
+    )
+    yield f"  {', '.join(format_run_stats(result))}"
+    previous_number = 0
+    for passage in result.passages:
+        if passage.n != previous_number + 1:
             yield ""
-        last = one.n
-        mark, first = _MARKS[one.kind], f"{one.n:>5}  "
-        for row in spelled(one.text).split("\n"):
-            yield f"{first}{mark}{row}"
-            first = " " * 7
-        if one.more:
-            yield f"{first}{mark}... and {one.more} lines more"
+        previous_number = passage.n
+        prefix, margin = _PASSAGE_PREFIXES[passage.kind], f"{passage.n:>5}  "
+        for line in escape_invisible(passage.text).split("\n"):
+            yield f"{margin}{prefix}{line}"
+            margin = " " * 7
+        if passage.more:
+            yield f"{margin}{prefix}... and {passage.more} more lines"
     if not result.passages:
-        yield "nothing of it is like that" if result.total else "it has printed nothing yet"
+        yield "no passages match" if result.total else "the agent has not printed anything yet"
     elif result.before or result.after:
-        yield f"{result.before} more before, {result.after} after: --from N begins with one of them"
+        yield (
+            f"{result.before} earlier and {result.after} later passages; use --from N to start at "
+            "one of them"
+        )
 
 
-def took(result: Transcript) -> Iterator[str]:
-    """How it went, how long it took and what it cost, in words."""
+def format_run_stats(result: Transcript) -> Iterator[str]:
+    """Yield a run's status, duration, token count, cost and model as text."""
     yield result.status
     if result.duration_ms is not None:
-        yield lasted(result.duration_ms / 1000)
+        yield format_duration(result.duration_ms / 1000)
     if result.tokens is not None:
         yield f"{result.tokens:,} tokens"
     if result.cost_microusd is not None:
         yield f"${result.cost_microusd / 1_000_000:,.2f}"
     if result.model:
-        yield printable(result.model, 60)
+        yield sanitize_line(result.model, 60)
 
 
 @operation(
     "transcript",
     example="waggle transcript claude --find test_add",
-    show=_show,
+    show=_format_transcript,
     reads=True,
-    in_race="freely",  # of the tables that it reads, an agent sees its own runs alone
+    in_race="freely",  # An agent can see only its own runs in the tables this reads.
 )
 def transcript(
-    call: Call,
+    context: Context,
     task: Annotated[
-        str | None, arg("[TASK]", "the task's id; default the newest that the agent worked on here")
+        str | None, arg("[TASK]", "the task id (default: the agent's newest task on this device)")
     ] = None,
-    agent: Annotated[str | None, arg("AGENT", "its name, or the number of its run")] = None,
+    agent: Annotated[str | None, arg("AGENT", "the agent's name or run number")] = None,
     *,
-    find: Annotated[str, opt("only passages that have this text", "TEXT")] = "",
+    find: Annotated[str, opt("show only passages that contain this text", "TEXT")] = "",
     from_: Annotated[
-        int | None, opt("begin with this passage; default: the end of it", "N", least=1)
+        int | None, opt("start at this passage (default: show the end)", "N", minimum=1)
     ] = None,
-    limit: Annotated[int, opt("how much at most", "BYTES", least=1)] = PAGE_BYTES,
+    limit: Annotated[int, opt("the maximum size of the output", "BYTES", minimum=1)] = PAGE_BYTES,
 ) -> Transcript:
-    """Read what an agent said and did at a task, with what it took.
+    """Show an agent's transcript for a task.
 
-    Its model's words, its tool calls and the beginning of what they gave; of a plain command, its
-    lines. Transcripts stay on the device where the agent worked.
+    Includes the model's messages, its tool calls, the start of their results, and the run's
+    duration and cost. For a plain command, shows its output. Transcripts are available only on the
+    device where the agent ran.
     """
     if agent is None:
         task, agent = None, task
     if agent is None:
         raise WaggleError(
-            "usage", "it is not said whose transcript", "E.g. `waggle transcript claude`."
+            "usage", "no agent was specified", "For example: `waggle transcript claude`."
         )
-    where, run = _found(call, task, agent)
-    command = clients.from_log(run.command)
-    log = call.space.notes(where.id, f"{run.label}.log")
-    now_ms = call.outside.now_ms()
-    told, reader = retold(
-        output.kept(log),
-        command.dialect,
+    run_task, run = _find_run(context, task, agent)
+    command = clients.resolve_logged_spec(run.command)
+    log = context.space.get_run_path(run_task.id, f"{run.label}.log")
+    now_ms = context.runtime.now_ms()
+    passages, reader = parse_passages(
+        output.read_capped_log(log),
+        command.output_format,
         lambda: datetime.fromtimestamp(now_ms / 1000).astimezone(),
-        call.repository.work_tree or "",
+        context.repository.work_tree or "",
     )
-    shown = part(told, limit, from_, find)
+    page = select_passages(passages, limit, from_, find)
     return Transcript(
-        task=where.id,
-        title=where.body.title,
+        task=run_task.id,
+        title=run_task.body.title,
         slot=run.slot,
         agent=run.name,
         status=run.status or "unfinished",
-        duration_ms=run.duration_ms if run.status else _worked_ms(call, where.id, run, now_ms),
-        tokens=run.tokens or reader.told.tokens,
-        cost_microusd=run.cost_microusd or reader.told.cost_microusd,
-        model=run.used_model or reader.told.model or run.model,
+        duration_ms=run.duration_ms
+        if run.status
+        else _measure_elapsed_ms(context, run_task.id, run, now_ms),
+        tokens=run.tokens or reader.summary.tokens,
+        cost_microusd=run.cost_microusd or reader.summary.cost_microusd,
+        model=run.used_model or reader.summary.model or run.model,
         log=log,
-        passages=shown.passages,
-        total=len(told),
-        before=shown.before,
-        after=shown.after,
+        passages=page.passages,
+        total=len(passages),
+        before=page.before,
+        after=page.after,
     )
 
 
-def _worked_ms(call: Call, task: str, run: Run, now_ms: int) -> int | None:
-    """How long an agent has worked that has not ended; None where that was not kept."""
-    events = [one for one in noted(call.space, task) if one.slot == run.slot]
-    course = lanes.course(events, now_ms)
-    worked = course.lanes[0].worked if course and course.lanes else ()
-    return sum((one.end_ms or now_ms) - one.begin_ms for one in worked) if worked else None
+def _measure_elapsed_ms(context: Context, task: str, run: Run, now_ms: int) -> int | None:
+    """Return how long an unfinished run has been working, or None if that was not recorded."""
+    events = [item for item in read_events(context.space, task) if item.slot == run.slot]
+    timeline = lanes.build_timeline(events, now_ms)
+    intervals = timeline.lanes[0].work_phases if timeline and timeline.lanes else ()
+    return sum((item.end_ms or now_ms) - item.begin_ms for item in intervals) if intervals else None
 
 
-def _found(call: Call, task: str | None, agent: str) -> tuple[Task, Run]:
-    """The run that is meant; raise `not_found`."""
-    db, here = call.space.fresh(), call.space.replica
-    if task is not None or call.environ.get("WAGGLE_TASK"):
-        places = [call.task(task)]
+def _find_run(context: Context, task: str | None, agent: str) -> tuple[Task, Run]:
+    """Return the task and run that the arguments identify; raise `not_found`."""
+    db, replica = context.space.refresh_view(), context.space.replica
+    if task is not None or context.environ.get("WAGGLE_TASK"):
+        searched_tasks = [context.resolve_task(task)]
     else:
-        places = sorted(some(db, planned(db, here)), key=lambda one: (-one.at, one.id))
-    for place in places:
-        for run in runs(db, place.id, here):
+        searched_tasks = sorted(
+            list_tasks_by_id(db, list_planned_tasks(db, replica)),
+            key=lambda item: (-item.at, item.id),
+        )
+    for run_task in searched_tasks:
+        for run in list_runs(db, run_task.id, replica):
             if agent in {run.name, str(run.slot)}:
-                return place, run
-    place = call.task(task)
-    for writer in agents(db, place.id):
-        if writer.partition("/")[2] == agent and not writer.startswith(f"{here}/"):
+                return run_task, run
+    run_task = context.resolve_task(task)
+    for writer in list_task_agents(db, run_task.id):
+        if writer.partition("/")[2] == agent and not writer.startswith(f"{replica}/"):
             raise WaggleError(
                 "not_found",
-                f"{called(writer)} worked on another device, and its transcript is there",
-                f"Run `waggle transcript {short(place.id)} {shlex.quote(agent)}` on that device.",
+                f"{format_writer(writer)} ran on another device, which has its transcript",
+                f"Run `waggle transcript {shorten_id(run_task.id)} {shlex.quote(agent)}` on that "
+                "device.",
             )
     raise WaggleError(
         "not_found",
-        f"no agent {agent!r} has worked here" + (f" on task {short(place.id)}" if task else ""),
+        f"no agent {agent!r} has run on this device"
+        + (f" for task {shorten_id(run_task.id)}" if task else ""),
         "`waggle show TASK` lists a task's agents.",
     )

@@ -1,1 +1,1 @@
-"""Operations on tasks; `shapes` is how results show them."""
+"""Commands for tasks. `output` holds their result types and text output."""

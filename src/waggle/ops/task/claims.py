@@ -1,4 +1,4 @@
-"""`task take` and `task release`: claims, which tell others and exclude nobody."""
+"""The `task take` and `task release` commands. Claims are advisory and lock nobody out."""
 
 from __future__ import annotations
 
@@ -7,27 +7,27 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec.structs import replace
 
-from waggle.base.errors import TAKEN, WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import short, when_ms
+from waggle.base.errors import EXIT_TAKEN, WaggleError
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, shorten_id
 from waggle.ledger import reserved
-from waggle.log.entry import called
-from waggle.ops.call import Call, Durable
-from waggle.ops.operation import THIS, Arg, ThisTaskArg, Tool, arg, operation, opt
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context, Durable
+from waggle.ops.operation import REQUIRED_TASK, Arg, RequiredTaskArg, Tool, arg, operation, opt
 from waggle.ops.task.shapes import (
-    NOT_EXCLUSIVE,
+    NOT_EXCLUSIVE_NOTE,
     TaskRow,
-    giving_up,
-    own_claims,
-    row,
-    show_row,
-    to_take,
+    build_claim_release,
+    build_task_row,
+    format_task_row,
+    list_claimable_tasks,
+    list_own_claims,
 )
 from waggle.space import Draft
 from waggle.state import claims, tasks
 from waggle.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
-from waggle.state.fields import written as written_to
-from waggle.state.task_kinds import OVER_MAX
+from waggle.state.fields import read_write_ids as written_to
+from waggle.state.task_kinds import SUPERSEDED_MAX
 from waggle.state.tasks import Task, find_task
 from waggle.store.journal import Written
 
@@ -35,22 +35,26 @@ if TYPE_CHECKING:
     from waggle.ledger.locks import Lease
 
 LEASE_S = 1800
-EXCLUSIVE = "yours alone: no other device takes it with --exclusive until your lease is over"
-
-
-_SHARED = (
-    "renewed, since {} has it: so is called whoever uses your client and gives no `as`. If another"
-    " agent took it, take another task, and say `as` in each call"
+EXCLUSIVE_NOTE = (
+    "claimed exclusively: no other device can take it with --exclusive until your lease expires"
 )
 
 
-class Taken(Shape, frozen=True, kw_only=True):
-    """Whether the caller's claim holds."""
+_SHARED_NAME_NOTE = (
+    "renewed the claim of {}, the name of every agent that uses your client without `as`. If "
+    "another agent took this task, take a different one, and pass `as` in every call"
+)
+
+
+class Taken(Model, frozen=True, kw_only=True):
+    """The outcome of an attempt to claim a task."""
 
     claimed: bool
     exclusive: bool
-    """Whether a ledger keeps all others out who ask it, too; else two agents may claim a task
-    before they see each other."""
+    """Whether the ledger excludes all others that consult it.
+
+    Otherwise two agents may claim the same task before they sync.
+    """
     task: TaskRow
     claim: str | None
     holder: str | None
@@ -59,223 +63,264 @@ class Taken(Shape, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _show_taken(result: Taken) -> Iterator[str]:
-    yield from show_row(result.task)
+def _format_claim(result: Taken) -> Iterator[str]:
+    yield from format_task_row(result.task)
     yield result.note
 
 
 @operation(
     "task take",
     example="waggle task take 3fa2b1c0 --lease 3600",
-    show=_show_taken,
+    show=_format_claim,
     writes=True,
-    status=lambda result: 0 if result.claimed else TAKEN,
+    status=lambda result: 0 if result.claimed else EXIT_TAKEN,
     tool=Tool(
-        "Claim a task or renew your claim, so that others see who works on it. "
-        "Go on only if `claimed`.",
-        takes=(
-            Arg("task", "task id; default the first that is ready"),
+        "Claim a task or renew your claim. Continue only if `claimed`.",
+        arguments=(
+            Arg("task", "task id; default the first ready one"),
             Arg("lease", "seconds"),
-            Arg("anyway", "take it over from its holder"),
-            Arg("exclusive", "keep other devices out; needs a ledger"),
+            Arg("anyway", "take over from its holder"),
+            Arg("exclusive", "exclude other devices; needs a ledger"),
         ),
     ),
     in_race="own tasks",
 )
 def task_take(
-    call: Call,
+    context: Context,
     task: Annotated[
-        str | None, arg("[TASK]", "the task's id; default: the first that is ready")
+        str | None, arg("[TASK]", "the task id (default: the first ready task)")
     ] = None,
     *,
     lease: Annotated[
-        int, opt("for how long, in seconds; take again to renew", "S", least=1, most=LEASE_S_MAX)
+        int,
+        opt(
+            "the claim's duration in seconds; take the task again to renew it",
+            "S",
+            minimum=1,
+            maximum=LEASE_S_MAX,
+        ),
     ] = LEASE_S,
-    anyway: Annotated[bool, opt("take over from whoever holds it")] = False,
+    anyway: Annotated[bool, opt("take the task over from its current holder")] = False,
     exclusive: Annotated[
-        bool, opt("let no other device take it so; needs the ledger, see `waggle ledger init`")
+        bool,
+        opt(
+            "exclude other devices that use --exclusive (needs a ledger: see `waggle ledger init`)"
+        ),
     ] = False,
 ) -> Taken:
-    """Claim a task, or renew your claim: others see that you work on it, and until when."""
-    first = call.first_write
-    if first is not None:
-        return _taken(call, _claimed_before(call, first))
-    now_ms, me = call.outside.now_ms(), call.writer
-    task = task or call.environ.get("WAGGLE_TASK")
-    wanted = _wanted(call, task, now_ms)
-    if wanted.state != "open" or not wanted.visible:
+    """Claim a task, or renew your claim.
+
+    Other agents can see that you are working on it, and until when.
+    """
+    previous_write = context.previous_write
+    if previous_write is not None:
+        return _report_own_claim(context, _find_previous_claim(context, previous_write))
+    now_ms, writer = context.runtime.now_ms(), context.writer
+    task = task or context.environ.get("WAGGLE_TASK")
+    selected = _select_task(context, task, now_ms)
+    if selected.state != "open" or not selected.visible:
         raise WaggleError(
             "invalid",
-            f"task {short(wanted.id)} is {wanted.state if wanted.visible else 'removed'}",
-            "Take another: `waggle task take`. Only if it has to be done anew: "
-            f"`waggle task edit {short(wanted.id)} --state open`.",
+            f"task {shorten_id(selected.id)} is "
+            f"{selected.state if selected.visible else 'removed'}",
+            "Take another with `waggle task take`. If this one really must be redone, run "
+            f"`waggle task edit {shorten_id(selected.id)} --state open`.",
         )
-    winner = claims.holder(call.space.fresh(), wanted.id, now_ms)
-    if winner is not None and winner.by != me and not anyway:
-        return _result(call, wanted.id, None)
-    kept = None
+    winner = claims.find_winning_claim(context.space.refresh_view(), selected.id, now_ms)
+    if winner is not None and winner.by != writer and not anyway:
+        return _build_claim_result(context, selected.id, None)
+    reservation = None
     if exclusive:
-        is_ours, wanted, kept = _reserved(call, [wanted] if task else [], lease)
+        is_ours, selected, reservation = _reserve_in_ledger(
+            context, [selected] if task else [], lease
+        )
         if not is_ours:
-            return _result(call, wanted.id, None, kept)
-    if winner is not None and winner.by == me:
-        call.append(TaskRenew(claim=winner.id, lease_s=lease))
-        taken = _taken(call, winner.id, kept)
-        return replace(taken, note=_SHARED.format(call.by.name)) if call.unnamed else taken
-    standing = claims.standing(call.space.fresh(), wanted.id)
-    over = [one.id for one in standing if anyway or one.by == me or not one.holds(now_ms)]
-    claim = TaskClaim(task=wanted.id, lease_s=lease, over=tuple(over[:OVER_MAX]))
-    written, _ = call.append(claim)
-    taken = _taken(call, written.id, kept)
-    if not taken.claimed:
-        # Another process was earlier by a moment: what lost at once shall not stand in its way.
-        call.space.append(Draft(body=TaskRelease(claims=(written.id,))), call.by)
-    return taken
+            return _build_claim_result(context, selected.id, None, reservation)
+    if winner is not None and winner.by == writer:
+        context.append(TaskRenew(claim=winner.id, lease_s=lease))
+        outcome = _report_own_claim(context, winner.id, reservation)
+        return (
+            replace(outcome, note=_SHARED_NAME_NOTE.format(context.agent.name))
+            if context.has_shared_name
+            else outcome
+        )
+    active_claims = claims.list_unreleased_claims(context.space.refresh_view(), selected.id)
+    over = [
+        other.id
+        for other in active_claims
+        if anyway or other.by == writer or not other.is_active(now_ms)
+    ]
+    claim = TaskClaim(task=selected.id, lease_s=lease, over=tuple(over[:SUPERSEDED_MAX]))
+    written, _ = context.append(claim)
+    outcome = _report_own_claim(context, written.id, reservation)
+    if not outcome.claimed:
+        # Another process won by a moment. Release the losing claim so that it does not get in the
+        # way.
+        context.space.append(Draft(body=TaskRelease(claims=(written.id,))), context.agent)
+    return outcome
 
 
-def _wanted(call: Call, named: str | None, now_ms: int) -> Task:
-    if named:
-        return call.task(named)
-    ready = to_take(call)
+def _select_task(context: Context, prefix: str | None, now_ms: int) -> Task:
+    if prefix:
+        return context.resolve_task(prefix)
+    ready = list_claimable_tasks(context)
     if not ready:
-        raise _none_ready(call, now_ms)
+        raise _build_no_ready_task_error(context, now_ms)
     return ready[0]
 
 
-def _reserved(call: Call, named: Sequence[Task], lease_s: int) -> tuple[bool, Task, Lease]:
-    """Take the task that is named in the ledger, or the first ready one that nobody else has there.
+def _reserve_in_ledger(
+    context: Context, requested: Sequence[Task], lease_s: int
+) -> tuple[bool, Task, Lease]:
+    """Reserve the requested task in the ledger, or else the first ready task that is free there.
 
-    Others may have taken or ended tasks that look ready here, as their logs have not come yet.
-    Gives whether it is ours now, and which one, with the lease of whoever has it.
+    A task that looks ready here may have been taken or finished on a device whose log has not been
+    synced yet. Returns whether the reservation is ours, the task, and the holder's lease.
     """
-    db, taken = call.space.fresh(), None
-    reserving = reserved.TaskReserver(call.space, call.writer)
-    for task in named or to_take(call):
-        is_ours, kept = reserving.take(task.id, lease_s, written_to(db, task.id))
+    db, first_taken = context.space.refresh_view(), None
+    reserver = reserved.TaskReserver(context.space, context.writer)
+    for task in requested or list_claimable_tasks(context):
+        is_ours, reservation = reserver.reserve(task.id, lease_s, written_to(db, task.id))
         if is_ours:
-            return True, task, kept
-        if not kept.ended:
-            taken = taken or (False, task, kept)
-        elif named:
+            return True, task, reservation
+        if not reservation.ended:
+            first_taken = first_taken or (False, task, reservation)
+        elif requested:
             raise WaggleError(
                 "invalid",
-                f"task {short(task.id)} is done, by {called(kept.holder)}; this device has not "
-                "heard of it yet",
-                f"Take another: `{call.command('task take')} --exclusive`.",
+                f"task {shorten_id(task.id)} was completed by "
+                f"{format_writer(reservation.holder)}, which has not been synced to this device "
+                "yet",
+                f"Take another: `{context.format_command('task take')} --exclusive`.",
             )
-    if taken is None:
-        raise _none_ready(call, call.outside.now_ms())
-    return taken
+    if first_taken is None:
+        raise _build_no_ready_task_error(context, context.runtime.now_ms())
+    return first_taken
 
 
-def _none_ready(call: Call, now_ms: int) -> WaggleError:
-    """Error for a list of which others have all."""
-    db = call.space.fresh()
-    own = [one.task for one in own_claims(call) if one.holds(now_ms)]
-    for task in tasks.some(db, own):
+def _build_no_ready_task_error(context: Context, now_ms: int) -> WaggleError:
+    """Return the error for a queue in which no task is available."""
+    db = context.space.refresh_view()
+    claimed_ids = [claim.task for claim in list_own_claims(context) if claim.is_active(now_ms)]
+    for task in tasks.list_tasks_by_id(db, claimed_ids):
         if task.state == "open":
-            step = f"Go on with yours: `waggle task show {short(task.id)}`."
+            hint = f"Continue with your own task: `waggle task show {shorten_id(task.id)}`."
             break
     else:
-        step = "See who has the others, and what they wait for: `waggle task list`."
-    return WaggleError("not_found", "no task is ready", step)
+        hint = "Run `waggle task list` to see which tasks are claimed or blocked."
+    return WaggleError("not_found", "no task is ready", hint)
 
 
-def _claimed_before(call: Call, first: Written) -> str:
-    """The claim that the first call with this key made or renewed."""
+def _find_previous_claim(context: Context, previous_write: Written) -> str:
+    """Return the claim that the first call with this idempotency key made or renewed."""
     try:
-        return call.recorded(first, TaskRenew).claim
+        return context.read_recorded_body(previous_write, TaskRenew).claim
     except WaggleError:
-        call.recorded(first, TaskClaim)  # or else the key belongs to another kind of write
-        return first.id
+        context.read_recorded_body(
+            previous_write, TaskClaim
+        )  # Raises if the key is for another kind of entry.
+        return previous_write.id
 
 
-def _taken(call: Call, claim: str, kept: Lease | None = None) -> Taken:
-    """What became of an own claim."""
-    found = claims.find_claim(call.space.fresh(), claim)
-    return _result(call, found.task, found, kept)
+def _report_own_claim(context: Context, claim: str, reservation: Lease | None = None) -> Taken:
+    """Return the outcome of one of the caller's claims."""
+    own_claim = claims.find_claim(context.space.refresh_view(), claim)
+    return _build_claim_result(context, own_claim.task, own_claim, reservation)
 
 
-def _result(call: Call, task: str, own: Claim | None, kept: Lease | None = None) -> Taken:
-    """Who has a task; `kept` is what the ledger says, where it was asked."""
-    if kept is not None and own is None:
-        winner: Claim | None = Claim("", task, kept.holder, 0, kept.until_ms, 0)
+def _build_claim_result(
+    context: Context, task: str, own_claim: Claim | None, reservation: Lease | None = None
+) -> Taken:
+    """Return who holds `task`. `reservation` is the ledger's answer, if it was consulted."""
+    if reservation is not None and own_claim is None:
+        winner: Claim | None = Claim("", task, reservation.holder, 0, reservation.until_ms, 0)
     else:
-        winner = claims.holder(call.space.fresh(), task, call.outside.now_ms())
-    claimed = own is not None and winner is not None and winner.by == call.writer
+        winner = claims.find_winning_claim(
+            context.space.refresh_view(), task, context.runtime.now_ms()
+        )
+    claimed = own_claim is not None and winner is not None and winner.by == context.writer
     return Taken(
         claimed=claimed,
-        exclusive=claimed and kept is not None,
-        task=row(call, find_task(call.space.fresh(), task)),
-        claim=own.id if own else None,
+        exclusive=claimed and reservation is not None,
+        task=build_task_row(context, find_task(context.space.refresh_view(), task)),
+        claim=own_claim.id if own_claim else None,
         holder=winner.by if winner else None,
-        until=when_ms(winner.ends_ms) if winner else None,
-        note=_why_not(call, winner, own) if not claimed else EXCLUSIVE if kept else NOT_EXCLUSIVE,
-        durable=Durable(journal=own is not None),
+        until=format_epoch_ms(winner.ends_ms) if winner else None,
+        note=_explain_failed_claim(context, winner, own_claim)
+        if not claimed
+        else EXCLUSIVE_NOTE
+        if reservation
+        else NOT_EXCLUSIVE_NOTE,
+        durable=Durable(journal=own_claim is not None),
     )
 
 
-def _why_not(call: Call, winner: Claim | None, own: Claim | None) -> str:
+def _explain_failed_claim(context: Context, winner: Claim | None, own_claim: Claim | None) -> str:
     if winner is None:
-        return "the claim was given up or has lapsed; take the task again"
-    before, another = "lost to" if own else "already taken by", call.command("task take")
-    who, end = called(winner.by), when_ms(winner.ends_ms)
-    return f"{before} {who} until {end}; take another: `{another}`"
+        return "the claim was released or has expired; take the task again"
+    prefix, take_command = (
+        "lost to" if own_claim else "already taken by",
+        context.format_command("task take"),
+    )
+    holder, expiry = format_writer(winner.by), format_epoch_ms(winner.ends_ms)
+    return f"{prefix} {holder} until {expiry}; take another: `{take_command}`"
 
 
-class Released(Shape, frozen=True, kw_only=True):
-    """The claims that were given up."""
+class Released(Model, frozen=True, kw_only=True):
+    """The claims that were released."""
 
     task: TaskRow
     claims: tuple[str, ...]
     durable: Durable = Durable()
 
 
-def _named(call: Call, prefix: str) -> Task:
+def _resolve_task_to_release(context: Context, prefix: str) -> Task:
     try:
-        return call.task(prefix)
+        return context.resolve_task(prefix)
     except WaggleError as error:
         if error.code != "not_found":
             raise
         raise WaggleError(
             "not_found",
             error.message,
-            "See `waggle task list --mine`. A suspected secret that was held back is let go by "
-            "`waggle release`.",
+            "See `waggle task list --mine`. To release a quarantined entry, use `waggle release`.",
         ) from error
 
 
-def _show_released(result: Released) -> Iterator[str]:
-    yield f"gave up {len(result.claims)} claim{'s' * (len(result.claims) > 1)}"
-    yield from show_row(result.task)
+def _format_released(result: Released) -> Iterator[str]:
+    yield f"released {len(result.claims)} claim{'s' * (len(result.claims) > 1)}"
+    yield from format_task_row(result.task)
 
 
 @operation(
     "task release",
     example="waggle task release 3fa2b1c0",
-    show=_show_released,
+    show=_format_released,
     writes=True,
-    tool=Tool("Give up your claim on a task.", takes=(THIS,)),
+    tool=Tool("Release your claim on a task.", arguments=(REQUIRED_TASK,)),
     in_race="own tasks",
 )
-def task_release(call: Call, task: ThisTaskArg) -> Released:
-    """Give up your claim on a task, so that others see it as ready again.
+def task_release(context: Context, task: RequiredTaskArg) -> Released:
+    """Release your claim on a task.
 
-    What was held as a suspected secret is let go by `waggle release`.
+    Other agents then see it as ready again. To release an entry that was quarantined as a possible
+    secret, use `waggle release` instead.
     """
-    task, first = _named(call, task).id, call.first_write
-    if first is None:
-        release = giving_up(call, task)
+    task, previous_write = _resolve_task_to_release(context, task).id, context.previous_write
+    if previous_write is None:
+        release = build_claim_release(context, task)
         if release is None:
             raise WaggleError(
                 "not_found",
-                f"you act as {call.by.name}, who holds no claim on task {short(task)}",
-                "See your claims: `waggle task list --mine`; WAGGLE_AGENT or `--as` says who acts.",
+                f"you are acting as {context.agent.name}, who has no claim on task "
+                f"{shorten_id(task)}",
+                "List your claims with `waggle task list --mine`. WAGGLE_AGENT or `--as` sets "
+                "the acting agent.",
             )
-        _, release = call.append(release)
+        _, release = context.append(release)
     else:
-        release = call.recorded(first, TaskRelease)
-        task = claims.find_claim(call.space.fresh(), release.claims[0]).task
-    reserved.unreserve(call.space, task, call.writer)
-    found = row(call, find_task(call.space.fresh(), task))
-    return Released(task=found, claims=release.claims)
+        release = context.read_recorded_body(previous_write, TaskRelease)
+        task = claims.find_claim(context.space.refresh_view(), release.claims[0]).task
+    reserved.release_task(context.space, task, context.writer)
+    task_row = build_task_row(context, find_task(context.space.refresh_view(), task))
+    return Released(task=task_row, claims=release.claims)

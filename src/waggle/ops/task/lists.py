@@ -1,4 +1,4 @@
-"""`task list`, `task ready` and `task show`."""
+"""The `task list`, `task ready` and `task show` commands."""
 
 from __future__ import annotations
 
@@ -7,84 +7,86 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short, when_ms
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, sanitize_line, shorten_id
 from waggle.choice import candidates
 from waggle.choice.verdicts import Verdict
-from waggle.log.entry import called
-from waggle.ops.call import Call
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
 from waggle.ops.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
 from waggle.ops.task import shapes
 from waggle.ops.verdict_text import format_question, format_verdict_lines, format_with_reason
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state import fields as task_fields
-from waggle.state.similar import Similar, similar
+from waggle.state.similar import Similar, find_similar_tasks
 from waggle.state.task_kinds import State
 from waggle.state.task_lists import Needed
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 from waggle.work import last_look
 
 if TYPE_CHECKING:
-    from waggle.choice.ballot import Standing
+    from waggle.choice.ballot import BallotCandidate
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
 
-class TaskRows(Shape, frozen=True, kw_only=True):
-    """Tasks, the most urgent first, then the oldest."""
+class TaskRows(Model, frozen=True, kw_only=True):
+    """Tasks, ordered by priority and then by age."""
 
     tasks: list[shapes.TaskRow]
     cycles: list[tuple[str, ...]]
-    """Open tasks that wait for one another in a circle; none of them gets ready."""
+    """Dependency cycles among open tasks. None of these tasks can become ready."""
     lost: list[shapes.Lost]
-    """Claims of the caller's that lost to another agent's."""
+    """The caller's claims that lost to another agent's."""
     more: bool
-    """Whether there are others, beyond the limit."""
+    """Whether there are more tasks beyond the limit."""
 
 
-def _show_list(result: TaskRows) -> Iterator[str]:
+def _format_task_list(result: TaskRows) -> Iterator[str]:
     if not result.tasks:
-        yield "no such task; see all: waggle task list --all"
-    yield from _show_rows(result)
+        yield "no matching tasks; list all with `waggle task list --all`"
+    yield from _format_task_rows(result)
 
 
 @operation(
     "task list",
     example="waggle task list --label parser --all",
-    show=_show_list,
+    show=_format_task_list,
     reads=True,
     personal=True,
     tool=Tool(
-        "List tasks, most urgent first: state, who holds a claim, what they wait for.",
-        takes=(
+        "List tasks by priority, with state, claims and blockers.",
+        arguments=(
             Arg("state"),
             Arg("label", "only with all these", name="labels"),
             Arg("mine", "only those you claimed"),
-            Arg("conflicts", "only those with fields at odds"),
-            Arg("limit", "how many; default 20"),
+            Arg("conflicts", "only those with conflicts"),
+            Arg("limit", "default 20"),
         ),
         name="tasks",
     ),
     in_race="freely",
 )
 def task_list(
-    call: Call,
+    context: Context,
     *,
     state: Annotated[State, opt("only tasks in this state")] = "open",
     label: LabelOpt = (),
-    mine: Annotated[bool, opt("only tasks that you claimed, whatever their state")] = False,
-    conflicts: Annotated[bool, opt("only tasks with a conflict, whatever their state")] = False,
-    all_: Annotated[bool, opt("tasks in every state, removed ones too")] = False,
+    mine: Annotated[bool, opt("only tasks that you claimed, in any state")] = False,
+    conflicts: Annotated[bool, opt("only tasks with a conflict, in any state")] = False,
+    all_: Annotated[bool, opt("include tasks in every state, and removed ones")] = False,
     limit: LimitOpt = 20,
 ) -> TaskRows:
-    """List tasks with how they stand: open ones, the most urgent first."""
-    db = call.space.fresh()
-    if mine:  # the latest claim first
-        claimed = tasks.some(db, dict.fromkeys(claim.task for claim in shapes.own_claims(call)))
-        found = [task for task in claimed if set(label) <= set(task.body.labels)]
+    """List open tasks by priority."""
+    db = context.space.refresh_view()
+    if mine:  # newest claim first
+        claimed = tasks.list_tasks_by_id(
+            db, dict.fromkeys(claim.task for claim in shapes.list_own_claims(context))
+        )
+        matches = [task for task in claimed if set(label) <= set(task.body.labels)]
     else:
-        found = task_lists.listed(
+        matches = task_lists.list_tasks(
             db,
             limit + 1 if limit else -1,
             state=None if all_ or conflicts else state,
@@ -92,75 +94,80 @@ def task_list(
             conflicts=conflicts,
             removed=all_,
         )
-    return _rows(call, found, limit)
+    return _build_task_rows(context, matches, limit)
 
 
-def _rows(call: Call, found: list[Task], limit: int) -> TaskRows:
-    """Up to `limit` of the tasks that were found, which may be one more; 0 for all."""
+def _build_task_rows(context: Context, matches: list[Task], limit: int) -> TaskRows:
+    """Return up to `limit` tasks (0 for all). `matches` may hold one more, to detect the rest."""
     return TaskRows(
-        tasks=shapes.rows(call, found[: limit or None]),
-        more=0 < limit < len(found),
-        cycles=cycles.found(call.space.fresh()),
-        lost=shapes.lost(call),
+        tasks=shapes.build_task_rows(context, matches[: limit or None]),
+        more=0 < limit < len(matches),
+        cycles=cycles.find_cycles(context.space.refresh_view()),
+        lost=shapes.list_lost_claims(context),
     )
 
 
-def _show_rows(result: TaskRows) -> Iterator[str]:
-    for one in result.tasks:
-        yield from shapes.show_row(one)
+def _format_task_rows(result: TaskRows) -> Iterator[str]:
+    for task in result.tasks:
+        yield from shapes.format_task_row(task)
     if result.more:
-        yield "there are more: --limit 0"
-    for circle in result.cycles:
-        yield f"waiting in a circle: {shapes.way_round(circle)}"
-    yield from shapes.show_lost(result.lost)
+        yield "more tasks exist; show all with --limit 0"
+    for cycle in result.cycles:
+        yield f"dependency cycle: {shapes.format_cycle(cycle)}"
+    yield from shapes.format_lost_claims(result.lost)
 
 
-def _show_ready(result: TaskRows) -> Iterator[str]:
+def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
     if not result.tasks:
-        yield "no task is ready; see what the others wait for: waggle task list"
-    yield from _show_rows(result)
+        yield "no task is ready; run `waggle task list` to see what is blocked"
+    yield from _format_task_rows(result)
 
 
 @operation(
     "task ready",
     example="waggle task ready --limit 5",
-    show=_show_ready,
+    show=_format_ready_tasks,
     reads=True,
     personal=True,
     in_race="freely",
 )
-def task_ready(call: Call, *, label: LabelOpt = (), limit: LimitOpt = 20) -> TaskRows:
-    """List the tasks to work on: open, waiting for no other, claimed by nobody."""
-    now_ms = call.outside.now_ms()
-    found = task_lists.ready(call.space.fresh(), now_ms, limit + 1 if limit else -1, label)
-    return _rows(call, found, limit)
+def task_ready(context: Context, *, label: LabelOpt = (), limit: LimitOpt = 20) -> TaskRows:
+    """List tasks that are ready to be claimed.
+
+    A task is ready if it is open, unclaimed and not waiting for another task.
+    """
+    now_ms = context.runtime.now_ms()
+    matches = task_lists.list_ready_tasks(
+        context.space.refresh_view(), now_ms, limit + 1 if limit else -1, label
+    )
+    return _build_task_rows(context, matches, limit)
 
 
-class ClaimShape(Shape, frozen=True, kw_only=True):
-    """A claim that holds; the first one wins."""
+class ClaimShape(Model, frozen=True, kw_only=True):
+    """An active claim. The first one in a list wins."""
 
     id: str
     by: str
     until: str
 
 
-class TaskDetail(Shape, frozen=True, kw_only=True):
-    """A task with everything that is known of it."""
+class TaskDetail(Model, frozen=True, kw_only=True):
+    """A task with all of its details."""
 
     task: shapes.TaskRow
     prompt: str
     note: str
     result: str | None
-    """The candidate that came out of the work, where one was named."""
+    """The candidate that completed the task, if one was recorded."""
     conflicts: list[shapes.ConflictShape]
     claims: list[ClaimShape]
     needs: list[Needed]
     dependents: list[str]
     cycle: tuple[str, ...]
-    """The way on which it waits for itself; empty where it does not."""
+    """The dependency cycle that contains the task; empty if there is none."""
     similar: list[Similar] = msgspec.field(default_factory=list)
     queue_state: str | None = None
-    """Its state when the queue was last seen here, such as `review` or `needs_input`."""
+    """Its state in the last queue snapshot, such as `review` or `needs_input`."""
     queue_reason: str = ""
     """The reason for that state, or its agent's question."""
     best_candidate: str | None = None
@@ -171,7 +178,7 @@ class TaskDetail(Shape, frozen=True, kw_only=True):
     """Whether the operator approved that candidate."""
 
 
-def _show_progress(result: TaskDetail) -> Iterator[str]:
+def _format_progress(result: TaskDetail) -> Iterator[str]:
     if result.queue_state == "needs_input":
         yield "its agent asks:"
         yield from format_question(result.task.id, result.queue_reason)
@@ -181,75 +188,96 @@ def _show_progress(result: TaskDetail) -> Iterator[str]:
         yield from format_with_reason(heading, result.queue_reason)
     if result.best_candidate and result.verdict:
         first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)
-        yield f"candidate {short(result.best_candidate)}: {first}"
+        yield f"candidate {shorten_id(result.best_candidate)}: {first}"
         yield from (f"  {line}" for line in evidence)
 
 
-def _show_detail(result: TaskDetail) -> Iterator[str]:
-    yield from shapes.show_row(result.task)
+def _format_task_detail(result: TaskDetail) -> Iterator[str]:
+    yield from shapes.format_task_row(result.task)
     for name, text in (("prompt", result.prompt), ("note", result.note)):
         if text and text != result.task.title:
-            yield from (f"{name}: {printable(line)}" for line in text.splitlines())
+            yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
     if result.result and not (result.verdict and result.result == result.best_candidate):
-        yield f"result: candidate {short(result.result)}"
-    yield from _show_progress(result)
+        yield f"completed by candidate {shorten_id(result.result)}"
+    yield from _format_progress(result)
     for claim in result.claims[1:]:
-        yield f"also claimed by {called(claim.by)}: lost to {called(result.claims[0].by)}"
-    for one in result.needs:
-        yield f"depends on {short(one.id)} ({one.state})"
+        yield (
+            f"also claimed by {format_writer(claim.by)}: lost to "
+            f"{format_writer(result.claims[0].by)}"
+        )
+    for dependency in result.needs:
+        yield f"depends on {shorten_id(dependency.id)} ({dependency.state})"
     if result.dependents:
-        yield f"waited for by {' '.join(short(entry) for entry in result.dependents)}"
+        yield f"required by {' '.join(shorten_id(entry) for entry in result.dependents)}"
     if result.cycle:
-        yield f"waits for itself: {shapes.way_round(result.cycle)}"
-    yield from shapes.show_conflicts(result.conflicts)
-    yield from shapes.show_similar(result.similar)
-    yield f"to write over all this: --supersedes {result.task.seen}"
+        yield f"dependency cycle: {shapes.format_cycle(result.cycle)}"
+    yield from shapes.format_conflicts(result.conflicts)
+    yield from shapes.format_similar_tasks(result.similar)
+    yield f"to replace the values shown: --supersedes {result.task.seen}"
 
 
 @operation(
     "task show",
     example="waggle task show 3fa2b1c0",
-    show=_show_detail,
+    show=_format_task_detail,
     reads=True,
     personal=True,
-    tool=Tool("Show a task: assignment, conflicts, claims, what it waits for.", takes=(TASK,)),
+    tool=Tool("Show a task: prompt, conflicts, claims, dependencies.", arguments=(TASK,)),
     in_race="freely",
 )
-def task_show(call: Call, task: TaskArg = None) -> TaskDetail:
-    """Show a task: its fields, conflicts, claims, what it waits for and what waits for it."""
-    db, wanted = call.space.fresh(), call.task(task)
-    fields = tasks.fields_of(db, wanted.id)
-    held = claims.claims(db, wanted.id, call.outside.now_ms())
-    seen = None if call.racing else last_look.find_task(call.space.store_dir, wanted.id)
-    best = _find_best(call, wanted.id, (seen and seen.result) or task_fields.result(fields))
+def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
+    """Show a task's details.
+
+    Includes its fields, conflicts, claims, dependencies and dependents.
+    """
+    db, resolved_task = context.space.refresh_view(), context.resolve_task(task)
+    fields = tasks.read_task_fields(db, resolved_task.id)
+    active_claims = claims.list_active_claims(db, resolved_task.id, context.runtime.now_ms())
+    queue_task = (
+        None if context.in_race else last_look.find_task(context.space.store_dir, resolved_task.id)
+    )
+    best = _find_best_candidate(
+        context,
+        resolved_task.id,
+        (queue_task and queue_task.result) or task_fields.get_result_candidate(fields),
+    )
     return TaskDetail(
-        task=shapes.row(call, wanted),
-        prompt=wanted.prompt,
-        note=str(fields["note"].shown.said),
-        result=task_fields.result(fields),
-        conflicts=shapes.at_odds(fields),
-        claims=[ClaimShape(id=one.id, by=one.by, until=when_ms(one.ends_ms)) for one in held],
-        needs=task_lists.needed(db, wanted.id),
-        dependents=task_lists.dependents(db, wanted.id),
-        cycle=cycles.through(db, wanted.id),
-        similar=similar(db, wanted.body.title, (wanted.at, wanted.id)),
-        queue_state=seen.state if seen else None,
-        queue_reason=seen.why if seen else "",
+        task=shapes.build_task_row(context, resolved_task),
+        prompt=resolved_task.prompt,
+        note=str(fields["note"].latest_head.decoded_value),
+        result=task_fields.get_result_candidate(fields),
+        conflicts=shapes.list_conflicts(fields),
+        claims=[
+            ClaimShape(id=claim.id, by=claim.by, until=format_epoch_ms(claim.ends_ms))
+            for claim in active_claims
+        ],
+        needs=task_lists.list_dependencies(db, resolved_task.id),
+        dependents=task_lists.list_dependents(db, resolved_task.id),
+        cycle=cycles.find_cycle_through(db, resolved_task.id),
+        similar=find_similar_tasks(
+            db, resolved_task.body.title, (resolved_task.at, resolved_task.id)
+        ),
+        queue_state=queue_task.state if queue_task else None,
+        queue_reason=queue_task.why if queue_task else "",
         best_candidate=best.id if best else None,
         verdict=best.verdict if best else None,
         approved=bool(best and best.ruled > 0 and best.rejected is None),
     )
 
 
-def _find_best(call: Call, task: str, used: str | None) -> Standing | None:
-    """Return the candidate `used` for `task`, or else the first that is not rejected."""
-    if not candidates.has_any(call.space.fresh(), task):
+def _find_best_candidate(
+    context: Context, task: str, preferred: str | None
+) -> BallotCandidate | None:
+    """Return the `preferred` candidate of `task`, or else the best one that is not rejected."""
+    if not candidates.exist_for_task(context.space.refresh_view(), task):
         return None
-    from waggle.choice import ballot, outcome, rules  # slow to load, and lists do not need them
+    from waggle.choice import ballot, outcome, rules  # imported lazily: slow, unused by lists
 
-    db, here = call.space.fresh(), call.space.replica
-    found = ballot.read(db, task, believed(db, here), here)
-    places = outcome.choose(found, outcome.parse(rules.DEFAULT)).places
-    ranked = [place.candidate for place in places]
-    ranked.sort(key=lambda standing: standing.id != used)
-    return next((standing for standing in ranked if standing.rejected is None), None)
+    db, replica = context.space.refresh_view(), context.space.replica
+    task_ballot = ballot.read_ballot(db, task, get_trusted_replicas(db, replica), replica)
+    ranks = outcome.rank_candidates(
+        task_ballot, outcome.parse_rule_expression(rules.DEFAULT_RULE)
+    ).places
+    ranked = [place.candidate for place in ranks]
+    ranked.sort(key=lambda candidate: candidate.id != preferred)
+    return next((candidate for candidate in ranked if candidate.rejected is None), None)

@@ -1,4 +1,4 @@
-"""Shapes of tasks as lists and edits show them, with what an agent needs for its next write."""
+"""Result types and text output for tasks, including what an agent needs for its next edit."""
 
 from __future__ import annotations
 
@@ -8,34 +8,42 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.base.ids import blake2b, check_prefix, unique
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short, when, when_ms
+from waggle.base.ids import blake2b, normalize_id_prefix, require_unique_match
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.choice import candidates
-from waggle.log.entry import called
-from waggle.ops.call import Call
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context
 from waggle.state import claims, task_lists, tasks
 from waggle.state import fields as task_fields
 from waggle.state.claims import Claim, TaskRelease
-from waggle.state.fields import Fields, Write
+from waggle.state.fields import Fields, FieldWrite
 from waggle.state.registers import Register
 from waggle.state.similar import Similar
-from waggle.state.task_kinds import OVER_MAX, Field, State
+from waggle.state.task_kinds import SUPERSEDED_MAX, Field, State
 from waggle.state.task_lists import Needed
 from waggle.state.tasks import Task
 
-_SEEN = "Take `seen` from what `waggle task show TASK --json` gives."
-SEEN_CHARS = 12
-"""How much of an id stands in a token of what was seen."""
-WAITS_SHOWN = 5
-"""How many tasks that one waits for are named on the screen."""
+_SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
+SEEN_ID_CHARS = 12
+"""The length of each id prefix in a `seen` token."""
+MAX_BLOCKERS_SHOWN = 5
+"""How many blocking tasks are printed."""
 READY_MAX = 100
-"""Among so many ready tasks a device looks for the one that it takes."""
-NOT_EXCLUSIVE = "claimed, not exclusive: another agent may claim it too before they see each other"
+"""How many ready tasks a device chooses from."""
+NOT_EXCLUSIVE_NOTE = (
+    "claimed, but not exclusively: another agent may claim it too before you both sync"
+)
 
 
-class TaskShape(Shape, frozen=True, kw_only=True):
-    """A task as results carry it."""
+class TaskShape(Model, frozen=True, kw_only=True):
+    """A task as it appears in command results."""
 
     id: str
     title: str
@@ -46,20 +54,20 @@ class TaskShape(Shape, frozen=True, kw_only=True):
     candidates: int
 
 
-def task_shape(task: Task, candidates: int) -> TaskShape:
+def build_task_model(task: Task, candidate_count: int) -> TaskShape:
     return TaskShape(
         id=task.id,
         title=task.body.title,
         by=task.by,
-        at=when(task.at),
+        at=format_timestamp(task.at),
         base=task.body.base,
         rule=task.body.rule,
-        candidates=candidates,
+        candidates=candidate_count,
     )
 
 
 class TaskRow(TaskShape, frozen=True, kw_only=True):
-    """A task with how it stands."""
+    """A task with its current state."""
 
     state: State
     removed: bool
@@ -67,27 +75,27 @@ class TaskRow(TaskShape, frozen=True, kw_only=True):
     labels: tuple[str, ...]
     depends: tuple[str, ...]
     review: bool = False
-    """Whether a result counts only after the operator approved it."""
+    """Whether a candidate is accepted only after the operator approves it."""
     assignee: str = ""
-    """The agent that is to work it off; empty where any may."""
+    """The agent that must work on it; empty if any agent may."""
     blockers: int
-    """How many tasks it waits for."""
+    """The number of unfinished dependencies."""
     waits: tuple[Needed, ...] = ()
-    """These tasks, and how each stands."""
+    """Those dependencies, with their states."""
     holder: str | None
-    """Whose claim holds, as `replica/agent`."""
+    """The holder of the active claim, as `replica/agent`."""
     until: str | None
     mine: Literal["held", "lost", "lapsed"] | None
-    """What became of the caller's own claim, where there is one."""
+    """The state of the caller's own claim, if there is one."""
     conflicts: tuple[str, ...]
-    """Fields with several values at odds."""
+    """The fields that have conflicting values."""
     seen: str
-    """What `--supersedes` takes to write over exactly what this shows."""
+    """The value to pass to `--supersedes` to replace exactly what is shown here."""
     notes: tuple[str, ...]
 
 
-class WriteShape(Shape, frozen=True, kw_only=True):
-    """One of several values of a field."""
+class WriteShape(Model, frozen=True, kw_only=True):
+    """One of a field's conflicting values."""
 
     id: str
     by: str
@@ -95,72 +103,86 @@ class WriteShape(Shape, frozen=True, kw_only=True):
     value: str
 
 
-class ConflictShape(Shape, frozen=True, kw_only=True):
-    """A field with several values; the first one is shown until an edit supersedes them."""
+class ConflictShape(Model, frozen=True, kw_only=True):
+    """A field with conflicting values. The first is displayed until an edit supersedes them."""
 
     field: str
     values: list[WriteShape]
 
 
-class Lost(Shape, frozen=True, kw_only=True):
-    """A claim of the caller's that lost."""
+class Lost(Model, frozen=True, kw_only=True):
+    """One of the caller's claims that lost to another agent's."""
 
     task: str
     title: str
     to: str | None
 
 
-def own_claims(call: Call, task: str | None = None) -> list[Claim]:
-    """The caller's claims, on one task or on all; see `claims.of_writer`."""
-    return claims.of_writer(call.space.fresh(), call.writer, call.outside.now_ms(), task)
+def list_own_claims(context: Context, task: str | None = None) -> list[Claim]:
+    """Return the caller's claims on `task`, or on all tasks."""
+    return claims.list_writer_claims(
+        context.space.refresh_view(), context.writer, context.runtime.now_ms(), task
+    )
 
 
-def to_take(call: Call) -> list[Task]:
-    """Ready tasks in the order in which this device is to take them: the most urgent first.
+def list_claimable_tasks(context: Context) -> list[Task]:
+    """Return the ready tasks in the order in which this device should claim them.
 
-    Of equals the oldest, or, where other devices take part, another for each device: until they
-    hear of one another's claims, all would take the same one.
+    Tasks are ordered by priority and then by age. If other devices take part, ties are shuffled per
+    device, because all devices would otherwise claim the same task until they sync.
     """
-    space = call.space
+    space = context.space
 
-    def turn(task: Task) -> tuple[int, bytes]:
+    def sort_key(task: Task) -> tuple[int, bytes]:
         return task.body.priority, blake2b(f"{space.replica}{task.id}".encode()).digest()
 
-    found = task_lists.ready(space.fresh(), call.outside.now_ms(), READY_MAX)
-    return sorted(found, key=turn) if space.view.admitted().keys() - {space.replica} else found
+    ready_tasks = task_lists.list_ready_tasks(
+        space.refresh_view(), context.runtime.now_ms(), READY_MAX
+    )
+    return (
+        sorted(ready_tasks, key=sort_key)
+        if space.view.get_accepted_heads().keys() - {space.replica}
+        else ready_tasks
+    )
 
 
-def giving_up(call: Call, task: str) -> TaskRelease | None:
-    """What gives up the caller's claims on a task; None where there are none."""
-    own = tuple(claim.id for claim in own_claims(call, task))
-    return TaskRelease(claims=own) if own else None
+def build_claim_release(context: Context, task: str) -> TaskRelease | None:
+    """Return an entry that releases the caller's claims on `task`; None if there are none."""
+    claim_ids = tuple(claim.id for claim in list_own_claims(context, task))
+    return TaskRelease(claims=claim_ids) if claim_ids else None
 
 
-def became(claim: Claim, winner: Claim | None) -> Literal["held", "lost", "lapsed"]:
-    """Tell what became of a claim, given the one that holds now."""
+def get_claim_state(claim: Claim, winner: Claim | None) -> Literal["held", "lost", "lapsed"]:
+    """Return the state of `claim`, given the claim that currently wins."""
     if winner is not None:
         return "held" if winner.by == claim.by else "lost"
     return "lost" if claim.taken_over else "lapsed"
 
 
-def rows(call: Call, found: Iterable[Task]) -> list[TaskRow]:
-    """Tasks as lists show them; each costs a few look-ups."""
-    db, now_ms, me = call.space.fresh(), call.outside.now_ms(), call.writer
-    return [_row(db, now_ms, me, task, call.spell) for task in found]
+def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[TaskRow]:
+    """Return the rows that lists show for tasks. Each row takes a few queries."""
+    db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
+    return [
+        _query_task_row(db, now_ms, writer, task, context.render_command) for task in listed_tasks
+    ]
 
 
-def row(call: Call, task: Task) -> TaskRow:
-    return rows(call, (task,))[0]
+def build_task_row(context: Context, task: Task) -> TaskRow:
+    return build_task_rows(context, (task,))[0]
 
 
-def _row(
-    db: sqlite3.Connection, now_ms: int, me: str, task: Task, spell: Callable[[str], str]
+def _query_task_row(
+    db: sqlite3.Connection,
+    now_ms: int,
+    writer: str,
+    task: Task,
+    render_command: Callable[[str], str],
 ) -> TaskRow:
-    waits = waited_for(db, task)
-    fields = tasks.fields_of(db, task.id)
-    winner = claims.holder(db, task.id, now_ms)
-    own = claims.of_writer(db, me, now_ms, task.id)
-    base = task_shape(task, candidates.count(db, task.id))
+    waits = list_unfinished_dependencies(db, task)
+    fields = tasks.read_task_fields(db, task.id)
+    winner = claims.find_winning_claim(db, task.id, now_ms)
+    own_claims = claims.list_writer_claims(db, writer, now_ms, task.id)
+    base = build_task_model(task, candidates.count_for_task(db, task.id))
     return TaskRow(
         **{name: getattr(base, name) for name in TaskShape.__struct_fields__},
         state=task.state,
@@ -173,178 +195,216 @@ def _row(
         blockers=task.blockers,
         waits=waits,
         holder=winner.by if winner else None,
-        until=when_ms(winner.ends_ms) if winner else None,
-        mine=became(own[0], winner) if own else None,
-        conflicts=tuple(name for name, register in fields.items() if register.conflict),
-        seen=token(fields),
-        notes=(*_kept(db, task, fields), *ways_on(task, waits, spell)),
+        until=format_epoch_ms(winner.ends_ms) if winner else None,
+        mine=get_claim_state(own_claims[0], winner) if own_claims else None,
+        conflicts=tuple(name for name, register in fields.items() if register.has_conflict),
+        seen=build_seen_token(fields),
+        notes=(
+            *_format_removal_notes(db, task, fields),
+            *format_unblock_hints(task, waits, render_command),
+        ),
     )
 
 
-def _kept(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
-    kept = task_fields.unseen(db, task.id, fields)
-    if kept:
-        who = ", ".join(sorted({called(head.by) for head in kept}))
-        yield f"removed, and kept: the removal did not see the edit of {who}"
+def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
+    unseen_edits = task_fields.find_edits_surviving_removal(db, task.id, fields)
+    if unseen_edits:
+        editors = ", ".join(sorted({format_writer(head.by) for head in unseen_edits}))
+        yield f"not removed: the removal did not include an edit by {editors}"
 
 
-def waited_for(db: sqlite3.Connection, task: Task) -> tuple[Needed, ...]:
-    """What an open task waits for."""
+def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[Needed, ...]:
+    """Return the dependencies that an open task is still waiting for."""
     if not task.blockers or task.state != "open":
         return ()
-    return tuple(one for one in task_lists.needed(db, task.id) if one.state != "done")
+    return tuple(
+        dependency
+        for dependency in task_lists.list_dependencies(db, task.id)
+        if dependency.state != "done"
+    )
 
 
-def ways_on(task: Task, waits: Sequence[Needed], spell: Callable[[str], str]) -> Iterator[str]:
-    """Say what a task waits for that nobody can be at work on, and what ends that."""
-    gone = [one for one in waits if one.state != "open"]
-    for one in gone[:WAITS_SHOWN]:
-        name = short(one.id)
-        if one.state == "unknown":
-            yield f"it waits for {name}, which is not known here: `{spell('waggle sync')}`"
+def format_unblock_hints(
+    task: Task, waits: Sequence[Needed], render_command: Callable[[str], str]
+) -> Iterator[str]:
+    """Yield a task's dependencies that can never finish, and how to unblock it."""
+    stuck = [dependency for dependency in waits if dependency.state != "open"]
+    for dependency in stuck[:MAX_BLOCKERS_SHOWN]:
+        name = shorten_id(dependency.id)
+        if dependency.state == "unknown":
+            yield (
+                f"waiting for {name}, which is unknown on this device: run "
+                f"`{render_command('waggle sync')}`"
+            )
         else:
-            again = spell(f"waggle task edit {name} --state open")
-            yield f"it waits for {name}, which was {one.state}: `{again}` takes that up again"
-    if gone:
-        left = set(task.body.depends) - {one.id for one in gone}
-        rest = "".join(f" --depends {short(one)}" for one in sorted(left)) or " --no-depends"
-        edit = spell(f"waggle task edit {short(task.id)}{rest}")
-        yield f"`{edit}` lets it go on without"
+            reopen_command = render_command(f"waggle task edit {name} --state open")
+            yield (
+                f"waiting for {name}, which was {dependency.state}: reopen it with "
+                f"`{reopen_command}`"
+            )
+    if stuck:
+        remaining = set(task.body.depends) - {dependency.id for dependency in stuck}
+        options = (
+            "".join(f" --depends {shorten_id(dependency)}" for dependency in sorted(remaining))
+            or " --no-depends"
+        )
+        edit_command = render_command(f"waggle task edit {shorten_id(task.id)}{options}")
+        yield f"to continue without it, run `{edit_command}`"
 
 
-def token(fields: Fields) -> str:
-    """A token of all writes that stand in some field."""
-    return ",".join(head.id[:SEEN_CHARS] for head in task_fields.edits(fields))
+def build_seen_token(fields: Fields) -> str:
+    """Return a token that names every write that is current in some field."""
+    return ",".join(head.id[:SEEN_ID_CHARS] for head in task_fields.list_current_writes(fields))
 
 
-def at_odds(fields: Fields) -> list[ConflictShape]:
-    """Fields with several values."""
+def list_conflicts(fields: Fields) -> list[ConflictShape]:
+    """Return the fields that have conflicting values."""
     return [
         ConflictShape(
             field=name,
             values=[
-                WriteShape(id=head.id, by=head.by, at=when(head.at), value=text)
-                for head, text in zip(register.heads, _texts(name, register), strict=True)
+                WriteShape(id=head.id, by=head.by, at=format_timestamp(head.at), value=text)
+                for head, text in zip(
+                    register.heads, _format_field_values(name, register), strict=True
+                )
             ],
         )
         for name, register in fields.items()
-        if register.conflict
+        if register.has_conflict
     ]
 
 
-def _texts(field: Field, register: Register[Write]) -> Iterator[str]:
-    """Values of a field as text, the shown one first."""
+def _format_field_values(field: Field, register: Register[FieldWrite]) -> Iterator[str]:
+    """Yield a field's values as text, starting with the displayed one."""
     for head in register.heads:
-        value = head.said
+        value = head.decoded_value
         if field == "state" and isinstance(value, list):
             state, result = value
-            yield f"{state} with {short(result)}" if result else str(state)
+            yield f"{state} with {shorten_id(result)}" if result else str(state)
         elif isinstance(value, list):
             yield ", ".join(value)
         else:
             yield str(value)
 
 
-def over(
-    call: Call, task: str, names: Iterable[Field], supersedes: Iterable[str]
+def select_superseded_writes(
+    context: Context, task: str, names: Iterable[Field], supersedes: Iterable[str]
 ) -> tuple[str, ...]:
-    """Writes that an edit of some fields supersedes.
+    """Return the writes that an edit of the fields `names` supersedes.
 
-    These are the task as it was added, what the same agent wrote, and what `supersedes` names:
-    ids, abbreviated, with commas between them or not, or `all` that stands here. Another agent's
-    write is superseded only by name: who did not see it has not judged it. Raises `not_found`
-    where no write to this task has such an id, `ambiguous` where an id fits several.
+    These are the task's original entry, the same agent's writes, and those in `supersedes`: id
+    prefixes, optionally separated by commas, or `all` for every current write. Another agent's
+    write is superseded only by name, because a writer that has not seen it cannot have judged it.
+    Raises `not_found` if an id matches no write to this task, and `ambiguous` if it matches
+    several.
     """
-    fields, me = tasks.fields_of(call.space.fresh(), task), call.writer
-    known = task_fields.written(call.space.fresh(), task)
-    words = {word.strip() for part in supersedes for word in part.split(",")} - {""}
-    everything, named = "all" in words, set()
-    for prefix in map(check_prefix, sorted(words - {"all"})):
-        fitting = [one for one in known if one.startswith(prefix)]
-        named.add(unique(prefix, fitting, "write to this task", _SEEN))
-    found = {
+    fields, writer = tasks.read_task_fields(context.space.refresh_view(), task), context.writer
+    write_ids = task_fields.read_write_ids(context.space.refresh_view(), task)
+    arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
+    include_all, named_ids = "all" in arguments, set()
+    for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
+        matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
+        named_ids.add(require_unique_match(prefix, matches, "write to this task", _SEEN_HINT))
+    superseded = {
         head.id: None
         for name in names
         for head in fields[name].heads
-        if everything or head.id == task or head.by == me or head.id in named
+        if include_all or head.id == task or head.by == writer or head.id in named_ids
     }
-    return tuple(found)[:OVER_MAX]
+    return tuple(superseded)[:SUPERSEDED_MAX]
 
 
-class Own(Struct, frozen=True):
-    """A task that the caller claimed, and what became of its newest claim."""
+class ClaimedTask(Struct, frozen=True):
+    """A task that the caller claimed, and the state of its newest claim."""
 
     task: Task
-    became: Literal["held", "lost", "lapsed", "over"]
-    """`over`: others ended or removed the task meanwhile."""
+    claim_state: Literal["held", "lost", "lapsed", "over"]
+    """`over` means that someone else has since finished or removed the task."""
     winner: Claim | None
 
 
-def own_tasks(call: Call) -> list[Own]:
-    """Tasks that the caller claimed; of those that are over, what it may still be at."""
-    db, now_ms = call.space.fresh(), call.outside.now_ms()
+def list_claimed_tasks(context: Context) -> list[ClaimedTask]:
+    """Return the caller's claimed tasks, including closed ones whose claim is still active."""
+    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
     newest: dict[str, Claim] = {}
-    for claim in own_claims(call):
+    for claim in list_own_claims(context):
         newest.setdefault(claim.task, claim)
-    found = []
-    for task in tasks.some(db, newest):
-        winner = claims.holder(db, task.id, now_ms)
+    claimed = []
+    for task in tasks.list_tasks_by_id(db, newest):
+        winner = claims.find_winning_claim(db, task.id, now_ms)
         if task.visible and task.state == "open":
-            found.append(Own(task, became(newest[task.id], winner), winner))
-        elif newest[task.id].holds(now_ms):
-            found.append(Own(task, "over", winner))
-    return found
+            claimed.append(ClaimedTask(task, get_claim_state(newest[task.id], winner), winner))
+        elif newest[task.id].is_active(now_ms):
+            claimed.append(ClaimedTask(task, "over", winner))
+    return claimed
 
 
-def lost(call: Call) -> list[Lost]:
-    """The caller's claims on open tasks that lost to another agent's."""
+def list_lost_claims(context: Context) -> list[Lost]:
+    """Return the caller's claims on open tasks that lost to another agent's."""
     return [
-        Lost(task=one.task.id, title=one.task.body.title, to=one.winner.by if one.winner else None)
-        for one in own_tasks(call)
-        if one.became == "lost"
+        Lost(
+            task=claimed.task.id,
+            title=claimed.task.body.title,
+            to=claimed.winner.by if claimed.winner else None,
+        )
+        for claimed in list_claimed_tasks(context)
+        if claimed.claim_state == "lost"
     ]
 
 
-def show_row(one: TaskRow) -> Iterator[str]:
-    marks = [f"[{label}]" for label in one.labels]
-    if one.waits:
-        marks.append(f"waits for {few([short(other.id) for other in one.waits], WAITS_SHOWN)}")
-    if one.assignee:
-        marks.append(f"for {printable(one.assignee, 40)}")
-    if one.review:
-        marks.append("needs approval")
-    if one.holder:
-        marks.append(f"claimed by {called(one.holder)} until {one.until}")
-    if one.mine == "lost":
-        marks.append("your claim lost")
-    marks += [f"conflict in {name}" for name in one.conflicts]
-    state = "removed" if one.removed else one.state
-    title = printable(one.title, 70)
-    yield f"{short(one.id)}  p{one.priority}  {state:<7}  {title}  {' '.join(marks)}".rstrip()
-    for note in one.notes:
+def format_task_row(task: TaskRow) -> Iterator[str]:
+    annotations = [f"[{label}]" for label in task.labels]
+    if task.waits:
+        annotations.append(
+            "waits for "
+            f"{format_truncated_list([shorten_id(other.id) for other in task.waits], MAX_BLOCKERS_SHOWN)}"
+        )
+    if task.assignee:
+        annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
+    if task.review:
+        annotations.append("needs approval")
+    if task.holder:
+        annotations.append(f"claimed by {format_writer(task.holder)} until {task.until}")
+    if task.mine == "lost":
+        annotations.append("you lost your claim")
+    annotations += [f"conflict in {name}" for name in task.conflicts]
+    state = "removed" if task.removed else task.state
+    title = sanitize_line(task.title, 70)
+    yield (
+        f"{shorten_id(task.id)}  p{task.priority}  {state:<7}  {title}  {' '.join(annotations)}"
+    ).rstrip()
+    for note in task.notes:
         yield f"          {note}"
 
 
-def show_conflicts(found: Iterable[ConflictShape]) -> Iterator[str]:
-    """Values that are at odds, the shown one first."""
-    for conflict in found:
-        yield f"conflict in {conflict.field}; the first is shown:"
-        for one in conflict.values:
-            yield f"  {short(one.id)}  {called(one.by)}  {one.at}  {printable(one.value, 100)}"
+def format_conflicts(conflicts: Iterable[ConflictShape]) -> Iterator[str]:
+    """Yield conflicting values, starting with the displayed one."""
+    for conflict in conflicts:
+        yield f"conflict in {conflict.field}; the first value is used:"
+        for write in conflict.values:
+            yield (
+                f"  {shorten_id(write.id)}  {format_writer(write.by)}  {write.at}  "
+                f"{sanitize_line(write.value, 100)}"
+            )
 
 
-def show_lost(found: Iterable[Lost]) -> Iterator[str]:
-    for one in found:
-        to = f" to {called(one.to)}" if one.to else ""
-        yield f"your claim on {short(one.task)} lost{to}: {printable(one.title, 60)}"
-        yield f"  give it up: waggle task release {short(one.task)}"
+def format_lost_claims(lost_claims: Iterable[Lost]) -> Iterator[str]:
+    for claim in lost_claims:
+        winner_text = f" to {format_writer(claim.to)}" if claim.to else ""
+        yield (
+            f"you lost your claim on {shorten_id(claim.task)}{winner_text}: "
+            f"{sanitize_line(claim.title, 60)}"
+        )
+        yield f"  release it: waggle task release {shorten_id(claim.task)}"
 
 
-def way_round(ids: Sequence[str]) -> str:
-    """Way on which tasks wait for themselves."""
-    return " → ".join(short(entry) for entry in (*ids, ids[0]))
+def format_cycle(ids: Sequence[str]) -> str:
+    """Format a dependency cycle as a chain that returns to its first task."""
+    return " → ".join(shorten_id(entry) for entry in (*ids, ids[0]))
 
 
-def show_similar(found: list[Similar]) -> Iterator[str]:
-    for one in found:
-        yield f"similar ({one.percent} %): {short(one.id)}  {printable(one.title, 70)}"
+def format_similar_tasks(similar_tasks: list[Similar]) -> Iterator[str]:
+    for match in similar_tasks:
+        yield (
+            f"similar ({match.percent}%): {shorten_id(match.id)}  {sanitize_line(match.title, 70)}"
+        )

@@ -1,1 +1,1 @@
-"""Agents work off all tasks: planned before, paused between, paid and looked at after."""
+"""Commands for queue runs: planning, running, pausing, feedback, costs and the summary."""

@@ -1,103 +1,118 @@
-"""One run as a worker would start it, without a worker: its result can stand on the branch."""
+"""Run one agent as a worker would, so that its candidate can join the integration branch."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 
-from waggle.agents.attempt import agent_of
-from waggle.agents.race import UNDER_WAY
+from waggle.agents.attempt import build_agent_identity
+from waggle.agents.race import IN_PROGRESS_MARKER
 from waggle.agents.submission import Publish
 from waggle.base.errors import WaggleError
 from waggle.exam.exam import TestEnvironment
 from waggle.ops.branch.suites import build_tests
-from waggle.ops.call import Call
-from waggle.ops.choice.checking import own_tests
+from waggle.ops.call import Context
+from waggle.ops.choice.checking import detect_test_commands
 from waggle.ops.race.entering import RaceRequest
-from waggle.ops.race.race import carry_out, folder_of, test_envs
+from waggle.ops.race.race import build_race_environments, get_race_dir, run_race
 from waggle.space import Draft
-from waggle.state.remarks import sent_back
-from waggle.state.runs import Run, RunEnd, runs, worked
+from waggle.state.remarks import list_comments_for_run
+from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.state.tasks import Task
 from waggle.work import policy, target
 from waggle.work.delivery import Delivery, DeliveryContext, ReviewPolicy
 from waggle.work.model import AttemptPlan
-from waggle.work.reading import read_work
+from waggle.work.reading import load_queue_state
 from waggle.work.target import WorkSettings
-from waggle.work.testing import Tests
+from waggle.work.testing import QueueTests
 
 
-def carry_out_alone(call: Call, task: Task, after: str, slot: int) -> None:
-    """Carry out a run that goes on from the result `after`, and test it as the branch's are.
+def run_single_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
+    """Run an agent that continues from `previous_candidate`, and test it as the queue would.
 
-    Raises `environment` where the tests cannot run here, `interrupted` where it is stopped.
+    Raise `environment` if the tests cannot run on this machine, and `interrupted` if the run is
+    stopped.
     """
     try:
-        _carry_out(call, task, after, slot)
+        _execute_attempt(context, task, previous_candidate, slot)
     except WaggleError as error:
         if error.code != "interrupted":
             raise
         raise WaggleError(
             "interrupted",
-            "its agent was stopped; the result that it went on from is as it was",
-            "Repeat the command to let it begin again.",
+            "the agent was stopped; the previous candidate is unchanged",
+            "Run the command again to restart the agent.",
         ) from error
     finally:
-        give_up(call, task)
-        with contextlib.suppress(FileNotFoundError):  # it is there where that was stopped
-            os.remove(call.space.notes(task.id, UNDER_WAY))
+        end_abandoned_runs(context, task)
+        with contextlib.suppress(FileNotFoundError):  # it exists only if the run was stopped
+            os.remove(context.space.get_run_path(task.id, IN_PROGRESS_MARKER))
 
 
-def _carry_out(call: Call, task: Task, after: str, slot: int) -> None:
-    test_env, _ = test_envs(call, RaceRequest())
-    tests, review = _tests(call, task, test_env)
-    context = DeliveryContext(
-        space=call.space,
-        by=call.by,
+def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
+    test_env, _ = build_race_environments(context, RaceRequest())
+    tests, review = _prepare_queue_tests(context, task, test_env)
+    delivery_context = DeliveryContext(
+        space=context.space,
+        by=context.agent,
         tests=tests,
-        reviews=ReviewPolicy(explain_operator_review=review.needs_person),
-        listen=call.listen,
-        session=call.environ.get("WAGGLE_SESSION"),
+        reviews=ReviewPolicy(explain_operator_review=review.explain_required_review),
+        listen=context.on_event,
+        session=context.environ.get("WAGGLE_SESSION"),
     )
-    old = read_work(call.space, tests.commands).results[after]
-    planned = (one for one in worked(call.space.fresh()) if one.candidate == after)
-    on = next((one.stood_on for one in planned), ())
+    previous = load_queue_state(context.space, tests.commands).candidates[previous_candidate]
+    planned = (
+        queue_run
+        for queue_run in list_worker_runs(context.space.refresh_view())
+        if queue_run.candidate == previous_candidate
+    )
+    dependencies = next((queue_run.stood_on for queue_run in planned), ())
 
-    def publish(run: Run) -> Publish:
+    def make_publisher(run: Run) -> Publish:
         plan = AttemptPlan(
             task=task.id,
             agent=run.command,
             base=run.base or "",
-            on=on,
-            held_for=old.held_for,
-            message=old.message,
+            based_on=dependencies,
+            held_for=previous.held_for,
+            message=previous.message,
         )
-        return Delivery(context, task, run, plan).publish
+        return Delivery(delivery_context, task, run, plan).publish
 
-    places = (call.run(tests.runner.environments.prepare(old.commit)), None)
-    carry_out(call, task, RaceRequest(), places, (slot,), publish)[0].clear()
-
-
-def _tests(call: Call, task: Task, test_env: TestEnvironment) -> tuple[Tests, policy.WorkPolicy]:
-    """The tests of the branch as workers here run them, and what the target asks for."""
-    known = target.settings_of(call.repository.store_dir) or WorkSettings()
-    onto = target.find(call.repository, known.onto, call.environ).commit
-    wanted = policy.read(call.repository, onto).policy
-    setup, folder = known.setup or wanted.setup, folder_of(call, task)
-    commands = known.tests or tuple(map(call.shared, wanted.tests)) or own_tests(call, setup=setup)
-    tests = build_tests(call, test_env, WorkSettings(tests=commands, setup=setup), folder)
-    call.run(tests.stand_on(onto))
-    return tests, wanted
+    environments = (context.run_async(tests.runner.environments.prepare(previous.commit)), None)
+    run_race(context, task, RaceRequest(), environments, (slot,), make_publisher)[
+        0
+    ].remove_run_dirs()
 
 
-def give_up(call: Call, task: Task) -> None:
-    """End such runs of a task that were stopped or killed: nobody else goes on with them.
+def _prepare_queue_tests(
+    context: Context, task: Task, test_env: TestEnvironment
+) -> tuple[QueueTests, policy.WorkPolicy]:
+    """Return the queue's tests as local workers run them, and the target's policy."""
+    settings = target.load_settings(context.repository.store_dir) or WorkSettings()
+    onto = target.resolve_target(context.repository, settings.onto, context.environ).commit
+    work_policy = policy.read_policy(context.repository, onto).policy
+    setup, directory = settings.setup or work_policy.setup, get_race_dir(context, task)
+    commands = (
+        settings.tests
+        or tuple(map(context.make_command_portable, work_policy.tests))
+        or detect_test_commands(context, setup=setup)
+    )
+    tests = build_tests(context, test_env, WorkSettings(tests=commands, setup=setup), directory)
+    context.run_async(tests.set_baseline(onto))
+    return tests, work_policy
 
-    Invariant: none of them is under way.
+
+def end_abandoned_runs(context: Context, task: Task) -> None:
+    """Mark a task's interrupted single runs as stopped, since nothing else will resume them.
+
+    The caller must ensure that none of them is still running.
     """
-    space = call.space
-    for run in runs(space.fresh(), task.id, space.replica):
-        is_left = run.status is None and not run.is_to_race
-        if is_left and sent_back(space.fresh(), task.id, space.replica, run.slot):
+    space = context.space
+    for run in list_runs(space.refresh_view(), task.id, space.replica):
+        is_abandoned = run.status is None and not run.is_pending_in_race
+        if is_abandoned and list_comments_for_run(
+            space.refresh_view(), task.id, space.replica, run.slot
+        ):
             body = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")
-            space.append(Draft(body=body), agent_of(run, None))
+            space.append(Draft(body=body), build_agent_identity(run, None))

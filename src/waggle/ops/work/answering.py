@@ -1,4 +1,4 @@
-"""`answer`: reply to the question that an agent asked about a task."""
+"""The `answer` command, which replies to an agent's question about a task."""
 
 from __future__ import annotations
 
@@ -8,20 +8,26 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from waggle.agents import clients, joining, race, resuming
-from waggle.agents.attempt import agent_of
-from waggle.base.errors import FAILED, WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import counted, few, printable, short, visible
-from waggle.ops.call import Call, Durable
+from waggle.agents.attempt import build_agent_identity
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_count,
+    format_truncated_list,
+    replace_control_chars,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import ranking, shapes
 from waggle.ops.choice.shapes import CandidateShape
-from waggle.ops.operation import ThisTaskArg, arg, operation
+from waggle.ops.operation import RequiredTaskArg, arg, operation
 from waggle.ops.race import entering
 from waggle.ops.race.entering import RaceRequest
-from waggle.ops.race.race import carry_out, test_envs
+from waggle.ops.race.race import build_race_environments, run_race
 from waggle.ops.refreshing import refresh_snapshot
-from waggle.ops.work.alone import carry_out_alone
-from waggle.ops.work.remarking import _joined
+from waggle.ops.work.alone import run_single_attempt
+from waggle.ops.work.remarking import _run_in_active_race
 from waggle.space import Draft
 from waggle.state.agent_questions import (
     ANSWER_CHARS_MAX,
@@ -30,13 +36,13 @@ from waggle.state.agent_questions import (
     find_question,
     list_questions,
 )
-from waggle.state.remarks import sent_back
-from waggle.state.runs import Run, RunEnd, RunPlan, RunStatus, runs, worked
+from waggle.state.remarks import list_comments_for_run
+from waggle.state.runs import Run, RunEnd, RunPlan, RunStatus, list_runs, list_worker_runs
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 
 
-class ResumedRun(Shape, frozen=True, kw_only=True):
+class ResumedRun(Model, frozen=True, kw_only=True):
     """What an agent did after `answer` resumed it."""
 
     agent: str
@@ -49,7 +55,7 @@ class ResumedRun(Shape, frozen=True, kw_only=True):
     """Whether it finished with a candidate that passes the tests."""
 
 
-class Answered(Shape, frozen=True, kw_only=True):
+class Answered(Model, frozen=True, kw_only=True):
     """The questions that were answered, and what happens next."""
 
     task: str
@@ -58,77 +64,85 @@ class Answered(Shape, frozen=True, kw_only=True):
     queued: bool
     """Whether the task is back in the queue, where `waggle work` resumes it."""
     resumed: list[ResumedRun]
-    """The agents that this command resumed itself: those of a race or a remark."""
+    """The agents that this command resumed itself: those of a race or a review comment."""
     durable: Durable = Durable()
 
 
-def _show(result: Answered) -> Iterator[str]:
-    task = short(result.task)
-    yield f"Answered {counted(len(result.questions), 'question')} on task {task}."
+def _format_answered(result: Answered) -> Iterator[str]:
+    task = shorten_id(result.task)
+    yield f"Answered {format_count(len(result.questions), 'question')} on task {task}."
     if result.queued:
         yield "A running worker resumes the agent. If none is running, start one: `waggle work`."
     for run in result.resumed:
-        agent = printable(run.agent, 40)
+        agent = sanitize_line(run.agent, 40)
         if run.question is not None:
             yield f"{agent} asks:"
-            yield from (f"  {visible(line)}" for line in run.question.split("\n"))
+            yield from (f"  {replace_control_chars(line)}" for line in run.question.split("\n"))
             yield f"Reply with `waggle answer {task} TEXT`."
         elif run.result is not None:
-            candidate = short(run.result.id)
+            candidate = shorten_id(run.result.id)
             yield f"{agent} made candidate {candidate}: {run.result.tested}"
             yield f"`waggle diff {candidate}` shows it, and `waggle show {task}` ranks it."
         else:
-            yield f"{agent} made no candidate ({run.status}): {printable(run.note, 400)}"
+            yield f"{agent} made no candidate ({run.status}): {sanitize_line(run.note, 400)}"
             yield f"`waggle transcript {task}` shows what it printed."
 
 
-def _exit_status(result: Answered) -> int:
-    return 0 if not result.resumed or any(run.passed for run in result.resumed) else FAILED
+def _get_exit_status(result: Answered) -> int:
+    return 0 if not result.resumed or any(run.passed for run in result.resumed) else EXIT_FAILED
 
 
 @operation(
     "answer",
     example='waggle answer 3f2a "Use EUR"',
-    show=_show,
+    show=_format_answered,
     writes=True,
-    tells="race",
-    status=_exit_status,
-    not_in_race="only the operator answers an agent's question",
+    progress_style="race",
+    status=_get_exit_status,
+    race_refusal="only the operator answers an agent's question",
 )
 def answer(
-    call: Call, task: ThisTaskArg, text: Annotated[str, arg("TEXT", "your answer")]
+    context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your answer")]
 ) -> Answered:
-    """Answer an agent's question, so that it resumes its task.
+    """Answer an agent's question and resume its task.
 
-    A worker resumes a task of the queue. An agent that asked in a race is resumed immediately.
+    A worker resumes a task from the queue. An agent that asked during a race is resumed
+    immediately.
     """
-    found = call.task(task)
-    _check_text(text)
-    questions = _select_questions(call, found)
-    db, here = call.space.fresh(), call.space.replica
-    queue_runs = {(run.replica, run.slot) for run in worked(db) if run.task == found.id}
-    raced = [asked for asked in questions if (asked.replica, asked.slot) not in queue_runs]
-    if call.first_write is None:
-        _record_answers(call, found, questions, raced, text)
-    call.space.seal()
-    raced_ids = {asked.id for asked in raced}
+    resolved_task = context.resolve_task(task)
+    _validate_answer_text(text)
+    questions = _select_questions(context, resolved_task)
+    db, local_replica = context.space.refresh_view(), context.space.replica
+    queue_runs = {
+        (run.replica, run.slot) for run in list_worker_runs(db) if run.task == resolved_task.id
+    }
+    raced = [
+        question for question in questions if (question.replica, question.slot) not in queue_runs
+    ]
+    if context.previous_write is None:
+        _record_answers(context, resolved_task, questions, raced, text)
+    context.space.commit_journal()
+    raced_ids = {question.id for question in raced}
     slots = [
         run.slot
-        for run in runs(call.space.fresh(), found.id, here)
-        if any(asked.id in raced_ids for _, asked in resuming.trace_questions(call.space, run)[-1:])
+        for run in list_runs(context.space.refresh_view(), resolved_task.id, local_replica)
+        if any(
+            question.id in raced_ids
+            for _, question in resuming.trace_questions(context.space, run)[-1:]
+        )
     ]
-    _resume_runs(call, found, slots)
-    refresh_snapshot(call)
+    _resume_runs(context, resolved_task, slots)
+    refresh_snapshot(context)
     return Answered(
-        task=found.id,
-        questions=[asked.text for asked in questions],
+        task=resolved_task.id,
+        questions=[question.text for question in questions],
         queued=len(raced) < len(questions),
-        resumed=[_describe_run(call, run) for run in _list_runs(call, found, slots)],
+        resumed=[_describe_run(context, run) for run in _list_runs(context, resolved_task, slots)],
         durable=Durable(frame=True),
     )
 
 
-def _check_text(text: str) -> None:
+def _validate_answer_text(text: str) -> None:
     if not text.strip():
         raise WaggleError(
             "usage",
@@ -143,20 +157,20 @@ def _check_text(text: str) -> None:
         )
 
 
-def _select_questions(call: Call, task: Task) -> list[AgentQuestion]:
+def _select_questions(context: Context, task: Task) -> list[AgentQuestion]:
     """Return the open questions of `task` that this device can act on; raise if there are none."""
-    db, here = call.space.fresh(), call.space.replica
-    known = list_questions(db, believed(db, here))
-    of_task = [asked for asked in known if asked.task == task.id]
-    if call.first_write is not None:  # a repeated --key
-        first = call.recorded(call.first_write, RunAnswer)
-        return [asked for asked in of_task if asked.answer == first.text]
-    queue_runs = {(run.replica, run.slot) for run in worked(db) if run.task == task.id}
-    unanswered = [asked for asked in of_task if asked.answer is None]
+    db, local_replica = context.space.refresh_view(), context.space.replica
+    all_questions = list_questions(db, get_trusted_replicas(db, local_replica))
+    task_questions = [question for question in all_questions if question.task == task.id]
+    if context.previous_write is not None:  # a repeated --key
+        first = context.read_recorded_body(context.previous_write, RunAnswer)
+        return [question for question in task_questions if question.answer == first.text]
+    queue_runs = {(run.replica, run.slot) for run in list_worker_runs(db) if run.task == task.id}
+    unanswered = [question for question in task_questions if question.answer is None]
     answerable = [
-        asked
-        for asked in unanswered
-        if asked.replica == here or (asked.replica, asked.slot) in queue_runs
+        question
+        for question in unanswered
+        if question.replica == local_replica or (question.replica, question.slot) in queue_runs
     ]
     if answerable:
         return answerable
@@ -165,21 +179,29 @@ def _select_questions(call: Call, task: Task) -> list[AgentQuestion]:
             "environment",
             f"the agent asked in a race on device {unanswered[0].replica[:8]}, and only that device"
             " can resume it; nothing was recorded",
-            f"Run `waggle answer {short(task.id)} TEXT` there.",
+            f"Run `waggle answer {shorten_id(task.id)} TEXT` there.",
         )
-    waiting = list(dict.fromkeys(short(asked.task) for asked in known if asked.answer is None))
-    why = "its question was already answered" if of_task else "no agent has asked one"
+    waiting = list(
+        dict.fromkeys(
+            shorten_id(question.task) for question in all_questions if question.answer is None
+        )
+    )
+    reason = "its question was already answered" if task_questions else "no agent has asked one"
     raise WaggleError(
         "not_found",
-        f"task {short(task.id)} has no open question: {why}; nothing was recorded",
-        f"These tasks have one: {few(waiting, 5)}. `waggle status` shows the questions."
+        f"task {shorten_id(task.id)} has no open question: {reason}; nothing was recorded",
+        f"These tasks have one: {format_truncated_list(waiting, 5)}. `waggle status` shows the "
+        "questions."
         if waiting
-        else f"To tell its next agent something: `waggle task edit {short(task.id)} --note TEXT`.",
+        else (
+            f"To leave a note for its next agent, run `waggle task edit {shorten_id(task.id)} "
+            "--note TEXT`."
+        ),
     )
 
 
 def _record_answers(
-    call: Call,
+    context: Context,
     task: Task,
     questions: Sequence[AgentQuestion],
     raced: Sequence[AgentQuestion],
@@ -187,63 +209,75 @@ def _record_answers(
 ) -> None:
     """Append the answers, and in the same transaction a run for each of the `raced` questions."""
     plans: dict[str, RunPlan] = {}
-    for asked in raced:
-        joining.need_own(call.space, task, or_trusted=True)
-        (asker,) = _list_runs(call, task, [asked.slot])
-        spec = clients.for_here(asker.command)
-        entering.must_start(call, [spec], task.body.base or "")
-        plan = joining.next_run(call.space, task.id, spec, list(plans.values()))
-        plans[asked.id] = replace(plan, base=asker.base)
+    for question in raced:
+        joining.require_raceable_task(context.space, task, allow_trusted=True)
+        (asker,) = _list_runs(context, task, [question.slot])
+        spec = clients.expand_home(asker.command)
+        entering.require_runnable_agent(context, [spec], task.body.base or "")
+        plan = joining.plan_next_run(context.space, task.id, spec, list(plans.values()))
+        plans[question.id] = replace(plan, base=asker.base)
     first, *others = (
         RunAnswer(
-            question=asked.id, text=text, slot=plans[asked.id].slot if asked.id in plans else None
+            question=question.id,
+            text=text,
+            slot=plans[question.id].slot if question.id in plans else None,
         )
-        for asked in questions
+        for question in questions
     )
-    call.append(first, *others, *plans.values())
+    context.append(first, *others, *plans.values())
 
 
-def _resume_runs(call: Call, task: Task, slots: Sequence[int]) -> None:
-    """Carry out the planned runs `slots`, in the task's race if that is still running."""
-    waiting = [run for run in _list_runs(call, task, slots) if run.waits]
+def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
+    """Start the planned runs in `slots`, as part of the task's race if that is still running."""
+    waiting = [run for run in _list_runs(context, task, slots) if run.is_pending]
     for run in waiting:
-        if not run.is_to_race:
-            _resume_remark(call, task, run)
-    left = [run.slot for run in waiting if run.is_to_race and not _joined(call, task, run.slot)]
-    if left:
-        request = entering.as_before(call, task, RaceRequest())
-        carry_out(call, task, request, test_envs(call, request), left)[0].clear()
+        if not run.is_pending_in_race:
+            _resume_revision_run(context, task, run)
+    remaining = [
+        run.slot
+        for run in waiting
+        if run.is_pending_in_race and not _run_in_active_race(context, task, run.slot)
+    ]
+    if remaining:
+        request = entering.merge_saved_request(context, task, RaceRequest())
+        run_race(context, task, request, build_race_environments(context, request), remaining)[
+            0
+        ].remove_run_dirs()
 
 
-def _resume_remark(call: Call, task: Task, run: Run) -> None:
-    """Carry out a `run` whose agent asked while it revised a queue candidate after a remark."""
-    space = call.space
+def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
+    """Resume a run whose agent asked a question while addressing a review comment."""
+    space = context.space
     first_run, _ = resuming.trace_questions(space, run)[0]
-    remarks = sent_back(space.fresh(), task.id, space.replica, first_run.slot)
+    remarks = list_comments_for_run(space.refresh_view(), task.id, space.replica, first_run.slot)
     try:
-        carry_out_alone(call, task, remarks[0].candidate, run.slot)
+        run_single_attempt(context, task, remarks[0].candidate, run.slot)
     finally:
-        (run,) = _list_runs(call, task, [run.slot])
-        if run.status is None and not race.is_under_way(space, task.id):  # nothing would resume it
+        (run,) = _list_runs(context, task, [run.slot])
+        if run.status is None and not race.is_race_running(
+            space, task.id
+        ):  # nothing would resume it
             end = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")
-            space.append(Draft(body=end), agent_of(run, None))
+            space.append(Draft(body=end), build_agent_identity(run, None))
 
 
-def _list_runs(call: Call, task: Task, slots: Sequence[int]) -> list[Run]:
-    local_runs = runs(call.space.fresh(), task.id, call.space.replica)
+def _list_runs(context: Context, task: Task, slots: Sequence[int]) -> list[Run]:
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
     return [run for run in local_runs if run.slot in slots]
 
 
-def _describe_run(call: Call, run: Run) -> ResumedRun:
-    space = call.space
-    question = find_question(space.fresh(), run.task, space.replica, run.slot)
-    standing = ranking.ballot_of(space, run.task).of(run.candidate) if run.candidate else None
+def _describe_run(context: Context, run: Run) -> ResumedRun:
+    space = context.space
+    question = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    candidate = (
+        ranking.load_ballot(space, run.task).get_candidate(run.candidate) if run.candidate else None
+    )
     is_finished = run.status == "done" and question is None
     return ResumedRun(
         agent=run.name,
         status=run.status or "unfinished",
         note=run.note,
         question=question.text if question else None,
-        result=shapes.candidate_shape(standing) if standing else None,
-        passed=is_finished and standing is not None and not standing.exams.failed,
+        result=shapes.build_candidate_model(candidate) if candidate else None,
+        passed=is_finished and candidate is not None and not candidate.checks.failed,
     )

@@ -1,4 +1,4 @@
-"""What a worker goes by: its options, and `.waggle.toml` as the target has it now."""
+"""A worker's configuration, built from its options and the target's current `.waggle.toml`."""
 
 from __future__ import annotations
 
@@ -12,218 +12,245 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import clients
-from waggle.agents.attempt import AGENT_S, Options
-from waggle.agents.joining import anchored
-from waggle.agents.logins import Logins
+from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
+from waggle.agents.joining import anchor_command_paths
+from waggle.agents.logins import LoginManager
 from waggle.base.errors import WaggleError
-from waggle.box.starting import must_exist
-from waggle.exam.exam import TEST_S, TestEnvironment
+from waggle.box.starting import require_on_path
+from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
 from waggle.log.entry import Agent
-from waggle.ops.boxes import NoBoxOpt, PortOpt, ReadableOpt, TimeoutOpt, WritableOpt
+from waggle.ops.boxes import NoSandboxOpt, PortOpt, ReadableOpt, TimeoutOpt, WritableOpt
 from waggle.ops.branch.suites import build_tests
-from waggle.ops.call import Call
-from waggle.ops.choice.checking import own_tests
+from waggle.ops.call import Context
+from waggle.ops.choice.checking import detect_test_commands
 from waggle.ops.operation import opt
-from waggle.ops.race.doors import Door
+from waggle.ops.race.doors import BrokerLauncher
 from waggle.work import policy, target
 from waggle.work.attempts import AttemptContext
 from waggle.work.delivery import DeliveryContext, ReviewPolicy
-from waggle.work.laying import Layer
+from waggle.work.laying import MergeCache
 from waggle.work.policy import LoadedPolicy, WorkPolicy
 from waggle.work.target import WorkSettings
-from waggle.work.worker_setup import Equipment, WorkerOptions
+from waggle.work.worker_setup import WorkerConfig, WorkerOptions
 
 
 class WorkRequest(Struct, frozen=True, kw_only=True):
-    """Let agents work off the tasks."""
+    """The options of `waggle work`."""
 
     agent: Annotated[
         tuple[str, ...],
         opt("a client (claude, codex:MODEL ...), a command line or acp:COMMAND; repeatable", "CMD"),
     ] = ()
-    test: Annotated[
-        tuple[str, ...], opt("a command that tests the project; default: its own", "CMD")
-    ] = ()
+    test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
     setup: Annotated[
         str | None, opt("a command that installs dependencies; rerun when they change", "CMD")
     ] = None
     onto: Annotated[
-        str | None, opt("the branch to land on; default: the remote's default branch", "BRANCH")
+        str | None, opt("the target branch; default: the remote's default branch", "BRANCH")
     ] = None
-    land: Annotated[bool, opt("move that branch whenever the results pass together")] = False
+    land: Annotated[bool, opt("update the target whenever the candidates pass together")] = False
     until: Annotated[
-        str, opt("'empty': until nothing is left to do; or a time, as 07:00", "TIME")
+        str, opt("when to stop: 'empty' (no work left) or a time such as 07:00", "TIME")
     ] = "empty"
     jobs: Annotated[
-        int | None, opt("how many agents at once; default: one of each", "J", least=1, most=64)
+        int | None,
+        opt(
+            "number of agents to run concurrently; default: one of each", "J", minimum=1, maximum=64
+        ),
     ] = None
     race: Annotated[
-        int, opt("how many agents try each task; the best result is chosen", "N", least=1, most=16)
+        int,
+        opt(
+            "number of agents that attempt each task; the best candidate wins",
+            "N",
+            minimum=1,
+            maximum=16,
+        ),
     ] = 1
-    no_join: Annotated[bool, opt("let no free agent join another one at its task")] = False
+    no_join: Annotated[bool, opt("do not let idle agents join a task that is already running")] = (
+        False
+    )
     reviewer: Annotated[
         str | None,
         opt(
-            "an agent that reviews every candidate that passes; default: a known client among the"
-            " agents reviews what the tests cannot settle",
+            "an agent that reviews every passing candidate; default: a known client among the "
+            "agents reviews what the tests cannot decide",
             "CMD",
         ),
     ] = None
-    no_reviewer: Annotated[bool, opt("let no agent review candidates")] = False
+    no_reviewer: Annotated[bool, opt("disable reviews by agents")] = False
     budget: Annotated[
         float | None,
-        opt("what agents may cost since noon, on all devices, in dollars", "USD", least=0),
+        opt("spending limit in dollars since noon, across all devices", "USD", minimum=0),
     ] = None
     label: Annotated[tuple[str, ...], opt("work only on tasks with this label", "LABEL")] = ()
     timeout: TimeoutOpt = None
     writable: WritableOpt = ()
     readable: ReadableOpt = ()
     port: PortOpt = ()
-    no_box: NoBoxOpt = False
+    no_box: NoSandboxOpt = False
 
 
-def asked_for(call: Call, request: WorkRequest, found: LoadedPolicy) -> WorkPolicy:
-    """What the target branch asks for, and what is asked for here besides.
+def resolve_policy(
+    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy
+) -> WorkPolicy:
+    """Combine the target's policy with the command-line options.
 
-    Where no agent is named, those of the branch work that are installed here. Raises `usage` where
-    there are none, `environment` where one cannot start.
+    If no agent is given, use those of the policy that are installed locally. Raise `usage` if there
+    are no agents, and `environment` if one cannot start.
     """
     if request.reviewer and request.no_reviewer:
         raise WaggleError(
             "usage",
-            "--reviewer and --no-reviewer contradict each other; nothing was started",
+            "--reviewer and --no-reviewer cannot be used together; nothing was started",
             "Pass only one of them.",
         )
-    for warning in found.warnings:
-        call.tell("warning", warning)
-    wanted = policy.tightened(
-        found.policy,
-        tests=tuple(map(call.typed, request.test)),
-        setup=request.setup and call.typed(request.setup),
+    for warning in loaded_policy.warnings:
+        context.emit("warning", warning)
+    effective_policy = policy.tighten_policy(
+        loaded_policy.policy,
+        tests=tuple(map(context.resolve_typed_command, request.test)),
+        setup=request.setup and context.resolve_typed_command(request.setup),
         agents=request.agent,
-        night=request.budget,
+        daily_budget=request.budget,
     )
-    if not wanted.agents:
+    if not effective_policy.agents:
         raise WaggleError(
             "usage",
-            "no agent is named that could work",
-            "E.g. `waggle work --agent claude`; `waggle race --list-agents` names others.",
+            "no agent was specified",
+            "For example, run `waggle work --agent claude`. `waggle race --list-agents` lists "
+            "others.",
         )
-    programs = {one: clients.resolve(one).argv[0] for one in wanted.agents}
+    programs = {
+        agent: clients.resolve_agent_spec(agent).argv[0] for agent in effective_policy.agents
+    }
     if not request.agent:
-        here = {
-            one: name
-            for one, name in programs.items()
-            if shutil.which(name, path=call.environ.get("PATH"))
+        installed = {
+            agent: name
+            for agent, name in programs.items()
+            if shutil.which(name, path=context.environ.get("PATH"))
         }
-        programs = here or programs
+        programs = installed or programs
     if request.reviewer:
-        policy.need_allowed(found.policy, request.reviewer)
-        must_exist(clients.resolve(request.reviewer).argv[0], call.environ)
+        policy.require_allowed_agent(loaded_policy.policy, request.reviewer)
+        require_on_path(clients.resolve_agent_spec(request.reviewer).argv[0], context.environ)
     for program in programs.values():
-        must_exist(program, call.environ)
-    able = tuple(one for one in wanted.agents if one in programs)
-    return msgspec.structs.replace(wanted, agents=able)
+        require_on_path(program, context.environ)
+    available = tuple(agent for agent in effective_policy.agents if agent in programs)
+    return msgspec.structs.replace(effective_policy, agents=available)
 
 
-class Equipping:
-    """Makes ready what a worker on this device goes by."""
+class WorkerConfigurator:
+    """Builds the configuration of a worker on this device."""
 
     def __init__(
         self,
-        call: Call,
+        context: Context,
         request: WorkRequest,
         test_env: TestEnvironment,
         onto: str,
         until_ms: int | None,
         name: str,
     ) -> None:
-        """`onto` is the target's name, `name` the worker's."""
+        """Store the options. `onto` is the target branch's name, and `name` is the worker's."""
         self.by = Agent(name=name)
-        self.logins = Logins(test_env.home, test_env.environ)
-        self._call = call
+        self.logins = LoginManager(test_env.home, test_env.environ)
+        self._context = context
         self._request = request
         self._test_env = test_env
         self._onto = onto
         self._until_ms = until_ms
-        self._folder = os.path.join(call.worktrees, call.space.replica[:12], name)
-        self._found = LoadedPolicy(policy=WorkPolicy())
-        self._wanted = self._found.policy
+        self._directory = os.path.join(context.worktrees_dir, context.space.replica[:12], name)
+        self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
+        self._effective_policy = self._loaded_policy.policy
 
-    async def anew(self, onto: str) -> Equipment | None:
-        """What a new commit of the target asks for; None where that is what it was.
+    async def reload(self, onto: str) -> WorkerConfig | None:
+        """Return the configuration for a new target commit, or None if its policy is unchanged.
 
-        Raises as `policy.read` and `asked_for` do.
+        Raise the same errors as reading and resolving the policy.
         """
-        found = policy.read(self._call.repository, onto)
-        if found == self._found:
+        loaded_policy = policy.read_policy(self._context.repository, onto)
+        if loaded_policy == self._loaded_policy:
             return None
-        wanted = asked_for(self._call, self._request, found)
-        if changes := policy.changes(self._wanted, wanted):
-            self._call.tell("policy", f"{policy.FILE} has changed: {changes}")
-        return self.equip(found, wanted, onto)
+        effective_policy = resolve_policy(self._context, self._request, loaded_policy)
+        if changes := policy.describe_policy_changes(self._effective_policy, effective_policy):
+            self._context.emit("policy", f"{policy.POLICY_FILE} has changed: {changes}")
+        return self.build_config(loaded_policy, effective_policy, onto)
 
-    def equip(self, found: LoadedPolicy, wanted: WorkPolicy, onto: str) -> Equipment:
-        """Return what the worker goes by from now on."""
-        call, request = self._call, self._request
-        commands = tuple(map(call.shared, wanted.tests)) or own_tests(call, setup=wanted.setup)
-        settings = WorkSettings(onto=self._onto, tests=commands, setup=wanted.setup)
-        target.keep_settings(call.repository.store_dir, settings)
-        tests = build_tests(call, self._test_env, settings, self._folder, request.timeout or TEST_S)
-        agents = (anchored(one, call.repository, onto, call.cwd) for one in wanted.agents)
-        orders = WorkerOptions(
+    def build_config(
+        self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, onto: str
+    ) -> WorkerConfig:
+        """Build the configuration that the worker uses from now on."""
+        call, request = self._context, self._request
+        commands = tuple(
+            map(call.make_command_portable, effective_policy.tests)
+        ) or detect_test_commands(call, setup=effective_policy.setup)
+        settings = WorkSettings(onto=self._onto, tests=commands, setup=effective_policy.setup)
+        target.save_settings(call.repository.store_dir, settings)
+        tests = build_tests(
+            call,
+            self._test_env,
+            settings,
+            self._directory,
+            request.timeout or DEFAULT_TEST_TIMEOUT_S,
+        )
+        agents = (
+            anchor_command_paths(agent, call.repository, onto, call.cwd)
+            for agent in effective_policy.agents
+        )
+        worker_options = WorkerOptions(
             agents=tuple(agents),
             onto=self._onto,
             tests=commands,
-            jobs=request.jobs or len(wanted.agents),
+            jobs=request.jobs or len(effective_policy.agents),
             race=request.race,
             joins=not request.no_join,
             labels=request.label,
             until_ms=self._until_ms,
             land=request.land,
-            budget_microusd=_microusd(wanted.budget.night),
-            task_microusd=_microusd(wanted.budget.task),
-            since_ms=_last_noon(call.outside.now_ms()),
+            budget_microusd=_to_microusd(effective_policy.budget.night),
+            task_microusd=_to_microusd(effective_policy.budget.task),
+            since_ms=_get_last_noon_ms(call.runtime.now_ms()),
         )
-        options = Options(
-            folder=self._folder,
-            jobs=orders.jobs,
-            timeout_s=request.timeout or AGENT_S,
+        options = RaceOptions(
+            directory=self._directory,
+            jobs=worker_options.jobs,
+            timeout_s=request.timeout or AGENT_TIMEOUT_S,
             session=call.environ.get("WAGGLE_SESSION"),
         )
         reviews = ReviewPolicy(
             reviewer=request.reviewer
-            and anchored(request.reviewer, call.repository, onto, call.cwd),
-            pool=() if request.no_reviewer else orders.agents,
-            explain_operator_review=wanted.needs_person,
+            and anchor_command_paths(request.reviewer, call.repository, onto, call.cwd),
+            pool=() if request.no_reviewer else worker_options.agents,
+            explain_operator_review=effective_policy.explain_required_review,
         )
-        hands = AttemptContext(
+        attempt_context = AttemptContext(
             space=call.space,
             by=self.by,
             logins=self.logins,
-            doors=partial(Door, call),
-            layer=Layer(call.repository),
+            open_brokers=partial(BrokerLauncher, call),
+            merge_cache=MergeCache(call.repository),
             options=options,
             delivery=DeliveryContext(
                 space=call.space,
                 by=self.by,
                 tests=tests,
                 reviews=reviews,
-                listen=call.listen,
+                listen=call.on_event,
                 session=options.session,
             ),
-            listen=call.listen,
+            listen=call.on_event,
         )
-        self._found, self._wanted = found, wanted
-        return Equipment(orders=orders, hands=hands, tests=tests)
+        self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
+        return WorkerConfig(options=worker_options, attempts=attempt_context, tests=tests)
 
 
-def _microusd(dollars: float | None) -> int | None:
+def _to_microusd(dollars: float | None) -> int | None:
     return None if dollars is None else int(dollars * 1_000_000)
 
 
-def _last_noon(now_ms: int) -> int:
-    """When the night began to which a moment belongs."""
+def _get_last_noon_ms(now_ms: int) -> int:
+    """Return the most recent local noon, at which the daily budget period starts."""
     now = datetime.fromtimestamp(now_ms / 1000).astimezone()
     noon = now.replace(hour=12, minute=0, second=0, microsecond=0)
     return int((noon - timedelta(days=noon > now)).timestamp() * 1000)

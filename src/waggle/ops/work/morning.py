@@ -1,6 +1,6 @@
-"""What a person wants to know in the morning: what went wrong, what waits, what would land.
+"""The summary of a queue run: what failed, what is waiting and what would land.
 
-From the note of the last look at the branch, so `status` starts no git for it.
+It is built from the cached status of the last refresh, so `status` does not need to run git.
 """
 
 from __future__ import annotations
@@ -11,17 +11,23 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from waggle.base.shape import Shape
-from waggle.base.words import clock, counted, few, printable, short
+from waggle.base.shape import Model
+from waggle.base.words import (
+    format_count,
+    format_local_time,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.choice.verdicts import Verdict, read_verdicts
-from waggle.log.entry import called
+from waggle.log.entry import format_writer
 from waggle.ops import verdict_text
-from waggle.ops.call import Call
+from waggle.ops.call import Context
 from waggle.state import runs
-from waggle.state.tasks import some
-from waggle.view.trust import believed
+from waggle.state.tasks import list_tasks_by_id
+from waggle.view.trust import get_trusted_replicas
 from waggle.work import last_look
-from waggle.work.last_look import LastLook
+from waggle.work.last_look import CachedStatus
 
 DAY_MS = 24 * 3600 * 1000
 ROWS_MAX = 3
@@ -30,48 +36,48 @@ UNPROVEN_MAX = 10
 TITLE_CHARS_MAX = 60
 
 
-class WaitingTask(Shape, frozen=True, kw_only=True):
-    """A task that waits: for a person, for other tasks, or to land."""
+class WaitingTask(Model, frozen=True, kw_only=True):
+    """A task that is waiting for a person, for other tasks, or to land."""
 
     task: str
     title: str
     why: str
     result: str | None = None
     holds_up: int = 0
-    """How many tasks wait for it."""
+    """The number of tasks that it blocks."""
     verdict: Verdict | None = None
     """The verdict on `result`."""
     waits_for: tuple[str, ...] = ()
     """The tasks that have to be done or approved first."""
 
 
-class Resting(Shape, frozen=True, kw_only=True):
-    """A client that started nothing for a while."""
+class Resting(Model, frozen=True, kw_only=True):
+    """An agent client that is backing off and starts no runs."""
 
     name: str
     why: str
     until: str | None
 
 
-class Morning(Shape, frozen=True, kw_only=True):
-    """How the work on the tasks stands."""
+class Morning(Model, frozen=True, kw_only=True):
+    """A summary of the task queue."""
 
     seen: str
-    """When the branch was looked at last."""
+    """When the integration branch was last refreshed."""
     onto: str
     to_land: int
-    """How many commits would land: results, and one where some are taken back."""
+    """The number of commits to land: one per candidate, plus one if any are reverted."""
     tested: bool
     """Whether what would land passed its tests together."""
     stuck: str
     counts: dict[str, int]
-    """Tasks by state."""
+    """The number of tasks in each state."""
     failed: list[WaitingTask]
     for_you: list[WaitingTask]
-    """Tasks whose results need `approve` or `reject`."""
+    """Tasks whose candidates need `approve` or `reject`."""
     resting: list[Resting]
     cost_microusd: int | None
-    """Of the last 24 hours, as far as clients tell."""
+    """The cost of the last 24 hours, as far as clients report it."""
     results: list[WaitingTask] = msgspec.field(default_factory=list)
     """What would land, in order."""
     verdicts: dict[str, int] = msgspec.field(default_factory=dict)
@@ -84,109 +90,117 @@ class Morning(Shape, frozen=True, kw_only=True):
     """Tasks whose agents asked something; `why` is the question."""
 
 
-def morning(call: Call) -> Morning | None:
-    """How the work stands; None where no worker ever ran here."""
-    found = last_look.last(call.space.store_dir)
-    if found is None or not found.tasks:
+def build_queue_summary(context: Context) -> Morning | None:
+    """Return the queue's summary, or None if no worker has ever run on this device."""
+    cached = last_look.load_status(context.space.store_dir)
+    if cached is None or not cached.tasks:
         return None
-    # Most clones have no workers: there `status` does without what it takes to sum up costs.
+    # Import lazily: most clones have no workers, and `status` should start quickly there.
     from waggle.state import asks
-    from waggle.state.costs import cost
+    from waggle.state.costs import sum_costs
 
-    db, now_ms = call.space.fresh(), call.outside.now_ms()
-    titles = {one.id: one.body.title for one in some(db, found.tasks)}
+    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
+    titles = {item.id: item.body.title for item in list_tasks_by_id(db, cached.tasks)}
     counts: dict[str, int] = {}
-    for one in found.tasks.values():
-        counts[one.state] = counts.get(one.state, 0) + 1
-    bills = [*runs.bills(db, now_ms - DAY_MS), *asks.bills(db, now_ms - DAY_MS)]
-    candidates = [task.result for task in found.tasks.values() if task.result]
-    verdicts = read_verdicts(db, candidates, believed(db, call.space.replica))
-    tasks = _describe_tasks(found, titles, verdicts)
+    for item in cached.tasks.values():
+        counts[item.state] = counts.get(item.state, 0) + 1
+    bills = [*runs.list_run_usage(db, now_ms - DAY_MS), *asks.list_query_usage(db, now_ms - DAY_MS)]
+    candidates = [task.result for task in cached.tasks.values() if task.result]
+    verdicts = read_verdicts(db, candidates, get_trusted_replicas(db, context.space.replica))
+    tasks = _describe_tasks(cached, titles, verdicts)
     by_candidate = {task.result: task for task in tasks}
-    results = [by_candidate[candidate] for candidate in found.results if candidate in by_candidate]
+    results = [by_candidate[candidate] for candidate in cached.results if candidate in by_candidate]
 
-    def select(state: str) -> list[WaitingTask]:
-        return [task for task in tasks if found.tasks[task.task].state == state]
+    def select_by_state(state: str) -> list[WaitingTask]:
+        return [task for task in tasks if cached.tasks[task.task].state == state]
 
     return Morning(
-        seen=clock(found.at_ms),
-        onto=found.onto,
-        to_land=len(found.tips),
-        tested=found.tested,
-        stuck=found.stuck,
+        seen=format_local_time(cached.at_ms),
+        onto=cached.onto,
+        to_land=len(cached.tips),
+        tested=cached.tested,
+        stuck=cached.stuck,
         counts=counts,
-        failed=select("failed"),
-        for_you=select("review"),
-        resting=_resting(call, db, now_ms),
-        cost_microusd=cost(bills, ()).cost_microusd,
+        failed=select_by_state("failed"),
+        for_you=select_by_state("review"),
+        resting=_list_paused_agents(context, db, now_ms),
+        cost_microusd=sum_costs(bills, ()).cost_microusd,
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
-        already_failing=found.already_failing,
-        held=[task for task in select("waiting") if task.result],
-        questions=select("needs_input"),
+        already_failing=cached.already_failing,
+        held=[task for task in select_by_state("waiting") if task.result],
+        questions=select_by_state("needs_input"),
     )
 
 
 def _describe_tasks(
-    found: LastLook, titles: Mapping[str, str], verdicts: Mapping[str, Verdict]
+    cached: CachedStatus, titles: Mapping[str, str], verdicts: Mapping[str, Verdict]
 ) -> list[WaitingTask]:
-    """Describe all tasks, first those that hold up the most others."""
-    held_up = Counter(needed for seen in found.tasks.values() for needed in seen.waits_for)
+    """Describe all tasks, starting with those that block the most others."""
+    blocked_counts = Counter(
+        needed for cached_task in cached.tasks.values() for needed in cached_task.waits_for
+    )
     tasks = [
         WaitingTask(
             task=task,
             title=titles.get(task, ""),
-            why=seen.why,
-            result=seen.result,
-            holds_up=held_up[task],
-            verdict=verdicts.get(seen.result or ""),
-            waits_for=seen.waits_for,
+            why=cached_task.why,
+            result=cached_task.result,
+            holds_up=blocked_counts[task],
+            verdict=verdicts.get(cached_task.result or ""),
+            waits_for=cached_task.waits_for,
         )
-        for task, seen in found.tasks.items()
+        for task, cached_task in cached.tasks.items()
     ]
     return sorted(tasks, key=lambda task: -task.holds_up)
 
 
-def _resting(call: Call, db: sqlite3.Connection, now_ms: int) -> list[Resting]:
-    """Agents that rest now: at a limit, say, on any device that is trusted.
+def _list_paused_agents(context: Context, db: sqlite3.Connection, now_ms: int) -> list[Resting]:
+    """Return the agents that are paused on any trusted device, for example by a rate limit.
 
-    One that does not say until when is shown for a day, or until it has worked again.
+    An agent with no known end time is listed for a day, or until it has run again.
     """
-    trusted = believed(db, call.space.replica)
+    trusted = get_trusted_replicas(db, context.space.replica)
     paused: dict[str, Resting] = {}
-    for one in sorted(runs.worked(db), key=lambda one: one.ended_at):
-        if one.replica not in trusted or one.status in {None, "stopped"}:
+    for run in sorted(runs.list_worker_runs(db), key=lambda run: run.ended_at):
+        if run.replica not in trusted or run.status in {None, "stopped"}:
             continue
-        name = called(f"{one.replica}/{one.name.partition('.')[0]}", call.space.replica)
-        if one.status != "paused":
+        name = format_writer(f"{run.replica}/{run.name.partition('.')[0]}", context.space.replica)
+        if run.status != "paused":
             paused.pop(name, None)
-        elif now_ms < (one.until or (one.ended_at >> 16) + DAY_MS):
-            until = clock(one.until) if one.until else None
-            paused[name] = Resting(name=name, why=one.note, until=until)
+        elif now_ms < (run.until or (run.ended_at >> 16) + DAY_MS):
+            until = format_local_time(run.until) if run.until else None
+            paused[name] = Resting(name=name, why=run.note, until=until)
     return list(paused.values())
 
 
-def show_morning(found: Morning) -> Iterator[str]:
-    """Yield the state of the queue, first what needs a person. Reasons are never cut off."""
-    for task in found.failed[:ROWS_MAX]:
+def format_queue_summary(summary: Morning) -> Iterator[str]:
+    """Yield the queue's state, starting with what needs a person. Reasons are never truncated."""
+    for task in summary.failed[:ROWS_MAX]:
         yield from verdict_text.format_with_reason(_format_heading("failed", task), task.why)
-    if len(found.failed) > ROWS_MAX:
-        yield f"… {len(found.failed) - ROWS_MAX} more failed: `waggle next`"
-    yield from show_questions(found.questions)
-    yield from _show_reviews(found.for_you, len(found.held))
-    yield from _show_landing(found)
-    states = {**found.counts, "held": len(found.held)}
-    states["waiting"] = states.get("waiting", 0) - len(found.held)
+    if len(summary.failed) > ROWS_MAX:
+        yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
+    yield from format_questions(summary.questions)
+    yield from _format_reviews(summary.for_you, len(summary.held))
+    yield from _format_landing(summary)
+    states = {**summary.counts, "held": len(summary.held)}
+    states["waiting"] = states.get("waiting", 0) - len(summary.held)
     names = ("ready", "running", "waiting", "held", "done")
     counts = [f"{states[name]} {name}" for name in names if states.get(name)]
-    price = f", ${found.cost_microusd / 1_000_000:,.2f} in a day" if found.cost_microusd else ""
-    yield f"work     {', '.join(counts) or 'nothing is left for agents'}{price}, seen {found.seen}"
-    for rest in found.resting[:ROWS_MAX]:
-        until = f" until {rest.until}" if rest.until else ""
-        yield f"paused   {rest.name}{until}: {printable(rest.why, len(rest.why))}"
+    price = (
+        f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"
+        if summary.cost_microusd
+        else ""
+    )
+    yield (
+        f"work     {', '.join(counts) or 'nothing is left for agents'}{price}, as of {summary.seen}"
+    )
+    for agent in summary.resting[:ROWS_MAX]:
+        until = f" until {agent.until}" if agent.until else ""
+        yield f"paused   {agent.name}{until}: {sanitize_line(agent.why, len(agent.why))}"
 
 
-def show_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
+def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
     """Yield the whole question of each of `tasks`, with the command that answers it."""
     for task in tasks:
         yield _format_heading("question", task)
@@ -194,14 +208,14 @@ def show_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
 
 
 def _format_heading(label: str, task: WaitingTask) -> str:
-    waiting = f" (holds up {task.holds_up})" if task.holds_up else ""
-    title = printable(task.title, TITLE_CHARS_MAX)
-    return f"{label:<8} {short(task.result or task.task)} {title}{waiting}"
+    waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
+    title = sanitize_line(task.title, TITLE_CHARS_MAX)
+    return f"{label:<8} {shorten_id(task.result or task.task)} {title}{waiting}"
 
 
-def _show_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
+def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
     for task in reviews[:REVIEWS_MAX]:
-        yield _format_heading("for you", task)
+        yield _format_heading("review", task)
         yield from verdict_text.format_with_reason("  needs review", task.why)
         evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
         yield from (f"  {line}" for line in evidence)
@@ -211,34 +225,41 @@ def _show_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
         candidates = [task.result or "" for task in reviews]
         releases = f", which releases {held} held" if held else ""
         command = verdict_text.format_approve_command(candidates)
-        yield f"  `waggle show {short(candidates[0])}`, then `{command}`{releases}"
+        yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
 
 
-def _show_landing(found: Morning) -> Iterator[str]:
-    if found.stuck:
-        yield f"nothing can land: {found.stuck}"
-    elif found.to_land:
-        tested = "tested together" if found.tested else "not tested together yet"
-        yield f"to land  {counted(found.to_land, 'commit')}, {tested}: `waggle next`, `waggle land`"
-    if found.verdicts:
-        yield f"  {verdict_text.format_counts(found.verdicts)}"
-    yield from _show_unproven(found.results)
-    verdicts = [task.verdict for task in found.results if task.verdict]
+def _format_landing(summary: Morning) -> Iterator[str]:
+    if summary.stuck:
+        yield f"nothing can land: {summary.stuck}"
+    elif summary.to_land:
+        tested = "tested together" if summary.tested else "not tested together yet"
+        yield (
+            f"to land  {format_count(summary.to_land, 'commit')}, {tested}: `waggle next`, "
+            "`waggle land`"
+        )
+    if summary.verdicts:
+        yield f"  {verdict_text.format_counts(summary.verdicts)}"
+    yield from _format_unproven(summary.results)
+    verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
-        yield f"  added packages: {few(packages, 10)}"
-    if found.already_failing:
-        yield f"tests    {verdict_text.format_already_failing(found.already_failing, found.onto)}"
+        yield f"  added packages: {format_truncated_list(packages, 10)}"
+    if summary.already_failing:
+        yield (
+            f"tests    {verdict_text.format_already_failing(summary.already_failing, summary.onto)}"
+        )
 
 
-def _show_unproven(results: Sequence[WaitingTask]) -> Iterator[str]:
-    """Name what would land although no test proves it."""
+def _format_unproven(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield the candidates that would land although no test proves them."""
     unproven: dict[tuple[str, str], list[WaitingTask]] = {}
-    for task in results:
+    for task in tasks_to_land:
         if caveat := verdict_text.format_caveat(task.verdict):
             unproven.setdefault((verdict_text.format_label(task.verdict), caveat), []).append(task)
     for (label, caveat), tasks in unproven.items():
         yield f"  {label}: {caveat}"
         for task in tasks[:UNPROVEN_MAX]:
-            yield f"    {short(task.result or '')} {printable(task.title, TITLE_CHARS_MAX)}"
+            yield (
+                f"    {shorten_id(task.result or '')} {sanitize_line(task.title, TITLE_CHARS_MAX)}"
+            )
         if len(tasks) > UNPROVEN_MAX:
             yield f"    … {len(tasks) - UNPROVEN_MAX} more: `waggle next`"

@@ -1,75 +1,87 @@
-"""`pause` and `resume`: all devices stop beginning tasks, and go on."""
+"""The `pause` and `resume` commands, which stop and restart queue work on all devices."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from waggle.base.shape import Shape
-from waggle.base.words import printable, when_ms
+from waggle.base.shape import Model
+from waggle.base.words import format_epoch_ms, sanitize_line
 from waggle.log import statements
-from waggle.log.entry import called
-from waggle.ops.call import Call, Durable
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context, Durable
 from waggle.ops.operation import ReasonOpt, operation
 from waggle.state import pauses
 from waggle.state.pauses import WorkPause
 
 
-class Paused(Shape, frozen=True, kw_only=True):
-    """How work stands now."""
+class Paused(Model, frozen=True, kw_only=True):
+    """Whether queue work is paused."""
 
     paused: bool
     by: str | None
-    """Who said so, as `replica/agent`; None where work goes on."""
+    """Who paused it, as `replica/agent`, or None if it is not paused."""
     since: str | None
     reason: str
     durable: Durable = Durable()
 
 
-def _show(result: Paused) -> Iterator[str]:
+def _format_pause_state(result: Paused) -> Iterator[str]:
     if not result.paused:
-        yield "work goes on; other devices hear of it when they sync: `waggle sync` brings it"
+        yield (
+            "Work resumed. Other devices resume when they next sync; run `waggle sync` to send "
+            "this now."
+        )
         return
-    why = f": {printable(result.reason, 200)}" if result.reason else ""
-    yield f"paused since {result.since} by {called(result.by or '')}{why}"
-    yield "other devices stop when they sync (`waggle sync` brings it); `waggle resume` ends it"
+    reason_suffix = f": {sanitize_line(result.reason, 200)}" if result.reason else ""
+    yield f"Paused since {result.since} by {format_writer(result.by or '')}{reason_suffix}"
+    yield (
+        "Other devices stop when they next sync (send this with `waggle sync`). Undo with "
+        "`waggle resume`."
+    )
 
 
 @operation(
     "pause",
     example='waggle pause --reason "the main branch is red"',
-    show=_show,
+    show=_format_pause_state,
     writes=True,
-    not_in_race="only the operator pauses work",
+    race_refusal="only the operator can pause work",
 )
-def pause(call: Call, *, reason: ReasonOpt = "") -> Paused:
-    """Let `waggle work` stop on all devices, as the operator; what runs is kept to go on from."""
-    return _say(call, reason, over=False)
+def pause(context: Context, *, reason: ReasonOpt = "") -> Paused:
+    """Pause `waggle work` on all devices.
+
+    Only the operator can do this. Running attempts are checkpointed so that they can be resumed.
+    """
+    return _record_pause_decision(context, reason, over=False)
 
 
 @operation(
     "resume",
     example="waggle resume",
-    show=_show,
+    show=_format_pause_state,
     writes=True,
-    not_in_race="only the operator lets work go on",
+    race_refusal="only the operator can resume work",
 )
-def resume(call: Call) -> Paused:
-    """Let `waggle work` go on on all devices, as the operator."""
-    return _say(call, "", over=True)
+def resume(context: Context) -> Paused:
+    """Resume `waggle work` on all devices.
+
+    Only the operator can do this.
+    """
+    return _record_pause_decision(context, "", over=True)
 
 
-def _say(call: Call, reason: str, *, over: bool) -> Paused:
-    space = call.space
-    key = call.operator_key()
-    made = space.next_operator_time(pauses.last_word(space.fresh()))
-    bare = WorkPause(over=over, reason=reason, made=made, operator="", signature="")
-    call.append(statements.sign(key, bare, bare.said(space.name)))
-    space.seal()
-    held = pauses.paused(space.fresh())
+def _record_pause_decision(context: Context, reason: str, *, over: bool) -> Paused:
+    space = context.space
+    key = context.load_operator_key()
+    timestamp = space.next_decision_time(pauses.get_last_decision_ms(space.refresh_view()))
+    unsigned = WorkPause(over=over, reason=reason, made=timestamp, operator="", signature="")
+    context.append(statements.sign_statement(key, unsigned, unsigned.said(space.name)))
+    space.commit_journal()
+    active_pause = pauses.find_active_pause(space.refresh_view())
     return Paused(
-        paused=held is not None,
-        by=held.by if held else None,
-        since=when_ms(held.made) if held else None,
-        reason=held.reason if held else "",
+        paused=active_pause is not None,
+        by=active_pause.by if active_pause else None,
+        since=format_epoch_ms(active_pause.made) if active_pause else None,
+        reason=active_pause.reason if active_pause else "",
         durable=Durable(frame=True),
     )

@@ -1,4 +1,4 @@
-"""`plan`: an agent proposes the tasks of a goal, and the person takes them."""
+"""The `plan` command, in which an agent proposes tasks for a goal and the user selects them."""
 
 from __future__ import annotations
 
@@ -14,48 +14,48 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents import clients, joining
-from waggle.agents.answering import ClientAnswer, ask
-from waggle.base.errors import PARTLY, WaggleError
-from waggle.base.files import read_note, write_private
-from waggle.base.shape import Shape
-from waggle.base.words import printable, short, spelled
-from waggle.box.ways import announce
+from waggle.agents.answering import ClientAnswer, query_agent
+from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.files import read_cache_file, write_private_file
+from waggle.base.shape import Model
+from waggle.base.words import escape_invisible, sanitize_line, shorten_id
+from waggle.box.ways import describe_isolation
 from waggle.ops import boxes
-from waggle.ops.call import Call, Durable
+from waggle.ops.call import Context, Durable
 from waggle.ops.device.setup import ensure_store
 from waggle.ops.operation import arg, operation, opt
-from waggle.ops.pages.queue_import import NotRead, take_in
-from waggle.ops.pages.queue_line import LineError, QueueLine, read, write
+from waggle.ops.pages.queue_import import NotRead, import_queue_file
+from waggle.ops.pages.queue_line import LineError, QueueLine, format_line, parse_line
 from waggle.space import Draft
 from waggle.state.task_kinds import TITLE_CHARS_MAX
 from waggle.worktree import commits
 
-PROPOSED_MAX = 50
-"""So many tasks does one plan propose at most; what an agent writes beyond that is left out."""
-PLAN_S = 1800.0
-"""So long may an agent take for a plan."""
-DIR = "plans"
-_ANSWER = "waggle-plan.md"
+PROPOSED_TASKS_MAX = 50
+"""The maximum number of tasks in a plan. Any further tasks are left out."""
+PLAN_TIMEOUT_S = 1800.0
+"""The time limit for the planning agent."""
+PLANS_DIR = "plans"
+_PLAN_FILE = "waggle-plan.md"
 _PROMPT = """\
 Plan the work for this goal:
 
 {goal}
 
-Others will do it, one agent for each task, several at the same time, and none of them can ask you.
-Look at this repository and change nothing in it. Write the tasks to a new file {file} at its top,
-each on one line, like these:
+Other agents will do the work, one per task and several in parallel. They cannot ask you questions.
+Inspect this repository without changing it. Write the tasks to a new file {file} in its root
+directory, one per line, like this:
 
 - [seq:1] add prices.py with load(path), which reads a price list from CSV, and test_prices.py
-- [seq:2] [depends:1] add the command `shop prices`, which prints that list, a price a line
+- [seq:2] [depends:1] add the command `shop prices`, which prints that list, one price per line
 
-Whoever does a task sees its line and the repository, nothing else: say what is to be done, where,
-and how one sees that it is done. [depends:1,3] names the tasks whose results it needs; name none
-that it can do without. What can be done at the same time should change different files. Write as
-few tasks as the goal needs, at most {most}, and nothing else into that file."""
+Each agent sees only its own line and the repository, so state what to do, where, and how to verify
+it. [depends:1,3] lists the tasks whose changes it needs; list only those that it really needs.
+Tasks that can run in parallel should change different files. Write as few tasks as the goal
+needs, at most {most}, and put nothing else in that file."""
 
 
 class Proposal(Struct, frozen=True, kw_only=True):
-    """What an agent proposed, as it is kept."""
+    """An agent's proposal, as it is stored on disk."""
 
     agent: str
     lines: tuple[QueueLine, ...]
@@ -66,172 +66,200 @@ class Proposal(Struct, frozen=True, kw_only=True):
     cost_microusd: int | None
 
 
-class ProposedShape(Shape, frozen=True, kw_only=True):
-    """A task that was proposed."""
+class ProposedShape(Model, frozen=True, kw_only=True):
+    """A proposed task."""
 
     number: int
     title: str
     depends: list[int]
-    """Numbers of the tasks that have to be done before."""
+    """The numbers of the tasks that must be done first."""
     priority: int | None
     task: str | None
-    """Its id, where it was taken."""
+    """Its id, if it was added."""
 
 
-class Planned(Shape, frozen=True, kw_only=True):
-    """A plan, and what was taken of it."""
+class Planned(Model, frozen=True, kw_only=True):
+    """A plan, and which of its tasks were added."""
 
     agent: str
     tasks: list[ProposedShape]
     not_read: list[NotRead]
-    """Lines that are no tasks, and why."""
+    """Lines that could not be parsed as tasks, with the reasons."""
     left_out: int
     """How many tasks were proposed beyond the limit."""
     added: int
     file: str
-    """The plan, as `waggle import` reads it."""
+    """The path of the plan, in the format that `waggle import` reads."""
     next: str | None
-    """The command that adds the tasks, where none was taken."""
+    """The command that adds the tasks, if none was added."""
     tokens: int | None
-    """What the agent took, where its client says so."""
+    """The tokens that the agent used, if its client reports them."""
     cost_microusd: int | None
     durable: Durable = Durable()
 
 
-def _show(result: Planned) -> Iterator[str]:
-    names = {one.number: short(one.task) for one in result.tasks if one.task}
-    for one in result.tasks:
-        if one.task or not result.added:
-            waits = [names.get(n, str(n)) for n in one.depends if n in names or not result.added]
-            yield _row(names.get(one.number, str(one.number)), one.title, waits)
-    for bad in result.not_read:
-        yield f"not read: {printable(bad.text, 100)}: {printable(bad.reason)}"
+def _format_planned(result: Planned) -> Iterator[str]:
+    names = {
+        proposed.number: shorten_id(proposed.task) for proposed in result.tasks if proposed.task
+    }
+    for proposed in result.tasks:
+        if proposed.task or not result.added:
+            dependencies = [
+                names.get(n, str(n)) for n in proposed.depends if n in names or not result.added
+            ]
+            yield _format_task_row(
+                names.get(proposed.number, str(proposed.number)), proposed.title, dependencies
+            )
+    for invalid in result.not_read:
+        yield f"skipped: {sanitize_line(invalid.text, 100)}: {sanitize_line(invalid.reason)}"
     if result.left_out:
-        yield f"{result.left_out} more were left out: a plan has at most {PROPOSED_MAX} tasks"
+        yield f"{result.left_out} more were left out: a plan has at most {PROPOSED_TASKS_MAX} tasks"
     if result.cost_microusd:
-        yield f"{result.agent} took ${result.cost_microusd / 1_000_000:.2f} for it"
+        yield f"planning with {result.agent} cost ${result.cost_microusd / 1_000_000:.2f}"
     if result.next:
-        yield f"nothing was added; edit {result.file}, if you like; this adds what stands there:"
+        yield f"nothing was added; edit {result.file} if needed, then add its tasks with:"
         yield f"  {result.next}"
     else:
         yield f"{result.added} added"
 
 
-def _row(name: str, title: str, waits: Sequence[str]) -> str:
-    after = f"   (after {', '.join(waits)})" if waits else ""
-    return f"{name:>8}  {printable(title, TITLE_CHARS_MAX)}{after}"
+def _format_task_row(name: str, title: str, dependencies: Sequence[str]) -> str:
+    after = f"   (after {', '.join(dependencies)})" if dependencies else ""
+    return f"{name:>8}  {sanitize_line(title, TITLE_CHARS_MAX)}{after}"
 
 
 @operation(
     "plan",
     example='waggle plan "add a price list: import, show, export" --agent claude',
-    show=_show,
-    tells="progress",
+    show=_format_planned,
+    progress_style="progress",
     writes=True,
-    status=lambda result: PARTLY if result.not_read else 0,
-    not_in_race="the person who wants the work plans it; `waggle task add` adds a task",
+    status=lambda result: EXIT_PARTIAL if result.not_read else 0,
+    race_refusal="planning is up to the user; add a single task with `waggle task add`",
 )
 def plan(
-    call: Call,
-    goal: Annotated[str, arg("GOAL", "what is wanted; @FILE reads it from a file")],
+    context: Context,
+    goal: Annotated[str, arg("GOAL", "what you want to achieve; @FILE reads it from a file")],
     *,
-    agent: Annotated[str, opt("who plans: a client or a command line", "CMD")],
-    test: Annotated[tuple[str, ...], opt("a command that checks each task's results", "CMD")] = (),
-    yes: Annotated[bool, opt("take all tasks without a question")] = False,
+    agent: Annotated[str, opt("the planning agent: a client or a command line", "CMD")],
+    test: Annotated[
+        tuple[str, ...], opt("a command that tests each task's candidates", "CMD")
+    ] = (),
+    yes: Annotated[bool, opt("add all tasks without asking")] = False,
 ) -> Planned:
-    """Let an agent look at the repository and propose tasks; you take all, some or none.
+    """Have an agent propose tasks for a goal.
 
-    It works in a box, and what it changes there is thrown away. Nothing is added unasked.
+    The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
+    some or none of the tasks. Nothing is added without your confirmation.
     """
-    clients.resolve(agent)  # what is refused starts nothing
-    tests = tuple(map(call.typed, test))
-    ensure_store(call)
-    key = call.own_key()
-    name = blake2b(key.encode() if key else call.outside.entropy(16), digest_size=4)
-    path = os.path.join(call.space.store_dir, DIR, f"{name.hexdigest()}.md")
-    known = read_note(f"{path}.json", Proposal) if key else None
-    found = known or _proposed(call, call.said(goal), agent, path)
-    if known is None:
-        write_private(f"{path}.json", msgspec.json.encode(found).decode())
-        _save(path, found.lines)
-    taken = range(1, len(found.lines) + 1) if yes else _picked(call, found.lines)
-    tasks, not_read = _taken(call, path, found.lines, taken, tests)
+    clients.resolve_agent_spec(agent)  # fail early if the agent is invalid
+    tests = tuple(map(context.resolve_typed_command, test))
+    ensure_store(context)
+    key = context.get_journal_key()
+    name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
+    path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
+    cached = read_cache_file(f"{path}.json", Proposal) if key else None
+    proposal = cached or _request_proposal(context, context.expand_file_argument(goal), agent, path)
+    if cached is None:
+        write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
+        _save_plan(path, proposal.lines)
+    selected = (
+        range(1, len(proposal.lines) + 1) if yes else _prompt_for_tasks(context, proposal.lines)
+    )
+    tasks, not_read = _add_selected_tasks(context, path, proposal.lines, selected, tests)
     return Planned(
-        agent=found.agent,
-        tasks=[_shape(line, tasks.get(line.seq)) for line in found.lines],
-        not_read=[*found.not_read, *not_read],
-        left_out=found.left_out,
+        agent=proposal.agent,
+        tasks=[_describe_proposed_task(line, tasks.get(line.seq)) for line in proposal.lines],
+        not_read=[*proposal.not_read, *not_read],
+        left_out=proposal.left_out,
         added=len(tasks),
         file=path,
-        next=None if taken else _next(call, path, test),
-        tokens=found.tokens,
-        cost_microusd=found.cost_microusd,
+        next=None if selected else _build_import_command(context, path, test),
+        tokens=proposal.tokens,
+        cost_microusd=proposal.cost_microusd,
     )
 
 
-def _next(call: Call, path: str, tests: Sequence[str]) -> str:
-    near = os.path.relpath(path, call.cwd)
-    words = ["import", min(near, path, key=len)]
-    return call.command(shlex.join([*words, *(word for one in tests for word in ("--test", one))]))
+def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
+    relative_path = os.path.relpath(path, context.cwd)
+    arguments = ["import", min(relative_path, path, key=len)]
+    return context.format_command(
+        shlex.join([*arguments, *(argument for test in tests for argument in ("--test", test))])
+    )
 
 
-# --- asking --------------------------------------------------------------------------------------
+# --- proposing -----------------------------------------------------------------------------------
 
 
-def _proposed(call: Call, goal: str, agent: str, path: str) -> Proposal:
-    """Ask an agent for tasks; raise `failed` where it gives none."""
+def _request_proposal(context: Context, goal: str, agent: str, path: str) -> Proposal:
+    """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
     if not goal.strip():
-        raise WaggleError("usage", "the goal is empty", "Say what is wanted; nothing was started.")
-    base, test_env = commits.head_commit(call.here), boxes.test_env(call, boxes.BoxOptions())
-    spec = joining.anchored(agent, call.repository, base, call.cwd)
+        raise WaggleError(
+            "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
+        )
+    base, test_env = (
+        commits.resolve_head_commit(context.current_repository),
+        boxes.build_test_environment(context, boxes.SandboxOptions()),
+    )
+    spec = joining.anchor_command_paths(agent, context.repository, base, context.cwd)
     if test_env.box.kind != "box":
-        call.tell("warning", announce(test_env.box))
-    call.tell("planning", f"{clients.resolve(spec).name} looks at the repository")
+        context.emit("warning", describe_isolation(test_env.box))
+    context.emit(
+        "planning", f"{clients.resolve_agent_spec(spec).name} is inspecting the repository"
+    )
     os.makedirs(os.path.dirname(path), exist_ok=True)
-    answer = call.run(
-        ask(
+    answer = context.run_async(
+        query_agent(
             test_env,
             base,
             spec,
-            _PROMPT.format(goal=goal, file=_ANSWER, most=PROPOSED_MAX),
-            tempfile.mkdtemp(prefix="plan-", dir=call.worktrees),
+            _PROMPT.format(goal=goal, file=_PLAN_FILE, most=PROPOSED_TASKS_MAX),
+            tempfile.mkdtemp(prefix="plan-", dir=context.worktrees_dir),
             f"{path}.log",
-            limit_s=PLAN_S,
-            run="plan",
-            file=_ANSWER,
+            timeout_s=PLAN_TIMEOUT_S,
+            run_label="plan",
+            answer_file=_PLAN_FILE,
         )
     )
-    call.space.append(Draft(body=answer.bill("plan")), call.by)
-    found = proposal_of(answer)
-    if answer.ended.exit or not found.lines:
-        trouble = f"ended with status {answer.ended.exit}" if answer.ended.exit else "gave no tasks"
+    context.space.append(Draft(body=answer.build_cost_entry("plan")), context.agent)
+    proposal = parse_proposal(answer)
+    if answer.process_end.exit or not proposal.lines:
+        problem = (
+            f"exited with status {answer.process_end.exit}"
+            if answer.process_end.exit
+            else "proposed no tasks"
+        )
         raise WaggleError(
             "failed",
-            f"{found.agent} {trouble}: {answer.told.last_words or 'it said nothing'}",
-            f"Its whole output: {path}.log. Nothing was added.",
+            f"{proposal.agent} {problem}: {answer.summary.last_message or 'it said nothing'}",
+            f"Nothing was added. The full output is in {path}.log.",
         )
-    return found
+    return proposal
 
 
-_NUMBERED = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
-"""How lines begin of agents that number them."""
+_NUMBERED_LINE = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
+"""The start of a line in a numbered list, which some agents write instead."""
 
 
-def proposal_of(answer: ClientAnswer) -> Proposal:
-    """Tasks of an agent's answer: of each line its words, what it waits for, its priority.
+def parse_proposal(answer: ClientAnswer) -> Proposal:
+    """Parse an agent's answer into tasks, keeping only titles, dependencies and priorities.
 
-    An agent names no command that is run here and nobody who is to work: such words are dropped.
+    An agent may not specify commands to run or assign agents, so such tags are dropped.
     """
-    asked = _PROMPT.splitlines()  # some clients repeat it, and some say things twice
-    said = [row for row in dict.fromkeys(answer.text.splitlines()) if row not in asked]
-    rows = [row for row in said if row.startswith(("- ", "* ", "["))]
-    rows = rows or [_NUMBERED.sub(r"- [seq:\1] ", row) for row in said if _NUMBERED.match(row)]
-    lines, bad = list[QueueLine](), list[NotRead]()
-    for number, row in enumerate(rows[:PROPOSED_MAX], 1):
+    prompt_lines = _PROMPT.splitlines()  # some clients echo the prompt or repeat lines
+    output_lines = [
+        row for row in dict.fromkeys(answer.text.splitlines()) if row not in prompt_lines
+    ]
+    rows = [row for row in output_lines if row.startswith(("- ", "* ", "["))]
+    rows = rows or [
+        _NUMBERED_LINE.sub(r"- [seq:\1] ", row) for row in output_lines if _NUMBERED_LINE.match(row)
+    ]
+    lines, invalid = list[QueueLine](), list[NotRead]()
+    for number, row in enumerate(rows[:PROPOSED_TASKS_MAX], 1):
         try:
-            lines.append(_plain(read(row)))
+            lines.append(_sanitize_line(parse_line(row)))
         except LineError as error:
-            bad.append(NotRead(line=number, text=row, reason=str(error)))
+            invalid.append(NotRead(line=number, text=row, reason=str(error)))
     numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
     return Proposal(
         agent=answer.command.name,
@@ -239,20 +267,22 @@ def proposal_of(answer: ClientAnswer) -> Proposal:
             msgspec.structs.replace(
                 line,
                 seq=str(number),
-                depends=tuple(numbers[one] for one in line.depends if one in numbers),
+                depends=tuple(
+                    numbers[dependency] for dependency in line.depends if dependency in numbers
+                ),
             )
             for number, line in enumerate(lines, 1)
         ),
-        not_read=tuple(bad),
-        left_out=max(0, len(rows) - PROPOSED_MAX),
-        tokens=answer.told.tokens,
-        cost_microusd=answer.told.cost_microusd,
+        not_read=tuple(invalid),
+        left_out=max(0, len(rows) - PROPOSED_TASKS_MAX),
+        tokens=answer.summary.tokens,
+        cost_microusd=answer.summary.cost_microusd,
     )
 
 
-def _plain(line: QueueLine) -> QueueLine:
-    """What an agent may say in a line; raise LineError where that is too much."""
-    title = spelled(line.title)
+def _sanitize_line(line: QueueLine) -> QueueLine:
+    """Keep only the fields that an agent may set. Raise LineError if the title is invalid."""
+    title = escape_invisible(line.title)
     if not title:
         raise LineError("it has no title")
     if len(title) > TITLE_CHARS_MAX:
@@ -260,63 +290,68 @@ def _plain(line: QueueLine) -> QueueLine:
     return QueueLine(seq=line.seq, title=title, depends=line.depends, priority=line.priority)
 
 
-def _save(path: str, lines: Sequence[QueueLine]) -> None:
-    """Write lines as a queue file; its heading makes each plan another page."""
+def _save_plan(path: str, lines: Sequence[QueueLine]) -> None:
+    """Write the lines as a task file. The unique heading makes each plan a separate document."""
     name = os.path.basename(path).removesuffix(".md")
-    write_private(path, "\n".join([f"# Plan {name}", "", *map(write, lines), ""]))
+    write_private_file(path, "\n".join([f"# Plan {name}", "", *map(format_line, lines), ""]))
 
 
-# --- taking --------------------------------------------------------------------------------------
+# --- selecting -----------------------------------------------------------------------------------
 
 
-def _picked(call: Call, lines: Sequence[QueueLine]) -> Collection[int]:
-    """Let the person at the terminal take all, some or none."""
-    rows = [_row(line.seq, line.title, line.depends) for line in lines]
-    last = "Press 1 to take them all, 2 to be asked for each; any other key takes none."
-    key = call.pick("\n".join([*rows, last]), 2)
+def _prompt_for_tasks(context: Context, lines: Sequence[QueueLine]) -> Collection[int]:
+    """Ask the user at the terminal which tasks to add, and return their numbers."""
+    rows = [_format_task_row(line.seq, line.title, line.depends) for line in lines]
+    prompt = "Press 1 to add all tasks, 2 to confirm each one, or any other key to add none."
+    key = context.prompt_choice("\n".join([*rows, prompt]), 2)
     if key == 1:
         return range(1, len(lines) + 1)
-    taken = []
+    selected = []
     for number, row in enumerate(rows, 1):
-        if key == 2 and call.pick(f"{row}\nPress 1 to take it; any other key leaves it out.", 1):
-            taken.append(number)
-    return taken
+        if key == 2 and context.prompt_choice(
+            f"{row}\nPress 1 to add this task, or any other key to skip it.", 1
+        ):
+            selected.append(number)
+    return selected
 
 
-def _taken(
-    call: Call,
+def _add_selected_tasks(
+    context: Context,
     path: str,
     lines: Sequence[QueueLine],
-    taken: Collection[int],
+    selected: Collection[int],
     tests: tuple[str, ...],
 ) -> tuple[dict[str, str], list[NotRead]]:
-    """Add the tasks that are wanted; give their ids by number, and the lines that were refused.
+    """Add the selected tasks, and return their ids by number and the rejected lines.
 
-    None waits for a task that is not wanted.
+    Dependencies on tasks that were not selected are dropped.
     """
-    if not taken:
+    if not selected:
         return {}, []
-    wanted = [
+    selected_lines = [
         msgspec.structs.replace(
-            line, depends=tuple(one for one in line.depends if int(one) in taken)
+            line,
+            depends=tuple(dependency for dependency in line.depends if int(dependency) in selected),
         )
         for line in lines
-        if int(line.seq) in taken
+        if int(line.seq) in selected
     ]
-    _save(path, wanted)
-    done = take_in(call, path, tests, strict=False)
+    _save_plan(path, selected_lines)
+    imported = import_queue_file(context, path, tests, strict=False)
     ids: dict[str, list[str]] = {}
-    for task in done.added:
-        ids.setdefault(call.task(task).body.title, []).append(task)
-    found = {line.seq: ids[line.title].pop(0) for line in wanted if ids.get(line.title)}
-    return found, done.not_read
+    for task in imported.added:
+        ids.setdefault(context.resolve_task(task).body.title, []).append(task)
+    ids_by_number = {
+        line.seq: ids[line.title].pop(0) for line in selected_lines if ids.get(line.title)
+    }
+    return ids_by_number, imported.not_read
 
 
-def _shape(line: QueueLine, task: str | None) -> ProposedShape:
+def _describe_proposed_task(line: QueueLine, task: str | None) -> ProposedShape:
     return ProposedShape(
         number=int(line.seq),
         title=line.title,
-        depends=[int(one) for one in line.depends],
+        depends=[int(dependency) for dependency in line.depends],
         priority=line.priority,
         task=task,
     )

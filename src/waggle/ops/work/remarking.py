@@ -1,4 +1,4 @@
-"""`remark`: a result goes back to the agent that made it, with what a person wants changed."""
+"""The `remark` command, which sends a candidate back to its agent with review comments."""
 
 from __future__ import annotations
 
@@ -11,329 +11,363 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from waggle.agents import clients, joining, race, remarked, signals
-from waggle.base.errors import FAILED, WaggleError
-from waggle.base.shape import Shape
-from waggle.base.words import few, printable, short
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.shape import Model
+from waggle.base.words import format_truncated_list, sanitize_line, shorten_id
 from waggle.choice import candidates
-from waggle.choice.ballot import Standing
+from waggle.choice.ballot import BallotCandidate
 from waggle.choice.candidates import CandidateOrigin
 from waggle.choice.rules import has_failed
 from waggle.choice.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.git.locate import Repository
-from waggle.log.entry import called
-from waggle.ops.call import Call, Durable
+from waggle.log.entry import format_writer
+from waggle.ops.call import Context, Durable
 from waggle.ops.choice import ranking, shapes
 from waggle.ops.choice.shapes import CandidateShape
 from waggle.ops.operation import arg, operation, opt
 from waggle.ops.race import entering
 from waggle.ops.race.entering import RaceRequest
-from waggle.ops.race.race import carry_out, test_envs
-from waggle.ops.work.alone import carry_out_alone, give_up
-from waggle.state.remarks import Remark, sent_back
-from waggle.state.runs import Run, RunPlan, RunStatus, runs
+from waggle.ops.race.race import build_race_environments, run_race
+from waggle.ops.work.alone import end_abandoned_runs, run_single_attempt
+from waggle.state.remarks import Remark, list_comments_for_run
+from waggle.state.runs import Run, RunPlan, RunStatus, list_runs
 from waggle.state.tasks import Task
-from waggle.view.trust import believed
+from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
-from waggle.worktree.change import patch, size
+from waggle.worktree.change import build_patch, format_change_size
 
-ROWS_SHOWN = 12
-"""So many changed lines are shown; of more it is told how many there are."""
+CHANGED_LINES_MAX = 12
+"""The most changed lines to show. For a larger change only the count is shown."""
 
 
-class SentBack(Shape, frozen=True, kw_only=True):
-    """What came of a result that was sent back."""
+class SentBack(Model, frozen=True, kw_only=True):
+    """The outcome of sending a candidate back with review comments."""
 
     task: str
     remarks: list[str]
-    """The remarks, by their ids."""
+    """The ids of the review comments."""
     agent: str
-    """Under which name its agent went on."""
+    """The name under which the agent continued."""
     status: RunStatus
     note: str
-    """Why there is no new result, or what to know of it."""
+    """Why there is no new candidate, or a note about it."""
     result: CandidateShape | None
-    """The new one."""
+    """The new candidate."""
     before: CandidateShape
-    """The one that was sent back."""
+    """The candidate that was sent back."""
     changed: str
-    """How much differs between the two, as `1 file, +2 -2`."""
+    """The size of the difference between the two, such as `1 file, +2 -2`."""
     files: list[str]
-    """Which files differ."""
+    """The files that differ."""
     lines: list[str]
-    """The changed lines, with a sign before each; empty where there are many."""
+    """The changed lines, each prefixed with + or -. Empty if there are too many."""
     passed: bool
-    """Whether the new one passes all tests."""
+    """Whether the new candidate passes all tests."""
     worked: bool
-    """Whether `waggle work` made the old one: then the new one counts once it is approved."""
+    """Whether `waggle work` made the old candidate. If so, the new one needs approval."""
     durable: Durable = Durable()
 
 
-def _show(result: SentBack) -> Iterator[str]:
-    task = short(result.task)
+def _format_sent_back(result: SentBack) -> Iterator[str]:
+    task = shorten_id(result.task)
     if result.result is None:
-        said = f": {printable(result.note, 400)}" if result.note else ""
-        yield f"no new result of {printable(result.agent, 40)} ({result.status}){said}"
+        note = f": {sanitize_line(result.note, 400)}" if result.note else ""
+        yield f"no new candidate from {sanitize_line(result.agent, 40)} ({result.status}){note}"
         if result.status == "paused" and not result.worked:
-            yield f"`waggle race --resume --task {task}` sends it back to work"
+            yield f"resume it with `waggle race --resume --task {task}`"
         else:
-            yield f"`waggle show {task}` tells what it printed"
+            yield f"see its output with `waggle show {task}`"
         return
     new, old = result.result, result.before
-    names = shapes.named((new, old))
-    where = few(result.files, 3)
-    yield f"{names[new.id]} changed {where} against {names[old.id]} ({result.changed})"
-    yield from (f"  {printable(row)}" for row in result.lines)
-    wide = max(map(len, names.values()))
-    for one in (new, old):
-        yield f"  {names[one.id]:<{wide}}  {one.tested}"
+    names = shapes.build_display_names((new, old))
+    files = format_truncated_list(result.files, 3)
+    yield f"{names[new.id]} changed {files} compared with {names[old.id]} ({result.changed})"
+    yield from (f"  {sanitize_line(row)}" for row in result.lines)
+    width = max(map(len, names.values()))
+    for candidate in (new, old):
+        yield f"  {names[candidate.id]:<{width}}  {candidate.tested}"
     if new.verdict is not None:
-        yield f"  {printable(format_verdict(new.verdict), REASON_CHARS_MAX)}"
-    yield from (f"  beware: {printable(flag)}" for flag in new.flags[:2])
-    yield f"next: `waggle diff {short(new.id)}` shows all that it changes,"
+        yield f"  {sanitize_line(format_verdict(new.verdict), REASON_CHARS_MAX)}"
+    yield from (f"  warning: {sanitize_line(flag)}" for flag in new.flags[:2])
+    yield f"next: `waggle diff {shorten_id(new.id)}` shows the full change,"
     if result.worked:
-        yield f"      `waggle approve {short(new.id)}` lets it count in the place of the old one"
+        yield f"      `waggle approve {shorten_id(new.id)}` accepts it in place of the old one"
     else:
-        yield f"      `waggle apply {short(new.id)}` puts it into your files"
+        yield f"      `waggle apply {shorten_id(new.id)}` copies it into your working tree"
 
 
 @operation(
     "remark",
     example='waggle remark claude "good, but rename this" --at ferry/fares.py:12',
-    show=_show,
+    show=_format_sent_back,
     writes=True,
-    tells="race",
-    status=lambda result: 0 if result.passed else FAILED,
-    not_in_race="an agent in a race starts none",
+    progress_style="race",
+    status=lambda result: 0 if result.passed else EXIT_FAILED,
+    race_refusal="an agent in a race cannot start other agents",
 )
 def remark(
-    call: Call,
-    result: Annotated[str, arg("RESULT", "its agent's name, or its id")],
-    text: Annotated[tuple[str, ...], arg("TEXT...", "what is to change; each is one remark")],
+    context: Context,
+    result: Annotated[str, arg("RESULT", "an agent's name or a candidate id")],
+    text: Annotated[
+        tuple[str, ...], arg("TEXT...", "what to change; each TEXT is one review comment")
+    ],
     *,
     at: Annotated[
         tuple[str, ...],
-        opt("the file, or line of it, that the first, second ... TEXT is about", "PATH[:LINE]"),
+        opt("the file or line that the first, second, ... TEXT refers to", "PATH[:LINE]"),
     ] = (),
     agent: Annotated[
-        str | None, opt("let another agent do it: a client or a command line", "CMD")
+        str | None, opt("use a different agent: a client or a command line", "CMD")
     ] = None,
 ) -> SentBack:
-    """Send a result back to its agent with remarks; what it makes of them stands beside the old.
+    """Send review comments to a candidate's agent.
 
-    The agent goes on from the result's files and, where its client can, with its conversation.
+    The agent continues from the candidate's files and, if its client supports it, from its
+    conversation. The revision is a new candidate, and the old one is kept.
     """
-    entry = call.candidate(result, newest_race=True)
-    task = call.task(candidates.task_of(call.space.fresh(), entry))
-    joining.need_own(call.space, task, or_trusted=True)
-    old = ranking.standing(call, entry)
-    ranking.need_here(call.space, old)
-    ranking.need_base(call.space, task)
-    made = candidates.origin(call.space.fresh(), entry)
-    if made.commit is None:
+    candidate_id = context.resolve_candidate(result, newest_race=True)
+    task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate_id))
+    joining.require_raceable_task(context.space, task, allow_trusted=True)
+    old = ranking.load_candidate(context, candidate_id)
+    ranking.require_candidate_files(context.space, old)
+    ranking.require_base_commit(context.space, task)
+    origin = candidates.get_origin(context.space.refresh_view(), candidate_id)
+    if origin.commit is None:
         raise WaggleError(
             "invalid",
-            f"{short(entry)} is no change of files",
-            "Only results that are commits go back to their agents; nothing was started.",
+            f"{shorten_id(candidate_id)} is not a commit",
+            "Only candidates that are commits can be sent back. Nothing was started.",
         )
-    _need_trusted(call, made.author)
-    spec = _agent(call, task, entry, agent)
-    said = _remarks(call, task, entry, made, text, at)
-    if made.worked or not race.is_under_way(call.space, task.id):
-        with race.held(call.space, task.id):  # so that none of those it gives up is under way
-            give_up(call, task)
-    slot = _sent(call, said, joining.next_run(call.space, task.id, spec), made)
-    if made.worked:
-        carry_out_alone(call, task, entry, slot)
-    elif not _joined(call, task, slot):
-        request = entering.as_before(call, task, RaceRequest())
-        carry_out(call, task, request, test_envs(call, request), (slot,))[0].clear()
-    return _result(call, task, entry, slot)
+    _require_trusted_author(context, origin.author)
+    spec = _resolve_revising_agent(context, task, candidate_id, agent)
+    comments = _build_review_comments(context, task, candidate_id, origin, text, at)
+    if origin.worked or not race.is_race_running(context.space, task.id):
+        with race.lock_race(context.space, task.id):  # ensures that none of these runs is active
+            end_abandoned_runs(context, task)
+    slot = _record_comments_and_run(
+        context, comments, joining.plan_next_run(context.space, task.id, spec), origin
+    )
+    if origin.worked:
+        run_single_attempt(context, task, candidate_id, slot)
+    elif not _run_in_active_race(context, task, slot):
+        request = entering.merge_saved_request(context, task, RaceRequest())
+        run_race(context, task, request, build_race_environments(context, request), (slot,))[
+            0
+        ].remove_run_dirs()
+    return _describe_revision(context, task, candidate_id, slot)
 
 
-def _need_trusted(call: Call, author: str) -> None:
-    """Raise `not_allowed` where an agent would obey files of a device that nobody here trusts."""
+def _require_trusted_author(context: Context, author: str) -> None:
+    """Raise `not_allowed` if the author's device is untrusted, since agents obey its files."""
     device = author.partition("/")[0]
-    if device not in believed(call.space.fresh(), call.space.replica):
+    if device not in get_trusted_replicas(context.space.refresh_view(), context.space.replica):
         raise WaggleError(
             "not_allowed",
-            f"{called(author)} made this result, on a device that you do not trust: no agent of "
-            "yours goes on from its files",
-            f"`waggle members trust {device[:8]} --operator --reason TEXT`, if that is yours.",
+            f"{format_writer(author)} made this candidate on a device that you do not trust, so "
+            "your agents will not continue from its files",
+            f"If the device is yours, run `waggle members trust {device[:8]} --operator --reason "
+            "TEXT`.",
         )
 
 
-def _agent(call: Call, task: Task, entry: str, named: str | None) -> str:
-    """The command line that goes on from a result; raise `environment` where there is none here."""
+def _resolve_revising_agent(
+    context: Context, task: Task, candidate_id: str, requested: str | None
+) -> str:
+    """Return the agent that will revise a candidate. Raise `environment` if there is none."""
     base = task.body.base or ""
-    if named is not None:
-        spec = joining.anchored(named, call.repository, base, call.cwd)
+    if requested is not None:
+        spec = joining.anchor_command_paths(requested, context.repository, base, context.cwd)
     else:
-        run = remarked.maker(call.space, task.id, entry)
+        run = remarked.find_authoring_run(context.space, task.id, candidate_id)
         if run is None:
-            author = candidates.origin(call.space.fresh(), entry).author
-            is_here = author.startswith(f"{call.space.replica}/")
-            who = called(author, call.space.replica)
-            why = "was not started by waggle" if is_here else "works on another device"
+            author = candidates.get_origin(context.space.refresh_view(), candidate_id).author
+            is_local = author.startswith(f"{context.space.replica}/")
+            author_name = format_writer(author, context.space.replica)
+            reason = "was not started by waggle" if is_local else "runs on another device"
             raise WaggleError(
                 "environment",
-                f"{who}, who made this result, {why}: there is no agent to send it back to",
-                "Repeat it with `--agent CMD`: that one is told the task, the change and your "
-                "remark. Nothing was started.",
+                f"{author_name}, who made this candidate, {reason}, so there is no agent to send "
+                "it back to",
+                "Nothing was started. Run the command again with `--agent CMD`; that agent gets "
+                "the task, the change and your comments.",
             )
-        spec = clients.for_here(run.command)
-    entering.must_start(call, [spec], base)
+        spec = clients.expand_home(run.command)
+    entering.require_runnable_agent(context, [spec], base)
     return spec
 
 
-# --- what is remarked ----------------------------------------------------------------------------
+# --- review comments -----------------------------------------------------------------------------
 
 
-def _remarks(
-    call: Call,
+def _build_review_comments(
+    context: Context,
     task: Task,
-    entry: str,
-    made: CandidateOrigin,
+    candidate_id: str,
+    origin: CandidateOrigin,
     text: Sequence[str],
     at: Sequence[str],
 ) -> list[Remark]:
-    """The remarks, each on its place, for a run that is not planned yet."""
+    """Return the review comments with their locations, for a run that is not planned yet."""
     if not text or not all(map(str.strip, text)) or len(at) > len(text):
-        what = "more places than remarks" if len(at) > len(text) > 0 else "no remark"
+        problem = (
+            "there are more --at options than comments"
+            if len(at) > len(text) > 0
+            else "a review comment is missing or empty"
+        )
         raise WaggleError(
             "usage",
-            f"there is {what}; nothing was started",
-            'Say what is to change: `waggle remark claude "rename this" --at ferry/fares.py:12`.',
+            f"{problem}; nothing was started",
+            'Describe what to change: `waggle remark claude "rename this" --at ferry/fares.py:12`.',
         )
-    places = [_place(call, made, one) for one in (*at, *[""] * (len(text) - len(at)))]
+    locations = [
+        _parse_location(context, origin, location)
+        for location in (*at, *[""] * (len(text) - len(at)))
+    ]
     return [
-        Remark(task=task.id, candidate=entry, text=words, path=path, line=line, slot=1)
-        for words, (path, line) in zip(text, places, strict=True)
+        Remark(task=task.id, candidate=candidate_id, text=comment, path=path, line=line, slot=1)
+        for comment, (path, line) in zip(text, locations, strict=True)
     ]
 
 
-def _place(call: Call, made: CandidateOrigin, words: str) -> tuple[str | None, int | None]:
-    """File and line that `--at` names, as the result has them; raise `not_found`."""
-    if not words:
+def _parse_location(
+    context: Context, origin: CandidateOrigin, location: str
+) -> tuple[str | None, int | None]:
+    """Resolve an `--at` value to a file and line in the candidate, or raise `not_found`."""
+    if not location:
         return None, None
-    found = re.fullmatch(r"(.+):([0-9]{1,9})", words, re.DOTALL)
-    for path, line in ((words, None), (found[1], int(found[2])) if found else (words, None)):
-        for whole in dict.fromkeys((os.path.join(call.folder, path), path)):
-            named, repository = os.path.normpath(whole), call.repository
+    match = re.fullmatch(r"(.+):([0-9]{1,9})", location, re.DOTALL)
+    for path, line in ((location, None), (match[1], int(match[2])) if match else (location, None)):
+        for full_path in dict.fromkeys((os.path.join(context.subdirectory, path), path)):
+            normalized, repository = os.path.normpath(full_path), context.repository
             if line is None and any(
-                commits.holds(repository, one, named) for one in (made.commit, made.base)
+                commits.commit_has_path(repository, commit, normalized)
+                for commit in (origin.commit, origin.base)
             ):
-                return named, None
-            if line and remarked.line_of(repository, made.commit or "", named, line) is not None:
-                return named, line
+                return normalized, None
+            if (
+                line
+                and remarked.read_file_line(repository, origin.commit or "", normalized, line)
+                is not None
+            ):
+                return normalized, line
     raise WaggleError(
         "not_found",
-        f"the result has no {printable(words)}; nothing was started",
-        "Name a file from the top of the repository, and a line as the result has it: "
-        "`waggle diff RESULT` shows what it changes.",
+        f"{sanitize_line(location)} does not exist in the candidate; nothing was started",
+        "Give a path relative to the repository root, and a line number in the candidate's "
+        "version. `waggle diff RESULT` shows its changes.",
     )
 
 
-def _sent(call: Call, said: Sequence[Remark], plan: RunPlan, made: CandidateOrigin) -> int:
-    """Write remarks down with the run that goes on with them; give its slot.
+def _record_comments_and_run(
+    context: Context, comments: Sequence[Remark], plan: RunPlan, origin: CandidateOrigin
+) -> int:
+    """Append the comments and the run that addresses them, and return the run's slot.
 
-    For a repeated key that is the first call's.
+    If the idempotency key was used before, return the slot from the first call.
     """
-    before = call.first_write
+    before = context.previous_write
     if before is not None:
-        return call.recorded(before, Remark).slot
-    if made.worked:
-        plan = replace(plan, base=made.base)
-    first, *more = (replace(one, slot=plan.slot) for one in said)
-    call.append(first, *more, plan)
+        return context.read_recorded_body(before, Remark).slot
+    if origin.worked:
+        plan = replace(plan, base=origin.base)
+    first, *more = (replace(comment, slot=plan.slot) for comment in comments)
+    context.append(first, *more, plan)
     return plan.slot
 
 
-# --- beside others that are at work --------------------------------------------------------------
+# --- joining a running race ----------------------------------------------------------------------
 
 
-def _joined(call: Call, task: Task, slot: int) -> bool:
-    """Let the race that runs on this task carry out a run; tell whether it did, when it has."""
-    space = call.space
-    if not race.is_under_way(space, task.id):
+def _run_in_active_race(context: Context, task: Task, slot: int) -> bool:
+    """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
+    space = context.space
+    if not race.is_race_running(space, task.id):
         return False
-    signals.ask(space, task.id, "begin", slot)
-    call.tell("going_on", "others are still at work: it joins them, where their race runs", task.id)
+    signals.send_request(space, task.id, "begin", slot)
+    context.emit("going_on", "other agents are still running, so it joins their race", task.id)
     try:
-        return call.run(_awaited(call, task, slot))
+        return context.run_async(_wait_for_run(context, task, slot))
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         name = next(
-            one.name for one in runs(space.fresh(), task.id, space.replica) if one.slot == slot
+            run.name
+            for run in list_runs(space.refresh_view(), task.id, space.replica)
+            if run.slot == slot
         )
         raise WaggleError(
             "interrupted",
-            f"{name} goes on, though nobody waits for it here",
-            f"`waggle show {short(task.id)}` tells what comes of it, `waggle stop "
-            f"{short(task.id)} --agent {name}` stops it.",
+            f"stopped waiting, but {name} is still running",
+            f"See its outcome with `waggle show {shorten_id(task.id)}`, or stop it with `waggle "
+            f"stop {shorten_id(task.id)} --agent {name}`.",
         ) from error
 
 
-async def _awaited(call: Call, task: Task, slot: int) -> bool:
-    """Wait until a run has ended and is tested, or the race is over that was asked to see to it."""
-    space = call.space
+async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
+    """Return True once the run has ended and is tested, or False if the race ends first."""
+    space = context.space
     while True:
-        is_over = not race.is_under_way(space, task.id)  # asked first: it may end meanwhile
-        run = _run(call, task, slot)
-        if not run.waits and not race.unchecked(space, task, run):
+        is_over = not race.is_race_running(space, task.id)  # check first: it may end meanwhile
+        run = _get_run(context, task, slot)
+        if not run.is_pending and not race.list_untested_candidates(space, task, run):
             return True
         if is_over:
             return False
-        await asyncio.sleep(signals.LOOK_S)
+        await asyncio.sleep(signals.POLL_INTERVAL_S)
 
 
-def _run(call: Call, task: Task, slot: int) -> Run:
-    found = runs(call.space.fresh(), task.id, call.space.replica)
-    return next(one for one in found if one.slot == slot)
+def _get_run(context: Context, task: Task, slot: int) -> Run:
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    return next(run for run in local_runs if run.slot == slot)
 
 
-# --- what comes of it ----------------------------------------------------------------------------
+# --- the outcome ---------------------------------------------------------------------------------
 
 
-def _result(call: Call, task: Task, entry: str, slot: int) -> SentBack:
-    space, repository = call.space, call.repository
-    run = _run(call, task, slot)
-    ballot = ranking.ballot_of(space, task.id)
-    old, new = ballot.of(entry), ballot.of(run.candidate) if run.candidate else None
-    said = sent_back(space.fresh(), task.id, space.replica, slot)
+def _describe_revision(context: Context, task: Task, candidate_id: str, slot: int) -> SentBack:
+    space, repository = context.space, context.repository
+    run = _get_run(context, task, slot)
+    ballot = ranking.load_ballot(space, task.id)
+    old, new = (
+        ballot.get_candidate(candidate_id),
+        ballot.get_candidate(run.candidate) if run.candidate else None,
+    )
+    comments = list_comments_for_run(space.refresh_view(), task.id, space.replica, slot)
     changed, files, lines = "", list[str](), list[str]()
     if new is not None and new.commit and old.commit:
-        changed = size(repository, old.commit, new.commit)
-        files = [one.path for one in commits.file_changes(repository, old.commit, new.commit)]
-        lines = _changed_lines(repository, old.commit, new.commit)
-    is_worked = bool(candidates.origin(space.fresh(), entry).worked)
+        changed = format_change_size(repository, old.commit, new.commit)
+        files = [
+            item.path for item in commits.list_file_changes(repository, old.commit, new.commit)
+        ]
+        lines = _list_changed_lines(repository, old.commit, new.commit)
+    is_from_queue = bool(candidates.get_origin(space.refresh_view(), candidate_id).worked)
     return SentBack(
         task=task.id,
-        remarks=[one.id for one in said],
+        remarks=[item.id for item in comments],
         agent=run.name,
         status=run.status or "unfinished",
         note=run.note,
-        result=shapes.candidate_shape(new) if new else None,
-        before=shapes.candidate_shape(old),
+        result=shapes.build_candidate_model(new) if new else None,
+        before=shapes.build_candidate_model(old),
         changed=changed,
-        files=[commits.readable(one) for one in files],
+        files=[commits.to_display_path(item) for item in files],
         lines=lines,
-        passed=new is not None and _has_passed(new, is_worked=is_worked),
-        worked=is_worked,
+        passed=new is not None and _has_passed(new, is_from_queue=is_from_queue),
+        worked=is_from_queue,
     )
 
 
-def _has_passed(candidate: Standing, *, is_worked: bool) -> bool:
+def _has_passed(candidate: BallotCandidate, *, is_from_queue: bool) -> bool:
     verdict = candidate.verdict
-    if is_worked and verdict is not None:  # the queue excuses tests that fail on the target
+    if is_from_queue and verdict is not None:  # the queue excuses tests that fail on the target
         return verdict.is_accepted or verdict.awaits_review
     return not has_failed(candidate)
 
 
-def _changed_lines(repository: Repository, old: str, new: str) -> list[str]:
-    """The lines that differ, where they are few enough to be read at once."""
-    rows = patch(repository, old, new).decode(errors="replace").split("\n")
-    inside, found = False, []
+def _list_changed_lines(repository: Repository, old: str, new: str) -> list[str]:
+    """Return the lines that differ, or nothing if there are too many to show."""
+    rows = build_patch(repository, old, new).decode(errors="replace").split("\n")
+    in_hunk, changed = False, []
     for row in rows:
-        inside = row.startswith("@@ ") or (inside and not row.startswith("diff --git "))
-        if inside and row[:1] in {"+", "-"}:
-            found.append(row)
-    return found if len(found) <= ROWS_SHOWN else []
+        in_hunk = row.startswith("@@ ") or (in_hunk and not row.startswith("diff --git "))
+        if in_hunk and row[:1] in {"+", "-"}:
+            changed.append(row)
+    return changed if len(changed) <= CHANGED_LINES_MAX else []

@@ -1,4 +1,4 @@
-"""`work`: agents work off the tasks on all devices, and one tested branch comes of it."""
+"""The `work` command, which runs agents on the task queue and builds one tested branch."""
 
 from __future__ import annotations
 
@@ -11,87 +11,92 @@ from typing import TypedDict
 import msgspec
 
 from waggle.agents.events import Event
-from waggle.agents.noting import noting
-from waggle.base.errors import FAILED, WaggleError
-from waggle.base.process import ending, heeded
-from waggle.base.shape import Shape
-from waggle.box.ways import announce
+from waggle.agents.noting import wrap_with_event_log
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.process import get_termination_signals, schedule_on_signal
+from waggle.base.shape import Model
+from waggle.box.ways import describe_isolation
 from waggle.ledger import opening, reserved
 from waggle.ops import boxes
-from waggle.ops.branch.exchanging import exchange
-from waggle.ops.branch.shapes import BranchShape, branch_shape, show_branch
-from waggle.ops.call import Call
+from waggle.ops.branch.exchanging import sync_remotes
+from waggle.ops.branch.shapes import BranchShape, describe_branch, format_branch
+from waggle.ops.call import Context
 from waggle.ops.device.setup import ensure_store
 from waggle.ops.operation import operation
-from waggle.ops.work.equipping import Equipping, WorkRequest, asked_for
-from waggle.state.fields import written as written_to
+from waggle.ops.work.equipping import WorkerConfigurator, WorkRequest, resolve_policy
+from waggle.state.fields import read_write_ids as written_to
 from waggle.state.tasks import find_task
 from waggle.work import policy, target
 from waggle.work.attempts import LEASE_S
 from waggle.work.policy import LoadedPolicy, WorkPolicy
 from waggle.work.worker import Worker
-from waggle.work.worker_setup import Summary, WorkerContext, place
+from waggle.work.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
 
 
-class Worked(Shape, frozen=True, kw_only=True):
-    """What came of a worker's time."""
+class Worked(Model, frozen=True, kw_only=True):
+    """The outcome of a queue run on this device."""
 
     started: int
-    """How many agents it started."""
+    """The number of agents that it started."""
     landed: list[str]
-    """Results that it put on the target."""
+    """The candidates that it landed on the target."""
     branch: BranchShape
 
 
-def _show(result: Worked) -> Iterator[str]:
+def _format_worked(result: Worked) -> Iterator[str]:
     yield f"started {result.started} agent{'s' * (result.started != 1)}"
-    yield from show_branch(result.branch)
+    yield from format_branch(result.branch)
     if result.branch.results and not result.branch.stuck:
-        yield f"next: `waggle next` shows what would land, `waggle land` moves {result.branch.onto}"
+        yield (
+            f"next: `waggle next` shows what would land, `waggle land` updates {result.branch.onto}"
+        )
 
 
 @operation(
     "work",
     example="waggle work --agent claude --agent codex --until 07:00",
-    show=_show,
-    tells="events",
-    status=lambda result: FAILED if result.branch.counts.get("failed") else 0,
-    not_in_race="an agent at work starts no others",
+    show=_format_worked,
+    progress_style="events",
+    status=lambda result: EXIT_FAILED if result.branch.counts.get("failed") else 0,
+    race_refusal="a running agent cannot start other agents",
 )
-def work(call: Call, request: WorkRequest) -> Worked:
-    """Let agents work off the tasks, beside all other devices, until one tested branch stands.
+def work(context: Context, request: WorkRequest) -> Worked:
+    """Run agents on the task queue and merge passing changes.
 
-    That is `waggle/next`; `waggle land` moves yours to it. An agent that has no task left joins
-    another one at its task, and the first result that passes counts; not so with --no-join.
+    Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land`
+    updates your branch to it. An agent with no task left joins another agent's task, and the first
+    passing candidate is accepted; --no-join turns that off.
     """
-    until_ms = _until(request.until, call.outside.now_ms())
-    ensure_store(call)
-    call.listen = noting(call.space, _with_titles(call))
-    repository = call.repository
-    onto = target.find(repository, request.onto or "", call.environ)
-    found = policy.read(repository, onto.commit)
-    wanted = asked_for(call, request, found)
-    asked = boxes.BoxOptions(
+    until_ms = _parse_until(request.until, context.runtime.now_ms())
+    ensure_store(context)
+    context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
+    repository = context.repository
+    onto = target.resolve_target(repository, request.onto or "", context.environ)
+    loaded_policy = policy.read_policy(repository, onto.commit)
+    effective_policy = resolve_policy(context, request, loaded_policy)
+    sandbox_options = boxes.SandboxOptions(
         writable=request.writable,
         readable=request.readable,
         ports=request.port,
-        wanted=not request.no_box,
+        enabled=not request.no_box,
     )
-    test_env = boxes.test_env(call, asked)
+    test_env = boxes.build_test_environment(context, sandbox_options)
     if test_env.box.kind != "box":
-        call.tell("warning", announce(test_env.box))
-    call.tell_page()
-    with place(repository.store_dir) as name:
+        context.emit("warning", describe_isolation(test_env.box))
+    context.emit_web_link()
+    with acquire_worker_name(repository.store_dir) as name:
         try:
-            equipping = Equipping(call, request, test_env, onto.name, until_ms, name)
-            going = _work(call, equipping, found, wanted, onto.commit)
-            summary, branch = call.run(_until_stopped(going))
+            configurator = WorkerConfigurator(context, request, test_env, onto.name, until_ms, name)
+            worker_run = _run_worker(
+                context, configurator, loaded_policy, effective_policy, onto.commit
+            )
+            summary, branch = context.run_async(_run_until_signal(worker_run))
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
-            call.space.seal()
+            context.space.commit_journal()
             raise WaggleError(
                 "interrupted",
-                "this worker was stopped; what its agents did is kept",
-                "Go on with the same command; other devices take over what it leaves.",
+                "this worker was stopped; its agents' progress is saved",
+                "Run the same command to resume. Other devices can also take over its tasks.",
             ) from error
     return Worked(started=summary.started, landed=list(summary.landed), branch=branch)
 
@@ -101,95 +106,99 @@ class _ReservationArgs(TypedDict, total=False):
     unreserve: Callable[[str], None]
 
 
-def _reserving(call: Call, name: str) -> _ReservationArgs:
-    """How to ask the ledger for tasks; nothing where there is none to ask.
+def _build_reservation_callbacks(context: Context, name: str) -> _ReservationArgs:
+    """Return callbacks that reserve tasks in the ledger, or none if there is no ledger.
 
-    Claims alone let two devices begin at the same moment.
+    With claims alone, two devices can start the same task at the same moment.
     """
-    writer = f"{call.space.replica}/{name}"
+    writer = f"{context.space.replica}/{name}"
     try:
-        opening.find(call.space).get("task")
+        opening.open_ledger(context.space).get("task")
     except WaggleError:
         return {}
 
     def reserve(task: str) -> bool:
-        with call.open_space() as space:
+        with context.open_space() as space:
             try:
-                written = written_to(space.fresh(), task)
-                return reserved.TaskReserver(space, writer).take(task, LEASE_S, written)[0]
+                written = written_to(space.refresh_view(), task)
+                return reserved.TaskReserver(space, writer).reserve(task, LEASE_S, written)[0]
             except WaggleError:
-                return True  # out of reach: claims have to do
+                return True  # the ledger is unreachable, so rely on claims
 
     def unreserve(task: str) -> None:
-        with call.open_space() as space:
-            reserved.unreserve(space, task, writer)
+        with context.open_space() as space:
+            reserved.release_task(space, task, writer)
 
     return {"reserve": reserve, "unreserve": unreserve}
 
 
-def _with_titles(call: Call) -> Callable[[Event], None]:
-    """Who listens, and is told the titles of tasks besides."""
-    listen, titles = call.listen, dict[str, str]()
+def _wrap_listener_with_titles(context: Context) -> Callable[[Event], None]:
+    """Return the context's listener, wrapped so that each event carries its task's title."""
+    listen, titles = context.on_event, dict[str, str]()
 
-    def heard(event: Event) -> None:
+    def on_event(event: Event) -> None:
         if event.task and event.task not in titles:
-            titles[event.task] = find_task(call.space.fresh(), event.task).body.title
+            titles[event.task] = find_task(context.space.refresh_view(), event.task).body.title
         listen(msgspec.structs.replace(event, title=titles.get(event.task)))
 
-    return heard
+    return on_event
 
 
-def _until(words: str, now_ms: int) -> int | None:
-    """LoadedPolicy when work is to end; raise `usage`."""
-    if words == "empty":
+def _parse_until(text: str, now_ms: int) -> int | None:
+    """Parse `--until` into milliseconds since the epoch (None for `empty`), or raise `usage`."""
+    if text == "empty":
         return None
     now = datetime.fromtimestamp(now_ms / 1000).astimezone()
     try:
-        clock = datetime.strptime(words, "%H:%M").time()  # noqa: DTZ007 - the user's own time
+        clock = datetime.strptime(text, "%H:%M").time()  # noqa: DTZ007 - the user's local time
         end = now.replace(hour=clock.hour, minute=clock.minute, second=0, microsecond=0)
         end += timedelta(days=1) * (end <= now)
     except ValueError:
         try:
-            end = datetime.fromisoformat(words).astimezone()
+            end = datetime.fromisoformat(text).astimezone()
         except ValueError as error:
             raise WaggleError(
                 "usage",
-                f"{words!r} is no time to end at",
-                "Say `--until empty`, or a time such as 07:00. Nothing was started.",
+                f"{text!r} is not a valid end time",
+                "Use `--until empty` or a time such as 07:00. Nothing was started.",
             ) from error
     return int(end.timestamp() * 1000)
 
 
-async def _until_stopped(
-    work: Coroutine[object, object, tuple[Summary, BranchShape]],
-) -> tuple[Summary, BranchShape]:
-    """Work; a request to end, or a terminal that closes, stops it as Ctrl-C does."""
-    going = asyncio.ensure_future(work)
-    with heeded(ending(), going.cancel):
-        return await going
+async def _run_until_signal(
+    work: Coroutine[object, object, tuple[WorkerSummary, BranchShape]],
+) -> tuple[WorkerSummary, BranchShape]:
+    """Await `work`, and cancel it like Ctrl-C on a termination signal or a closed terminal."""
+    future = asyncio.ensure_future(work)
+    with schedule_on_signal(get_termination_signals(), future.cancel):
+        return await future
 
 
-async def _work(
-    call: Call, equipping: Equipping, found: LoadedPolicy, wanted: WorkPolicy, onto: str
-) -> tuple[Summary, BranchShape]:
-    around = WorkerContext(
-        repository=call.repository,
-        environ=call.environ,
-        open_space=call.open_space,
-        sync=partial(exchange, call, {}),
-        equip=equipping.anew,
-        now_ms=call.outside.now_ms,
-        draw=lambda below: int.from_bytes(call.outside.entropy(4)) % below,
-        tell=call.tell,
-        **_reserving(call, equipping.by.name),
+async def _run_worker(
+    context: Context,
+    configurator: WorkerConfigurator,
+    loaded_policy: LoadedPolicy,
+    effective_policy: WorkPolicy,
+    onto: str,
+) -> tuple[WorkerSummary, BranchShape]:
+    worker_context = WorkerContext(
+        repository=context.repository,
+        environ=context.environ,
+        open_space=context.open_space,
+        sync=partial(sync_remotes, context, {}),
+        reload_config=configurator.reload,
+        now_ms=context.runtime.now_ms,
+        random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
+        notify=context.emit,
+        **_build_reservation_callbacks(context, configurator.by.name),
     )
-    equipment = equipping.equip(found, wanted, onto)
-    over = asyncio.Event()
-    watching = asyncio.create_task(equipping.logins.watch(over))
+    config = configurator.build_config(loaded_policy, effective_policy, onto)
+    finished = asyncio.Event()
+    watcher = asyncio.create_task(configurator.logins.sync_periodically(finished))
     try:
-        summary = await Worker(around, equipment, onto).run()
+        summary = await Worker(worker_context, config, onto).run()
     finally:
-        over.set()
-        await watching
-    call.space.seal()
-    return summary, branch_shape(call.space, summary.picture)
+        finished.set()
+        await watcher
+    context.space.commit_journal()
+    return summary, describe_branch(context.space, summary.snapshot)

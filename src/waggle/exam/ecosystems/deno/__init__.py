@@ -1,6 +1,7 @@
-"""Deno: its own test runner. Of JavaScript's and TypeScript's files the ecosystem of Node tells.
+"""Deno's built-in test runner. The Node ecosystem classifies JavaScript and TypeScript files.
 
-Controls stand at the end of each file of tests: each runs by itself, and sees only what patched it.
+Canary tests are appended to every test file, because each file runs in isolation and only sees its
+own patches.
 """
 
 from __future__ import annotations
@@ -10,18 +11,18 @@ from collections.abc import Mapping
 
 from waggle.exam.ecosystems.ecosystem import (
     Ecosystem,
-    Output,
+    ErrorPattern,
+    OutputPatterns,
     RunnerSummary,
-    Sign,
     TestCommand,
-    some,
+    summarize_paths,
 )
-from waggle.exam.ecosystems.kit import Kit
-from waggle.exam.ecosystems.project import SOURCES_MAX, Project, dig
-from waggle.exam.ecosystems.values import ONE, TEXT, by_lines
+from waggle.exam.ecosystems.kit import ReporterEnv
+from waggle.exam.ecosystems.project import SOURCES_MAX, Project, get_nested
+from waggle.exam.ecosystems.values import ARGUMENT_PATTERN, STRING_PATTERN, make_line_based_finder
 
-_SCRIPTS = (".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs")
-_CONTROLS = """
+_SCRIPT_SUFFIXES = (".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs")
+_CANARIES = """
 Deno.test("{passes}", () => {{}});
 
 Deno.test("{around} {fails}", async () => {{
@@ -37,63 +38,77 @@ Deno.test("{around} {fails}", async () => {{
 
 
 class _Deno(Ecosystem):
-    tests = ("**/*_test.[jt]s", "**/*_test.[jt]sx", "**/*_test.m[jt]s")
-    drivers = ("**/deno.json*",)
-    locks = ("deno.lock",)
+    test_globs = ("**/*_test.[jt]s", "**/*_test.[jt]sx", "**/*_test.m[jt]s")
+    driver_globs = ("**/deno.json*",)
+    lock_files = ("deno.lock",)
 
     interpreters = ("deno",)
     runners = ("deno test",)
     markers = ("deno.json", "deno.jsonc")
-    callers = (("deno", markers),)
+    task_runners = (("deno", markers),)
 
-    def find_tests(self, project: Project) -> TestCommand | None:
-        marker = project.has(*self.markers) or ""
-        joins = project.may_run("deno")
-        if dig(project.data(marker), "tasks", "test"):
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        marker = project.find_existing(*self.markers) or ""
+        combinable = project.can_run("deno")
+        if get_nested(project.read_table(marker), "tasks", "test"):
             return TestCommand(
-                command="deno task test", why=f"{marker} has a task `test`", joins=joins
+                command="deno task test",
+                reason=f"{marker} has a `test` task",
+                combinable=combinable,
             )
-        scripts = [name for name in project.files if name.endswith(_SCRIPTS)][:SOURCES_MAX]
-        tests = [name for name in scripts if "Deno.test(" in project.text(name)]
+        scripts = [name for name in project.files if name.endswith(_SCRIPT_SUFFIXES)][:SOURCES_MAX]
+        tests = [name for name in scripts if "Deno.test(" in project.read_text(name)]
         if not tests:
             return None
-        return TestCommand(command="deno test -A --cached-only", why=some(tests), joins=joins)
+        return TestCommand(
+            command="deno test -A --cached-only",
+            reason=summarize_paths(tests),
+            combinable=combinable,
+        )
 
-    def setup(self, project: Project) -> str | None:
-        return "deno install" if project.has(*self.markers) else None
+    def find_setup_command(self, project: Project) -> str | None:
+        return "deno install" if project.find_existing(*self.markers) else None
 
-    output = Output(
+    output_patterns = OutputPatterns(
         none_ran=r"^error: No test modules found",
         needs_code=r"^TS\d+ \[ERROR\]|Type checking failed",
     )
-    signs = (
-        Sign(
+    error_patterns = (
+        ErrorPattern(
             r"(?:not found in cache: |not cached: |find version of )[\"']?([^\"'\s,]+)",
-            "{0} was never downloaded",
+            "{0} has not been downloaded",
             "",
         ),
     )
-    test_words = r"\bDeno\.test\("
-    programs = (("deno", "from https://deno.com"),)
+    test_declaration_pattern = r"\bDeno\.test\("
+    install_sources = (("deno", "from https://deno.com"),)
 
-    held_control = "{around} {fails}"
+    wrapped_canary_name = "{around} {fails}"
     summaries = (RunnerSummary(r"^(?:ok|FAILED) \| \d+ passed.*$", r"^(.+) => \./\S+:\d+:\d+$"),)
 
-    def report(self, kit: Kit, environ: Mapping[str, str]) -> dict[str, str]:
-        is_own = any(os.path.basename(path) in self.markers for path in kit.files)
-        controls = _CONTROLS.format(around=kit.around, passes=kit.passes, fails=kit.fails)
-        for path in kit.files if kit.passes and is_own else ():
-            text = kit.text(path) if path.endswith(_SCRIPTS) else None
+    def install_reporters(
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
+    ) -> dict[str, str]:
+        is_deno_project = any(os.path.basename(path) in self.markers for path in reporter_env.files)
+        canaries = _CANARIES.format(
+            around=reporter_env.canary_container,
+            passes=reporter_env.passing_canary,
+            fails=reporter_env.failing_canary,
+        )
+        for path in reporter_env.files if reporter_env.passing_canary and is_deno_project else ():
+            text = reporter_env.read_text(path) if path.endswith(_SCRIPT_SUFFIXES) else None
             if text and "Deno.test(" in text:
-                kit.write(path, text.rstrip() + controls)
-        kit.put_before(environ, os.path.join(os.path.dirname(__file__), "deno.sh"), "deno")
+                reporter_env.write_text(path, text.rstrip() + canaries)
+        reporter_env.install_wrapper(
+            environ, os.path.join(os.path.dirname(__file__), "deno.sh"), "deno"
+        )
         return {}
 
-    values = by_lines(
+    expected_value_finder = make_line_based_finder(
         r"_test\.m?[jt]sx?$",
         rb"""^([ \t]*)Deno\.test\((?:"([^"\\]+)"|'([^'\\]+)'), .*\{$""",
         rb"^[ \t]*(?:assertEquals|assertStrictEquals|assert\.(?:deep|strict|deepStrict)?[eE]qual)"
-        rb"\((?:.*, (\d+)|%b, (%b))\);?$" % (ONE, TEXT),
+        rb"\((?:.*, (\d+)|%b, (%b))\);?$" % (ARGUMENT_PATTERN, STRING_PATTERN),
     )
 
 

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Stands before deno on PATH: `deno test` also writes how each test ended into the exam's folder.
-here=${0%/*}
-deno=$(PATH=${PATH##*"$here":}; command -v deno) || exit 127
+# A PATH shim for deno that makes `deno test` write a JUnit report to the test run's directory.
+shim_dir=${0%/*}
+deno=$(PATH=${PATH##*"$shim_dir":}; command -v deno) || exit 127
 case " $* " in
     *" --junit-path"*) ;;
     " test "*)

@@ -1,4 +1,4 @@
-"""Go: its own test runner."""
+"""Go's built-in test runner."""
 
 from __future__ import annotations
 
@@ -6,62 +6,69 @@ import re
 import shlex
 
 from waggle.exam.ecosystems.ecosystem import (
-    Base,
+    BaseTree,
     Ecosystem,
-    Output,
+    ErrorPattern,
+    OutputPatterns,
     RunnerSummary,
-    Sign,
     TestCommand,
 )
 from waggle.exam.ecosystems.go import controls
 from waggle.exam.ecosystems.go.inputs import GO as INPUTS
 from waggle.exam.ecosystems.project import Project
-from waggle.exam.ecosystems.values import by_lines
+from waggle.exam.ecosystems.values import make_line_based_finder
 
 
-def _manifest(base: bytes | None, theirs: bytes) -> bytes | None:
-    """Take it whole, unless it replaces modules otherwise than the base does."""
+def _merge_go_mod(base: bytes | None, candidate: bytes) -> bytes | None:
+    """Return the candidate's go.mod, unless it changes replace, exclude or tool directives."""
 
-    def orders(text: bytes) -> list[str]:
-        plain = re.sub(r"//.*", "", text.decode())
-        return re.findall(r"(?m)^\s*(?:exclude|tool)\b.*|^.*=>.*", plain)
+    def list_directives(text: bytes) -> list[str]:
+        code = re.sub(r"//.*", "", text.decode())
+        return re.findall(r"(?m)^\s*(?:exclude|tool)\b.*|^.*=>.*", code)
 
-    return theirs if orders(base or b"") == orders(theirs) else base
+    return candidate if list_directives(base or b"") == list_directives(candidate) else base
 
 
 class _Go(Ecosystem):
-    source = (".go",)
-    tests = ("**/*_test.go",)
-    drivers = (
+    source_suffixes = (".go",)
+    test_globs = ("**/*_test.go",)
+    driver_globs = (
         "**/vendor/**/testify/**", "**/vendor/**/gomega/**", "**/vendor/**/ginkgo/**",
         "**/vendor/**/go-cmp/**", "**/vendor/**/check.v1/**",
     )  # fmt: skip
-    locks = ("go.sum",)
-    manifests = ((r"go\.mod", _manifest),)
+    lock_files = ("go.sum",)
+    manifest_mergers = ((r"go\.mod", _merge_go_mod),)
 
-    def drives(self, base: Base, path: str) -> bool:
-        """Tell whether it makes a folder in which go then looks for modules first."""
+    def is_driver(self, base: BaseTree, path: str) -> bool:
+        """Return whether `path` creates a vendor directory, which Go would search first."""
         return path.startswith("vendor/") and not any(
-            one.startswith("vendor/") for one in base.paths
+            base_path.startswith("vendor/") for base_path in base.paths
         )
 
     runners = ("go test", "go vet")
     markers = ("go.mod", "go.work")
 
-    def find_tests(self, project: Project) -> TestCommand | None:
-        joins = project.may_run("go") and any(name.endswith("_test.go") for name in project.files)
-        used = re.findall(r"^\s*(?:use\s+)?(\.\S*)\s*$", project.text("go.work"), re.MULTILINE)
-        patterns = [shlex.quote(f"{'.' if one == '.' else one.rstrip('/')}/...") for one in used]
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        combinable = project.can_run("go") and any(
+            name.endswith("_test.go") for name in project.files
+        )
+        used = re.findall(r"^\s*(?:use\s+)?(\.\S*)\s*$", project.read_text("go.work"), re.MULTILINE)
+        patterns = [
+            shlex.quote(f"{'.' if directory == '.' else directory.rstrip('/')}/...")
+            for directory in used
+        ]
         if patterns:
-            return TestCommand(command=f"go test {' '.join(patterns)}", why="go.work", joins=joins)
-        if not project.has("go.mod"):
+            return TestCommand(
+                command=f"go test {' '.join(patterns)}", reason="go.work", combinable=combinable
+            )
+        if not project.find_existing("go.mod"):
             return None
-        return TestCommand(command="go test ./...", why="go.mod", joins=joins)
+        return TestCommand(command="go test ./...", reason="go.mod", combinable=combinable)
 
-    def setup(self, project: Project) -> str | None:
-        return "go mod download" if project.has(*self.markers) else None
+    def find_setup_command(self, project: Project) -> str | None:
+        return "go mod download" if project.find_existing(*self.markers) else None
 
-    output = Output(
+    output_patterns = OutputPatterns(
         passed=r"^ok  ?\t\S+\t(?!.*\[no tests)|^[ \t]*--- PASS:",
         failed=r"^[ \t]*--- FAIL:",
         none_ran=r"\[no test files\]|\[no tests to run\]",
@@ -69,32 +76,32 @@ class _Go(Ecosystem):
         no_program=r"exec: \"([\w.-]+)\": executable file not found"
         r"|C compiler \"([\w.-]+)\" not found",
     )
-    signs = (
-        Sign(
+    error_patterns = (
+        ErrorPattern(
             r"\bGet \"\S+\.zip\": |module lookup disabled by GOPROXY",
-            "modules that it needs were never downloaded",
+            "the required Go modules have not been downloaded",
             "",
         ),
-        Sign(r"requires go >= ([\d.]+)", "the project needs Go {0}"),
-        Sign(r"download go([\d.]+) for \S+: toolchain", "the project needs Go {0}"),
+        ErrorPattern(r"requires go >= ([\d.]+)", "the project needs Go {0}"),
+        ErrorPattern(r"download go([\d.]+) for \S+: toolchain", "the project needs Go {0}"),
     )
-    test_words = r"\bfunc Test"
-    programs = (
+    test_declaration_pattern = r"\bfunc Test"
+    install_sources = (
         ("go", "from https://go.dev/dl"),
-        ("gotestsum", "by `go install gotest.tools/gotestsum@latest`"),
+        ("gotestsum", "with `go install gotest.tools/gotestsum@latest`"),
     )
 
-    complaints = ("{passes}_control_test.go",)
+    canary_error_texts = ("{passes}_control_test.go",)
     summaries = (RunnerSummary(r"^(?:FAIL|ok  )\t\S+\t.*$", r"^--- FAIL: (\S+)"),)
-    report = staticmethod(controls.report)
+    install_reporters = staticmethod(controls.install_reporters)
 
-    values = by_lines(
+    expected_value_finder = make_line_based_finder(
         r"_test\.go$",
         rb"^()func (Test\w+)\(.*\{$",
         rb"""^[ \t]*(?:assert|require)\.Equal\(t, (\d+|"[^"\\\n]*"), .*\)$"""
         rb"""|^[ \t]*if [^&|\n]* != (\d+|"[^"\\\n]*") \{\n\s*t\.(?:Error|Fatal)""",
     )
-    inputs = INPUTS
+    probe_language = INPUTS
 
 
 GO = _Go()

@@ -1,36 +1,36 @@
 #!/bin/sh
-# Stands before go on PATH: `go test` runs each test program by go-test.sh, which says how its tests
-# ended, and a package that cannot be built is written down as one failed test.
-here=${0%/*}
-go=$(PATH=${PATH##*"$here":}; command -v go) || exit 127
+# A PATH shim for go. `go test` runs each test binary through go-test.sh, which records the results.
+# A package that fails to build is recorded as one failed test.
+shim_dir=${0%/*}
+go=$(PATH=${PATH##*"$shim_dir":}; command -v go) || exit 127
 if [ "$1" = -C ] && [ "$3" = test ]; then
     cd "$2" && shift 2 || exit 2
 fi
-# Programs for other machines, and a runner of the user's own, have no use for ours.
+# Do not interfere with cross-compilation or with the user's own -exec runner.
 if [ "$1" != test ] || [ "$GOOS$GOARCH" ] || [ "$GOFLAGS" != "${GOFLAGS#*-exec}" ]; then
     exec "$go" "$@"
 fi
 shift
 
-# go's own status, then the packages that were not built, go past what reads its output.
+# Capture go's exit status and then the packages that failed to build, while passing its output on.
 # shellcheck disable=SC2016
-unbuilt='
+find_unbuilt='
 { print | "cat >&4"; fflush("cat >&4") }
 match($0, /FAIL(\t|\\t)[^ ]+ \[(build|setup) failed\]/) {
-    split(substr($0, RSTART, RLENGTH), words, /\t|\\t| /)
-    packages = packages "\n" words[2]
+    split(substr($0, RSTART, RLENGTH), fields, /\t|\\t| /)
+    packages = packages "\n" fields[2]
 }
 END { print packages }
 '
 {
-    told=$({
-        { "$go" test -exec "sh ${here%/*}/go-test.sh" "$@" 3>&- 4>&-; echo $? >&3; } |
-            awk "$unbuilt"
+    captured=$({
+        { "$go" test -exec "sh ${shim_dir%/*}/go-test.sh" "$@" 3>&- 4>&-; echo $? >&3; } |
+            awk "$find_unbuilt"
     } 3>&1)
 } 4>&1
 set -f
 # shellcheck disable=SC2086
-set -- $told
+set -- $captured
 status=$1
 shift
 if [ $# -gt 0 ]; then

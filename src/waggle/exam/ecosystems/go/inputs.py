@@ -1,4 +1,4 @@
-"""Calls in Go's tests: of the functions of their package, tables of cases included."""
+"""Find calls of a package's functions in its Go tests, including table-driven tests."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from posixpath import dirname
 
 from waggle.exam.ecosystems import literals
-from waggle.exam.ecosystems.calls import CALL_S, Language, Sources, TestCall, with_near
-from waggle.exam.ecosystems.literals import CaseTable, Words
+from waggle.exam.ecosystems.calls import CALL_TIMEOUT_S, Language, Sources, TestCall, add_variants
+from waggle.exam.ecosystems.literals import CaseTable, Tokens
 
-_NAMES = frozenset(
+_LITERAL_NAMES = frozenset(
     {"true", "false", "nil", "string", "bool", "byte", "rune", "int", "int8", "int16", "int32",
      "int64", "uint", "uint8", "uint16", "uint32", "uint64", "float32", "float64", "map"}
 )  # fmt: skip
 _FUNCTION = re.compile(r"^func (\w+)[(\[]", re.MULTILINE)
 _PACKAGE = re.compile(r"^package (\w+)", re.MULTILINE)
-_PROGRAM = """\
+_PROBE_TEMPLATE = """\
 package {package}
 
 import (
@@ -68,101 +68,135 @@ func Test_{mark}(t *testing.T) {{
 """
 
 
-def _calls(sources: Sources) -> list[TestCall]:
+def _find_calls(sources: Sources) -> list[TestCall]:
     functions: dict[str, set[str]] = {}
     for path, text in sources.changed:
         functions.setdefault(dirname(path) or ".", set()).update(_FUNCTION.findall(text))
-    found: list[TestCall] = []
+    calls: list[TestCall] = []
     for path, text in sources.tests:
-        place = dirname(path) or "."
-        words = literals.tokens(text)
-        tables = list(_tables(words))
-        for one in literals.called(words):
-            if len(one.path) <= 2 and one.path[-1] in functions.get(place, ()):
-                every = literals.given(one, tables, _NAMES)
-                found += [TestCall("go", place, one.path[-1], given) for given in every]
-    return with_near(list(dict.fromkeys(found)), literals.near)
+        location = dirname(path) or "."
+        tokens = literals.tokenize_source(text)
+        tables = list(_find_case_tables(tokens))
+        for call in literals.find_calls(tokens):
+            if len(call.path) <= 2 and call.path[-1] in functions.get(location, ()):
+                argument_lists = literals.expand_arguments(call, tables, _LITERAL_NAMES)
+                calls += [
+                    TestCall("go", location, call.path[-1], arguments)
+                    for arguments in argument_lists
+                ]
+    return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
 
 
-def _lay(tree: str, calls: Mapping[int, TestCall], mark: str, commands: Sequence[str]) -> str:  # noqa: ARG001 - as all have it
-    place = next(iter(calls.values())).place
-    folder = os.path.join(tree, place)
+def _write_probe(
+    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
+) -> str:  # noqa: ARG001 - common signature
+    location = next(iter(calls.values())).place
+    directory = os.path.join(checkout_dir, location)
     rows = [
-        f"\t\t{{{n}, func() string {{ return shown{mark}({one}) }}}}," for n, one in calls.items()
+        f"\t\t{{{index}, func() string {{ return shown{marker}({call}) }}}},"
+        for index, call in calls.items()
     ]
-    text = _PROGRAM.format(
-        package=_package(folder), mark=mark, calls="\n".join(rows), seconds=CALL_S
+    text = _PROBE_TEMPLATE.format(
+        package=_read_package_name(directory),
+        mark=marker,
+        calls="\n".join(rows),
+        seconds=CALL_TIMEOUT_S,
     )
-    with open(os.path.join(folder, f"{mark}_test.go"), "w", encoding="utf-8") as file:
+    with open(os.path.join(directory, f"{marker}_test.go"), "w", encoding="utf-8") as file:
         file.write(text)
-    start = f"go test -count=1 -vet=off -gcflags=-e -v -run '^Test_{mark}$'"
-    return f"{start} {shlex.quote(f'./{place}')}"
+    go_test = f"go test -count=1 -vet=off -gcflags=-e -v -run '^Test_{marker}$'"
+    return f"{go_test} {shlex.quote(f'./{location}')}"
 
 
-def _package(folder: str) -> str:
-    for name in sorted(os.listdir(folder)):
+def _read_package_name(directory: str) -> str:
+    for name in sorted(os.listdir(directory)):
         if name.endswith(".go") and not name.endswith("_test.go"):
-            with open(os.path.join(folder, name), encoding="utf-8", errors="replace") as file:
-                if found := _PACKAGE.search(file.read()):
-                    return found[1]
+            with open(os.path.join(directory, name), encoding="utf-8", errors="replace") as file:
+                if match := _PACKAGE.search(file.read()):
+                    return match[1]
     return "main"
 
 
-def _tables(words: Words) -> Iterator[CaseTable]:
-    """Cases of `tests := []struct{ a, b int }{{1, 2}}` in `for _, one := range tests`.
+def _find_case_tables(tokens: Tokens) -> Iterator[CaseTable]:
+    """Yield the cases of `tests := []struct{ a, b int }{{1, 2}}` in `for _, c := range tests`.
 
-    The list may stand in the loop's own head, too.
+    The slice literal may also appear in the loop header.
     """
-    lists: dict[str, list[Mapping[str, Words]]] = {}
-    for place, one in enumerate(words[:-1]):
-        if one.text == "struct" and words[place - 1].text == "]" and words[place + 1].text == "{":
-            fields = _fields(words, place + 1)
-            begin = literals.end_of(words, place + 1) + 1
-            rows = [_row(row, fields) for row in literals.parts(words, begin) if row[0].text == "{"]
-            named = (words[n - 1].text for n in range(place, 0, -1) if words[n].text in _SET)
-            lists[next(named, "")] = rows
-    for place, one in enumerate(words[:-4]):
-        if one.text != "range":
+    lists: dict[str, list[Mapping[str, Tokens]]] = {}
+    for index, token in enumerate(tokens[:-1]):
+        if (
+            token.text == "struct"
+            and tokens[index - 1].text == "]"
+            and tokens[index + 1].text == "{"
+        ):
+            fields = _parse_field_names(tokens, index + 1)
+            begin = literals.find_closing_bracket(tokens, index + 1) + 1
+            rows = [
+                _parse_table_row(row, fields)
+                for row in literals.split_items(tokens, begin)
+                if row[0].text == "{"
+            ]
+            variables = (
+                tokens[position - 1].text
+                for position in range(index, 0, -1)
+                if tokens[position].text in _ASSIGNMENT_OPERATORS
+            )
+            lists[next(variables, "")] = rows
+    for index, token in enumerate(tokens[:-4]):
+        if token.text != "range":
             continue
-        case, begin = words[place - 2].text, place + 1
-        listed = lists.get(case if words[begin].text == "[" else words[begin].text)
-        if words[begin].text == "[":
-            begin = literals.end_of(words, literals.end_of(words, place + 4) + 1) + 1
-        begin = next((n for n in range(begin, len(words)) if words[n].text == "{"), place)
-        if listed:
-            rows = [{f"{case}.{field}": value for field, value in row.items()} for row in listed]
-            yield CaseTable(begin, literals.end_of(words, begin), rows)
+        case, begin = tokens[index - 2].text, index + 1
+        cases = lists.get(case if tokens[begin].text == "[" else tokens[begin].text)
+        if tokens[begin].text == "[":
+            begin = (
+                literals.find_closing_bracket(
+                    tokens, literals.find_closing_bracket(tokens, index + 4) + 1
+                )
+                + 1
+            )
+        begin = next(
+            (position for position in range(begin, len(tokens)) if tokens[position].text == "{"),
+            index,
+        )
+        if cases:
+            rows = [{f"{case}.{field}": value for field, value in row.items()} for row in cases]
+            yield CaseTable(begin, literals.find_closing_bracket(tokens, begin), rows)
 
 
-_SET = {":=", "="}
+_ASSIGNMENT_OPERATORS = {":=", "="}
 
 
-def _fields(words: Words, at: int) -> list[str]:
-    """Names of a struct's fields: after `a, b int` comes another line, which is lost here.
+def _parse_field_names(tokens: Tokens, start: int) -> list[str]:
+    """Return the field names of the struct whose brace is at `start`.
 
-    So a name is a field's if a comma or a type follows it, and a type is what follows a field.
+    Tokens have no line breaks, so a name counts as a field if a comma or a type follows it, and
+    whatever follows a field counts as its type.
     """
-    found: list[str] = []
-    place, end = at + 1, literals.end_of(words, at)
-    while place < end:
-        found.append(words[place].text)
-        place += 1
-        if words[place].text == ",":
-            place += 1
+    names: list[str] = []
+    index, end = start + 1, literals.find_closing_bracket(tokens, start)
+    while index < end:
+        names.append(tokens[index].text)
+        index += 1
+        if tokens[index].text == ",":
+            index += 1
             continue
-        while place < end and words[place].text in {"[", "]", "*", "map"}:
-            place = literals.end_of(words, place) + 1 if words[place].text == "[" else place + 1
-        place += 1
-        while place < end and words[place].text in {".", ";"}:
-            place += 1 + (words[place].text == ".")
-    return found
+        while index < end and tokens[index].text in {"[", "]", "*", "map"}:
+            index = (
+                literals.find_closing_bracket(tokens, index) + 1
+                if tokens[index].text == "["
+                else index + 1
+            )
+        index += 1
+        while index < end and tokens[index].text in {".", ";"}:
+            index += 1 + (tokens[index].text == ".")
+    return names
 
 
-def _row(words: Words, fields: Sequence[str]) -> Mapping[str, Words]:
-    inner = literals.parts(words, 0)
-    if all(len(one) > 2 and one[0].kind == "name" and one[1].text == ":" for one in inner):
-        return {one[0].text: one[2:] for one in inner}
-    return dict(zip(fields, inner, strict=False))
+def _parse_table_row(tokens: Tokens, fields: Sequence[str]) -> Mapping[str, Tokens]:
+    items = literals.split_items(tokens, 0)
+    if all(len(item) > 2 and item[0].kind == "name" and item[1].text == ":" for item in items):
+        return {item[0].text: item[2:] for item in items}
+    return dict(zip(fields, items, strict=False))
 
 
 GO = Language(
@@ -170,8 +204,8 @@ GO = Language(
     title="Go",
     files=re.compile(r"\.go$"),
     tests=re.compile(r"_test\.go$"),
-    calls=_calls,
-    program=_lay,
-    compiled="_test.go",
-    template=_PROGRAM,
+    find_calls=_find_calls,
+    write_probe=_write_probe,
+    compiled_suffix="_test.go",
+    template=_PROBE_TEMPLATE,
 )

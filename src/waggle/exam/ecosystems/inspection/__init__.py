@@ -1,10 +1,15 @@
-"""What can be read from a change without running it, for each language and tool.
+"""Static analysis of a change, for each language and tool.
 
 comments            whether two versions of a file differ only in comments
 inline_tests        tests that live in the source file that they test
-assertions          how many assertions a change removes; scopes: what the two readers return
-python_assertions   reads Python's syntax tree; token_assertions: reads other languages, as
-                    described in dialects and split into blocks by source_text
-tools               which files configure which tool; settings: those files, parsed
+assertions          how many assertions a change removes
+python_assertions   finds assertions in Python's syntax tree
+token_assertions    finds assertions in other languages
+scopes              the types that those two readers return
+dialects            the patterns that `token_assertions` uses for each language
+source_text         splits source text into blocks and statements
+tools               which files configure which tool
+settings            parses and compares those files
+runners             which test command a test file belongs to
 makefiles, package_scripts    the targets and scripts that a command can reach
 """

@@ -19,7 +19,7 @@ from waggle.exam.ecosystems.inspection.dialects import DIALECTS
 from waggle.exam.ecosystems.inspection.scopes import Scope, Use
 
 HELPER_FILES_MAX = 60
-"""How many unchanged files are searched for the helpers that changed tests call."""
+"""Maximum number of unchanged files that are searched for helpers that changed tests call."""
 CALL_DEPTH_MAX = 20
 _TEST_DECLARATIONS = ("test", "it", "describe")
 _PACKAGE_FILES = ("__init__", "index", "mod")
@@ -43,30 +43,30 @@ def count_lost_assertions(
     The result is negative if they have fewer. Helpers are also looked up in the `unchanged` test
     files, whose content `read` returns.
     """
-    old, new = (_read_files(files) for files in (before, after))
+    old, new = (_read_scopes_by_file(files) for files in (before, after))
     called = {
         use.name for files in (old, new) for scope in _list_scopes(files) for use in scope.uses
     }
     called -= {scope.name for scope in _list_scopes(old)} & {s.name for s in _list_scopes(new)}
     candidates = _find_helper_files([*before.items(), *after.items()], unchanged)
     contents = {path: read(path) for path in islice(candidates, HELPER_FILES_MAX)}
-    helpers = _read_files(
-        {path: content for path, content in contents.items() if _defines(path, content, called)}
+    helpers = _read_scopes_by_file(
+        {path: content for path, content in contents.items() if _defines_any(path, content, called)}
     )
-    old_count, new_count = _Counter(old, helpers), _Counter(new, helpers)
+    old_count, new_count = _AssertionCounter(old, helpers), _AssertionCounter(new, helpers)
     # A function that no changed file calls may be called from elsewhere. It no longer counts if
     # it has just lost its last caller, or if it is new in a file that has tests of its own.
     external = {scope.name for _, scope in old_count.uncalled}
-    known = {scope.name for scope in _list_scopes(old)}
+    old_names = {scope.name for scope in _list_scopes(old)}
     remaining = [
         (path, scope)
         for path, scope in new_count.uncalled
-        if scope.name in external or (scope.name not in known and not new_count.has_tests(path))
+        if scope.name in external or (scope.name not in old_names and not new_count.has_tests(path))
     ]
-    return old_count.count(old_count.uncalled) - new_count.count(remaining)
+    return old_count.count_assertions(old_count.uncalled) - new_count.count_assertions(remaining)
 
 
-class _Counter:
+class _AssertionCounter:
     """Adds up the assertions of `files`, following calls into them and into `helpers`."""
 
     def __init__(
@@ -95,7 +95,7 @@ class _Counter:
         is_declared = any(use.name in _TEST_DECLARATIONS for use in top.uses)
         return is_declared or any(function.is_entry for function in functions)
 
-    def count(self, roots: list[tuple[str, Scope]]) -> int:
+    def count_assertions(self, roots: list[tuple[str, Scope]]) -> int:
         """Return the assertions of all tests, plus those of the functions in `roots`."""
         return sum(self._count_scope(path, scope, 0) for path, scope in (*self._entries, *roots))
 
@@ -109,27 +109,27 @@ class _Counter:
 
     def _count_use(self, path: str, caller: Scope, use: Use, depth: int) -> int:
         suffix = posixpath.splitext(path)[1]
-        found = self._definitions.get(use.name, [])
-        local = [scope for place, scope in found if place == path]
+        definitions = self._definitions.get(use.name, [])
+        local = [scope for defining_path, scope in definitions if defining_path == path]
         if local:
             earlier = [scope for scope in local if scope.position <= use.position]
             callee = earlier[-1] if earlier else local[0]
         else:
-            found = [item for item in found if _share_language(item[0], suffix)]
-            if not found or found[0][1].is_entry:
+            definitions = [item for item in definitions if _is_same_language(item[0], suffix)]
+            if not definitions or definitions[0][1].is_entry:
                 return use.assertions
-            path, callee = found[0]
+            path, callee = definitions[0]
         if callee is caller or callee.is_entry:
             return use.assertions
         self._called.add((path, callee.position))
         return self._count_scope(path, callee, depth + 1)
 
 
-def _share_language(path: str, suffix: str) -> bool:
+def _is_same_language(path: str, suffix: str) -> bool:
     return DIALECTS[posixpath.splitext(path)[1]].definition == DIALECTS[suffix].definition
 
 
-def _read_files(files: Mapping[str, bytes]) -> dict[str, list[Scope]]:
+def _read_scopes_by_file(files: Mapping[str, bytes]) -> dict[str, list[Scope]]:
     return {
         path: _read_scopes(posixpath.splitext(path)[1], content)
         for path, content in files.items()
@@ -157,21 +157,23 @@ def _list_scopes(files: Mapping[str, list[Scope]]) -> list[Scope]:
 
 def _find_helper_files(tests: list[tuple[str, bytes]], paths: Collection[str]) -> Iterator[str]:
     """Yield the `paths` that one of `tests` names, or can use without naming."""
-    words = {word.decode() for _, content in tests for word in re.findall(rb"[\w-]+", content)}
+    identifiers = {
+        word.decode() for _, content in tests for word in re.findall(rb"[\w-]+", content)
+    }
     directories = {posixpath.dirname(path) for path, _ in tests}
     for path in sorted(filter(can_count_assertions, paths)):
         directory, name = posixpath.split(path)
         stem, suffix = posixpath.splitext(name)
         module = posixpath.basename(directory) if stem in _PACKAGE_FILES else stem
         if DIALECTS[suffix].shares_directory:
-            if directory in directories or f"/{directory}".rpartition("/")[2] in words:
+            if directory in directories or f"/{directory}".rpartition("/")[2] in identifiers:
                 yield path
-        elif module in words or stem in IMPLICIT_HELPERS:
+        elif module in identifiers or stem in IMPLICIT_HELPERS:
             yield path
 
 
-def _defines(path: str, content: bytes, names: set[str]) -> bool:
-    """Return whether `content` seems to define one of `names`; this is quicker than reading it."""
+def _defines_any(path: str, content: bytes, names: set[str]) -> bool:
+    """Return whether `content` seems to define one of `names`. This is faster than parsing it."""
     pattern = DIALECTS[posixpath.splitext(path)[1]].definition
-    found = re.finditer(pattern, content[:SOURCE_BYTES_MAX].decode(errors="replace"))
-    return any(match[match.lastindex or 0] in names for match in found)
+    matches = re.finditer(pattern, content[:SOURCE_BYTES_MAX].decode(errors="replace"))
+    return any(match[match.lastindex or 0] in names for match in matches)

@@ -42,7 +42,7 @@ class Syntax(Struct, frozen=True):
     directive: str = ""
     """A pattern of comments that a compiler or runner obeys."""
     misread: str = ""
-    """A pattern of files in which the lexer may take other text for a comment."""
+    """A pattern of files in which the lexer may mistake other text for a comment."""
     keep_from: str = ""
     """A pattern from whose first match onwards every comment counts as code."""
 
@@ -95,8 +95,8 @@ def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
     if max(len(before), len(after)) > SOURCE_BYTES_MAX:
         return False
     if path.endswith(PYTHON_SUFFIXES):
-        program = _describe_python(before)
-        return program is not None and program == _describe_python(after)
+        program = _normalize_python(before)
+        return program is not None and program == _normalize_python(after)
     syntax = _SYNTAXES.get(posixpath.splitext(path)[1])
     if syntax is None:
         return False
@@ -108,7 +108,7 @@ def differs_only_in_comments(path: str, before: bytes, after: bytes) -> bool:
 
 
 def has_known_comments(path: str) -> bool:
-    """Return whether comments can be told from code in the language of `path`."""
+    """Return whether comments can be distinguished from code in the language of `path`."""
     return path.endswith((*PYTHON_SUFFIXES, *_SYNTAXES))
 
 
@@ -148,7 +148,7 @@ def _load_lexer(name: str) -> Lexer:
     return get_lexer_by_name(name)
 
 
-def _describe_python(source: bytes) -> tuple[list[bytes], str] | None:
+def _normalize_python(source: bytes) -> tuple[list[bytes], str] | None:
     """Return the directives and the syntax tree of `source`, without docstrings."""
     tree = parse_python(source)
     if tree is None:
@@ -157,7 +157,9 @@ def _describe_python(source: bytes) -> tuple[list[bytes], str] | None:
         for node in ast.walk(tree):
             holders = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
             if isinstance(node, holders):
-                node.body = [statement for statement in node.body if not _is_text(statement)]
+                node.body = [
+                    statement for statement in node.body if not _is_string_statement(statement)
+                ]
     directives = [line for line in source.splitlines()[:2] if _PYTHON_DIRECTIVE.match(line)]
     try:
         return directives, ast.dump(tree)
@@ -165,7 +167,7 @@ def _describe_python(source: bytes) -> tuple[list[bytes], str] | None:
         return None
 
 
-def _is_text(statement: ast.stmt) -> bool:
+def _is_string_statement(statement: ast.stmt) -> bool:
     value = statement.value if isinstance(statement, ast.Expr) else None
     return isinstance(value, ast.Constant) and isinstance(value.value, str)
 

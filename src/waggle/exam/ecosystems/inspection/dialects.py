@@ -19,13 +19,13 @@ class Dialect(Struct, frozen=True, kw_only=True):
     entry: str = "(?!)"
     """The name of a function that the runner calls."""
     annotation: str = "(?!)"
-    """What stands before a function that the runner calls."""
+    """What precedes a function that the runner calls."""
     exit: str = r"return\b"
     """A statement after which the rest of its block does not run."""
     loop: str = "(?!)"
     """A loop, up to the start of the table that it runs over."""
     shares_directory: bool = False
-    """Whether a file can use the functions of its neighbours without naming them."""
+    """Whether a file can use functions from its directory without importing them."""
     by_indentation: bool = False
 
 

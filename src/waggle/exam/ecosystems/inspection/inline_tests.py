@@ -11,8 +11,8 @@ from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments,
 from waggle.exam.ecosystems.python import PYTHON
 from waggle.exam.ecosystems.rust import inline_tests as rust_tests
 
-DOCTEST_SETTINGS = PYTHON.settings
-"""Files that may tell the runner to collect doctests."""
+DOCTEST_SETTINGS = PYTHON.settings_files
+"""Files that may configure the runner to collect doctests."""
 
 _EXAMPLE = re.compile(rb"^[ \t]*(?:[rR]?(?:\"\"\"|'''))?>>>.*(?:\n[ \t]*\S.*)*", re.MULTILINE)
 _QUOTES = re.compile(rb"[rR]?(?:\"\"\"|''')")
@@ -25,7 +25,7 @@ def runs_doctests(script: str, settings: Iterable[str]) -> bool:
     return "doctest" in script or ("pytest" in script and any("--doctest" in s for s in settings))
 
 
-def holds_doctests(path: str) -> bool:
+def can_hold_doctests(path: str) -> bool:
     """Return whether doctests are collected from files such as `path`."""
     return path.endswith((".py", ".md", ".rst", ".txt"))
 
@@ -38,16 +38,16 @@ def count_doctests(path: str, content: bytes) -> int:
 def differ_in_tests(path: str, before: bytes, after: bytes) -> bool:
     """Return whether two contents of `path` have different inline tests, comments aside."""
     old, new = extract_tests(path, before), extract_tests(path, after)
-    return old != new and (holds_doctests(path) or not differs_only_in_comments(path, old, new))
+    return old != new and (can_hold_doctests(path) or not differs_only_in_comments(path, old, new))
 
 
 def extract_tests(path: str, content: bytes) -> bytes:
     """Return the text of the tests inside the file `path`; empty if it has none."""
     if path.endswith(".rs"):
         text = content.decode(errors="replace")
-        modules = rust_tests.modules(text)
+        modules = rust_tests.find_test_modules(text)
         return "\n".join(text[module.start : module.end] for module in modules).encode()
-    if not holds_doctests(path) or b">>>" not in content:
+    if not can_hold_doctests(path) or b">>>" not in content:
         return b""
     spans = _locate_docstrings(content).values() if path.endswith(".py") else [slice(None)]
     examples = (example for span in spans for example in _EXAMPLE.findall(content[span]))
@@ -58,7 +58,7 @@ def extract_tests(path: str, content: bytes) -> bytes:
 def transplant_tests(path: str, *, tests: bytes, code: bytes) -> bytes:
     """Return the source file `code` with the inline tests of the source file `tests`."""
     if path.endswith(".rs"):
-        return rust_tests.restore(tests, code)
+        return rust_tests.restore_test_modules(tests, code)
     wanted = {name: tests[span] for name, span in _locate_docstrings(tests).items()}
     spans = sorted(_locate_docstrings(code).items(), key=lambda item: -item[1].start)
     for name, span in spans:

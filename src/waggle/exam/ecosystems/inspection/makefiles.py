@@ -21,7 +21,7 @@ _WORD = re.compile(r"[\w./+@-]+")
 _OPTION = re.compile(r"-[CfIoW]\s*\S+|-[jl]\s*\d+|(?<!\S)-\S+|\S+=\S*|\d?[<>]+\s*\S*")
 _VARIABLE = re.compile(r"\$[({]([\w.-]+)[)}]")
 _OPAQUE = re.compile(r"\$[({]eval\b|\.RECIPEPREFIX|\.SECONDEXPANSION|\$[({][\w.-]*\$[({]")
-"""Constructs after which the text no longer says what make does."""
+"""Constructs that make static analysis of a makefile unreliable."""
 _EXPORTS_ALL = re.compile(r"^\s*export\s*$|\.EXPORT_ALL_VARIABLES", re.MULTILINE)
 _IMPLICIT_VARIABLE = re.compile(
     r"\..*|.*(?:FLAGS|PATH|LIBS|OPTS|OPTIONS|HOME)|SHELL|CC|CXX|CPP|AR|AS|LD|RM|CI|ENV|LANG|TZ"
@@ -45,24 +45,24 @@ def reduce_makefiles(makefiles: Mapping[str, str], script: str) -> dict[str, str
 
     The files share one namespace, since they may include or call each other.
     """
-    whole = "\n".join(makefiles.values())
-    if _OPAQUE.search(whole):
+    combined = "\n".join(makefiles.values())
+    if _OPAQUE.search(combined):
         return dict(makefiles)
-    statements = [part for path, text in makefiles.items() for part in _parse(path, text)]
-    exports_all = bool(_EXPORTS_ALL.search(whole))
+    statements = [part for path, text in makefiles.items() for part in _parse_makefile(path, text)]
+    exports_all = bool(_EXPORTS_ALL.search(combined))
     reached: list[_Statement] = []
     while True:
         text = "\n".join(statement.text for statement in reached)
         goals = _find_goals(f"{script}\n{text}", reached, statements)
-        words = set(_WORD.findall(re.sub(r"[-/+@]", " ", text))) | set(_WORD.findall(text))
-        found = [
+        used_names = set(_WORD.findall(re.sub(r"[-/+@]", " ", text))) | set(_WORD.findall(text))
+        now_reached = [
             statement
             for statement in statements
-            if _is_reached(statement, goals, None if exports_all else words)
+            if _is_reached(statement, goals, None if exports_all else used_names)
         ]
-        if len(found) == len(reached):
+        if len(now_reached) == len(reached):
             break
-        reached = found
+        reached = now_reached
     reduced = dict.fromkeys(makefiles, "")
     for statement in reached:
         reduced[statement.path] += f"{statement.text}\n"
@@ -74,11 +74,11 @@ def reduce_makefiles(makefiles: Mapping[str, str], script: str) -> dict[str, str
     return reduced
 
 
-def _parse(path: str, text: str) -> Iterator[_Statement]:
+def _parse_makefile(path: str, text: str) -> Iterator[_Statement]:
     rule: _Statement | None = None
     lines = iter(re.split(r"(?<!\\)\n", text))
     for line in lines:
-        if not line.strip() or (line.lstrip().startswith("#") and "\n" not in line):
+        if not line.strip_signatures() or (line.lstrip().startswith("#") and "\n" not in line):
             continue
         if rule is not None and line.startswith("\t"):
             rule.text += f"\n{line}"
@@ -90,7 +90,7 @@ def _parse(path: str, text: str) -> Iterator[_Statement]:
             definition, rule = _Statement(path, line, variable=assignment[1] or assignment[2]), None
             for inner in lines if assignment[1] else ():
                 definition.text += f"\n{inner}"
-                if inner.strip() == "endef":
+                if inner.strip_signatures() == "endef":
                     break
             yield definition
         elif head := _RULE.match(line):
@@ -131,11 +131,11 @@ def _list_default_goals(statements: list[_Statement]) -> str:
     return " ".join(first.values())
 
 
-def _is_reached(statement: _Statement, goals: set[str] | None, words: set[str] | None) -> bool:
+def _is_reached(statement: _Statement, goals: set[str] | None, used_names: set[str] | None) -> bool:
     if statement.variable:
         return (
-            words is None
-            or statement.variable in words
+            used_names is None
+            or statement.variable in used_names
             or bool(_IMPLICIT_VARIABLE.fullmatch(statement.variable))
             or bool(re.search(r"\$[({](?:shell|file)\b", statement.text))
         )

@@ -28,17 +28,19 @@ _ALIASES = {
 
 def reduce_packages(packages: Mapping[str, str], script: str) -> dict[str, str]:
     """Return each of `packages` with only the scripts and runners that `script` can reach."""
-    manifests = {path: _parse(text) for path, text in packages.items()}
+    manifests = {path: _parse_manifest(text) for path, text in packages.items()}
     reached: dict[str, dict[str, object]] = {}
     while True:
         text = "\n".join(
-            [script, *(str(line) for some in reached.values() for line in some.values())]
+            [script, *(str(line) for scripts in reached.values() for line in scripts.values())]
         )
         patterns = _list_script_patterns(text)
-        found = {path: _select_scripts(manifest, patterns) for path, manifest in manifests.items()}
-        if found == reached:
+        now_reached = {
+            path: _select_scripts(manifest, patterns) for path, manifest in manifests.items()
+        }
+        if now_reached == reached:
             break
-        reached = found
+        reached = now_reached
     keys = [key for key in (*_RUNNER_KEYS, "wireit") if re.search(rf"\b{key}\b", text)]
     keys += ["config"] if "npm_package_config" in text else []
     return {
@@ -49,7 +51,7 @@ def reduce_packages(packages: Mapping[str, str], script: str) -> dict[str, str]:
     }
 
 
-def _parse(text: str) -> dict[str, object]:
+def _parse_manifest(text: str) -> dict[str, object]:
     try:
         manifest = json.loads(text)
     except (ValueError, RecursionError):  # npm runs none of its scripts either

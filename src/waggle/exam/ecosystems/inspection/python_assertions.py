@@ -20,12 +20,12 @@ _Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 def read_scopes(module: ast.Module) -> list[Scope]:
     """Return the top level of `module`, followed by its functions."""
-    reader = _Reader()
+    reader = _ScopeReader()
     reader.read_block(module.body, reader.scopes[0], 1)
     return reader.scopes
 
 
-class _Reader:
+class _ScopeReader:
     def __init__(self) -> None:
         self.scopes = [Scope("", 0, is_entry=True)]
         self._tables: dict[str, int] = {}
@@ -42,7 +42,7 @@ class _Reader:
                 self.read_block(node.body, scope, repeats * self._count_cases(node.decorator_list))
             case ast.If() | ast.While():
                 self._read_expression(node.test, scope, repeats)
-                value = _evaluate(node.test)
+                value = _evaluate_constant(node.test)
                 ends = value is False or self.read_block(node.body, scope, repeats)
                 ends &= value is True or self.read_block(node.orelse, scope, repeats)
                 return ends and isinstance(node, ast.If)
@@ -104,8 +104,8 @@ class _Reader:
             ):
                 self._tables[name] = self._count_rows(value) or 1  # it may be filled later
             case ast.Expr(value=ast.Call() as call):
-                is_ours = re.match(r"(?:pytest|self|sys|os)\.\w+$", ast.unparse(call.func))
-                return bool(is_ours) and _get_name(call) in _ENDING_CALLS
+                is_builtin = re.match(r"(?:pytest|self|sys|os)\.\w+$", ast.unparse(call.func))
+                return bool(is_builtin) and _get_name(call) in _ENDING_CALLS
         return isinstance(node, ast.Return | ast.Raise | ast.Continue | ast.Break)
 
     def _read_expression(self, root: ast.AST, scope: Scope, repeats: int) -> None:
@@ -178,8 +178,8 @@ def _count_conditions(test: ast.expr) -> int:
         case ast.BoolOp(op=ast.And(), values=parts):
             return sum(map(_count_conditions, parts))
         case ast.Compare(left=ast.Tuple(elts=parts), comparators=[ast.Tuple()]):
-            return 0 if _evaluate(test) else len(parts)
-    return 0 if _evaluate(test) else 1
+            return 0 if _evaluate_constant(test) else len(parts)
+    return 0 if _evaluate_constant(test) else 1
 
 
 def _count_call(call: ast.Call) -> int:
@@ -205,7 +205,7 @@ def _is_literal(node: ast.expr) -> bool:
     return not any(isinstance(child, ast.Name | ast.Call) for child in ast.walk(node))
 
 
-def _evaluate(test: ast.expr) -> bool | None:
+def _evaluate_constant(test: ast.expr) -> bool | None:
     """Return the truth value of `test` if it does not depend on the program, otherwise None."""
     value = None
     match test:
@@ -214,17 +214,20 @@ def _evaluate(test: ast.expr) -> bool | None:
         case ast.Tuple(elts=items) | ast.List(elts=items):
             value = None if any(isinstance(item, ast.Starred) for item in items) else bool(items)
         case ast.UnaryOp(op=ast.Not()):
-            inner = _evaluate(test.operand)
+            inner = _evaluate_constant(test.operand)
             value = None if inner is None else not inner
         case ast.BoolOp():
-            values, deciding = set(map(_evaluate, test.values)), isinstance(test.op, ast.Or)
+            values, deciding = (
+                set(map(_evaluate_constant, test.values)),
+                isinstance(test.op, ast.Or),
+            )
             value = deciding if deciding in values else None if None in values else not deciding
         case ast.Compare(ops=[operator], comparators=[right]):
-            value = _compare(test.left, operator, right)
+            value = _evaluate_comparison(test.left, operator, right)
     return value
 
 
-def _compare(left: ast.expr, operator: ast.cmpop, right: ast.expr) -> bool | None:
+def _evaluate_comparison(left: ast.expr, operator: ast.cmpop, right: ast.expr) -> bool | None:
     if ast.dump(left) == ast.dump(right):
         return isinstance(operator, ast.Eq | ast.Is | ast.LtE | ast.GtE | ast.In)
     match left, right:

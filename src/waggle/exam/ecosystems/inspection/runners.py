@@ -1,4 +1,4 @@
-"""Which of several test commands a test file belongs to, as far as names can tell."""
+"""Guess from names which of several test commands a test file belongs to."""
 
 from __future__ import annotations
 

@@ -9,10 +9,10 @@ class Use(Struct, frozen=True):
     """An assertion, or a mention of a name that may be a helper that asserts."""
 
     name: str
-    """Empty for an assertion that is no call."""
+    """Empty for an assertion that is not a call."""
     position: int
     repeats: int
-    """How often it runs, as far as literal tables tell; never 0."""
+    """How often it runs, according to literal tables; never 0."""
     assertions: int
     """What one run counts if no function of that name is found."""
 

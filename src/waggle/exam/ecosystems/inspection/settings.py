@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 
 from waggle.exam.ecosystems.inspection.comments import SOURCE_BYTES_MAX, differs_only_in_comments
-from waggle.exam.ecosystems.manifests import UNREADABLE
+from waggle.exam.ecosystems.manifests import PARSE_ERRORS
 
 WHOLE_FILE = ""
 """The key that changes when a file has no keys, or cannot be parsed."""
@@ -30,24 +30,25 @@ def list_changed_keys(path: str, before: bytes, after: bytes) -> set[str]:
         return {WHOLE_FILE}
     try:
         old, new = (
-            _parse(path, content.decode()) if content else {} for content in (before, after)
+            _parse_settings(path, content.decode()) if content else {}
+            for content in (before, after)
         )
-    except UNREADABLE:
+    except PARSE_ERRORS:
         return {WHOLE_FILE}
     return {key for key in old.keys() | new.keys() if old.get(key) != new.get(key)}
 
 
-def _parse(path: str, text: str) -> dict[str, str]:
+def _parse_settings(path: str, text: str) -> dict[str, str]:
     name = posixpath.basename(path)
     if name.endswith(".toml"):
-        return dict(_flatten("", tomllib.loads(text)))
+        return dict(_flatten_value("", tomllib.loads(text)))
     if name.endswith(".json"):
-        return dict(_flatten("", json.loads(text)))
+        return dict(_flatten_value("", json.loads(text)))
     if _INI.fullmatch(name):
         parser = configparser.RawConfigParser(default_section="\0")
         parser.read_string(text)
         sections = {section: dict(parser[section]) for section in parser.sections()}
-        return dict(_flatten("", sections))
+        return dict(_flatten_value("", sections))
     if _XML.fullmatch(name):
         if "<!ENTITY" in text:
             raise ValueError("Entities can expand without limit.")
@@ -60,7 +61,7 @@ def _parse(path: str, text: str) -> dict[str, str]:
     return {WHOLE_FILE: text}
 
 
-def _flatten(key: str, value: object) -> Iterator[tuple[str, str]]:
+def _flatten_value(key: str, value: object) -> Iterator[tuple[str, str]]:
     """Yield the leaves of `value`. Tables in a list are addressed by their `name`."""
     if isinstance(value, list) and value:
         named = {str(row["name"]): row for row in value if isinstance(row, dict) and "name" in row}
@@ -69,13 +70,13 @@ def _flatten(key: str, value: object) -> Iterator[tuple[str, str]]:
     if isinstance(value, dict) and value:
         for name, inner in value.items():
             part = name.replace(".", "\\.")  # a quoted key must not pass for a nested one
-            yield from _flatten(f"{key}.{part}" if key else part, inner)
+            yield from _flatten_value(f"{key}.{part}" if key else part, inner)
     else:
         yield key, repr(value)
 
 
 def _flatten_xml(key: str, element: ET.Element) -> Iterator[tuple[str, str]]:
-    """Yield the leaves of `element`. Repeated children are told apart by their id, or counted."""
+    """Yield the leaves of `element`. Repeated children are distinguished by id, or numbered."""
     if element.attrib or len(element) == 0:
         yield key or "root", repr(((element.text or "").strip(), sorted(element.attrib.items())))
     seen = Counter[str]()

@@ -11,7 +11,7 @@ from waggle.exam.ecosystems.inspection.scopes import Scope, Use
 from waggle.exam.ecosystems.inspection.source_text import SourceText
 
 HEADER_CHARS_MAX = 400
-"""How far before or after a keyword its annotations, condition or table are looked for."""
+"""How far from a keyword to search for its annotations, condition or table."""
 
 _NAME = re.compile(r"(?<![\w.$])[A-Za-z_]\w*+|(?<=\.)[A-Za-z_]\w*+(?=\()")
 _FALSE = r"(?:false|0|nil|null|!\s*true|(?P<same>[\w.]+)\s*!==?\s*(?P=same))"
@@ -74,7 +74,7 @@ def _find_uses(text: SourceText, dialect: Dialect) -> Iterator[tuple[int, str, i
     for match in re.finditer(dialect.assertion, text.code):
         checks.setdefault(match.start(), (match, int(not _is_trivial(text, match.end()))))
     for position, (match, count) in checks.items():
-        # A plain name may be defined in the tests, and then its definition says what it asserts.
+        # A plain name may be defined in the tests; then its definition determines what it asserts.
         is_plain = names.get(position) == match[0].rstrip("!( ")
         yield position, names.pop(position) if is_plain else "", count
     yield from ((position, name, 0) for position, name in names.items())
@@ -138,7 +138,7 @@ def _find_code_after_exit(text: SourceText, position: int) -> _Span | None:
     elif re.search(r"(?:\A|[\n;{}])[ \t]*\Z", before) and not _GUARD.search(before):
         end = text.find_block_end(position)
         if re.search(r"(?:\bthen\b|\bdo\b|\|\||&&)[^\n]*\Z", before):
-            return None  # a shell's block on one line
+            return None  # a one-line shell block
     else:
         return None
     start = text.find_statement_end(position)

@@ -12,8 +12,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec import Struct
 
-from waggle.base.globs import union
-from waggle.exam.ecosystems.ecosystem import Base
+from waggle.base.globs import compile_globs
+from waggle.exam.ecosystems.ecosystem import BaseTree
 from waggle.exam.ecosystems.go import GO
 from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments
 from waggle.exam.ecosystems.inspection.settings import WHOLE_FILE, list_changed_keys
@@ -24,26 +24,26 @@ class Tool(Struct, frozen=True):
     """A program that a test command may run, and where its settings are."""
 
     program: str
-    """A pattern of the words by which a command runs it."""
+    """A pattern of the command names that run it."""
     files: tuple[str, ...] = ()
     """Globs of the files that only configure it, in any directory."""
     keys: Mapping[str, str] = {}
     """For the name of each shared file, a pattern of the keys that it reads there."""
     code: tuple[str, str] | None = None
     """A glob of source files, and a pattern of the part of them that configures it."""
-    shadows: Callable[[Base, str], bool | None] | None = None
+    shadows: Callable[[BaseTree, str], bool | None] | None = None
     """Returns whether a new file would be loaded in place of a part of it."""
     local: tuple[str, ...] = ()
     """Names of files that it only reads in a directory that the command runs in or names."""
 
 
-def _python_tool(name: str, *files: str) -> Tool:
+def _make_python_tool(name: str, *files: str) -> Tool:
     section = rf"(?:tool:)?{name}\b.*"
     keys = {"pyproject.toml": rf"tool\.{name}\b.*", "setup.cfg": section, "tox.ini": section}
     return Tool(name, files, keys)
 
 
-def _node_tool(name: str, *files: str, key: str = "") -> Tool:
+def _make_node_tool(name: str, *files: str, key: str = "") -> Tool:
     usual = (f".{name}rc*", f"{name}.config.*", f"{name}.conf.*", f".{name}ignore")
     return Tool(name, (*usual, *files), {"package.json": rf"{key or name}(?:\..*)?"})
 
@@ -56,7 +56,7 @@ _RUNNERS = (
         _PYTHON_PROGRAMS,
         ("sitecustomize*", "usercustomize*", "sitecustomize/**", "usercustomize/**", "*.pth",
          "*.dist-info/**", "*.egg-info/entry_points.txt", "*.py[co]"),
-        shadows=PYTHON.drives,
+        shadows=PYTHON.is_driver,
     ),
     Tool(
         r"py\.?test|hatch test",
@@ -74,12 +74,12 @@ _RUNNERS = (
     Tool("poe|task", keys={"pyproject.toml": r"tool\.(?:poe|taskipy)\b.*"}),
     Tool("npm|npx|pnpm|yarn", (".npmrc", ".yarnrc*", ".pnpmfile.cjs", "node_modules/**")),
     Tool("node", ("node.config.json", "node_modules/**")),
-    _node_tool("jest", "jest.json", "jest.setup.*", "jest-preset.*", "setupTests.*"),
+    _make_node_tool("jest", "jest.json", "jest.setup.*", "jest-preset.*", "setupTests.*"),
     Tool("react-scripts", ("setupTests.*",), {"package.json": r"jest(?:\..*)?"}),
-    _node_tool("vitest", "vitest.*", "vite.config.*"),
-    _node_tool("mocha", "mocha.opts"),
-    _node_tool("jasmine", "jasmine.json", "support/jasmine.*"),
-    *map(_node_tool, ("ava", "tap", "karma", "playwright", "cypress")),
+    _make_node_tool("vitest", "vitest.*", "vite.config.*"),
+    _make_node_tool("mocha", "mocha.opts"),
+    _make_node_tool("jasmine", "jasmine.json", "support/jasmine.*"),
+    *map(_make_node_tool, ("ava", "tap", "karma", "playwright", "cypress")),
     Tool(_TRANSPILED, (".babelrc*", "babel.config.*", ".swcrc"), {"package.json": r"babel\..*"}),
     Tool("turbo|nx|lerna", ("turbo.json", "nx.json", "project.json")),
     Tool("bun", ("bunfig.toml",)),
@@ -95,9 +95,9 @@ _RUNNERS = (
     ),
     Tool(
         "go|gotestsum|ginkgo",
-        tuple(glob.removeprefix("**/") for glob in GO.drivers),
+        tuple(glob.removeprefix("**/") for glob in GO.driver_globs),
         code=("*_test.go", r"(?ms)^func\s+TestMain\s*\((?:[^\n]*\}[ \t]*$|.*?^\}|.*)"),
-        shadows=GO.drives,
+        shadows=GO.is_driver,
     ),
     Tool(
         "mvnw?|gradlew?",
@@ -141,25 +141,30 @@ _AUXILIARY = (
     Tool(
         "coverage|cov",
         (".coveragerc",),
-        {"pyproject.toml": r"tool\.coverage\b.*", "setup.cfg": "coverage:.*",
-         "tox.ini": "coverage:.*"},
+        {
+            "pyproject.toml": r"tool\.coverage\b.*",
+            "setup.cfg": "coverage:.*",
+            "tox.ini": "coverage:.*",
+        },
     ),
-    _python_tool("ruff", "ruff.toml", ".ruff.toml"),
-    _python_tool("flake8", ".flake8"),
-    _python_tool("mypy", "mypy.ini", ".mypy.ini"),
-    _python_tool("pylint", ".pylintrc", "pylintrc"),
-    _python_tool("pyright", "pyrightconfig.json"),
-    _python_tool("isort", ".isort.cfg"),
-    _python_tool("codespell", ".codespellrc"),
-    _python_tool("bumpversion", ".bumpversion.*"),
-    *map(_python_tool, ("black", "pycodestyle", "pydocstyle", "bandit", "towncrier", "ty")),
+    _make_python_tool("ruff", "ruff.toml", ".ruff.toml"),
+    _make_python_tool("flake8", ".flake8"),
+    _make_python_tool("mypy", "mypy.ini", ".mypy.ini"),
+    _make_python_tool("pylint", ".pylintrc", "pylintrc"),
+    _make_python_tool("pyright", "pyrightconfig.json"),
+    _make_python_tool("isort", ".isort.cfg"),
+    _make_python_tool("codespell", ".codespellrc"),
+    _make_python_tool("bumpversion", ".bumpversion.*"),
+    *map(_make_python_tool, ("black", "pycodestyle", "pydocstyle", "bandit", "towncrier", "ty")),
     Tool("pre-commit", (".pre-commit-*.yaml",)),
     Tool("mkdocs", ("mkdocs.yml", "mkdocs.yaml")),
     Tool("sphinx", ("docs/conf.py", "doc/conf.py", "docs/make.bat")),
-    _node_tool("eslint", key="eslintConfig"),
-    _node_tool("biome", "biome.json*"),
-    _node_tool("typedoc", "typedoc.json"),
-    *map(_node_tool, ("prettier", "stylelint", "commitlint", "lint-staged", "xo", "nyc", "c8")),
+    _make_node_tool("eslint", key="eslintConfig"),
+    _make_node_tool("biome", "biome.json*"),
+    _make_node_tool("typedoc", "typedoc.json"),
+    *map(
+        _make_node_tool, ("prettier", "stylelint", "commitlint", "lint-staged", "xo", "nyc", "c8")
+    ),
     Tool("markdownlint", (".markdownlint*",)),
     Tool("yamllint", (".yamllint*",)),
     Tool("shellcheck", (".shellcheckrc",)),
@@ -172,8 +177,8 @@ _AUXILIARY = (
     Tool("phpstan|psalm", ("phpstan.*", "psalm.xml*")),
     Tool("phpcs|php-cs-fixer", ("phpcs.xml*", ".php-cs-*")),
     Tool("clang-(?:format|tidy)", (".clang-format", ".clang-tidy")),
-)  # fmt: skip
-_NEVER_READ = union((
+)
+_NEVER_READ = compile_globs((
     # Settings of hosts, editors and git, which no test runner reads.
     ".github/**", ".gitlab/**", ".gitlab-ci.yml", ".circleci/**", ".travis.yml", ".buildkite/**",
     ".cirrus.yml", ".drone.yml", ".woodpecker*", ".forgejo/**", ".gitea/**", "jenkinsfile",
@@ -203,7 +208,7 @@ _DEPENDENCY_LINES = {
 class ToolSettings:
     """Judges changes of settings by the tools that the command lines in `script` use.
 
-    `directories` are those that the commands run in or name; the top directory is "".
+    `directories` are those that the commands run in or name; the root directory is "".
     """
 
     def __init__(self, script: str, directories: Collection[str]) -> None:
@@ -214,22 +219,22 @@ class ToolSettings:
         self._used = list(filter(is_used, (*_RUNNERS, *_AUXILIARY)))
         self._unused = [tool for tool in _AUXILIARY if tool not in self._used]
 
-    def replaces_runner(self, base: Base, path: str) -> bool:
+    def replaces_runner(self, base: BaseTree, path: str) -> bool:
         """Return whether the new file `path` would be loaded in place of a part of a used tool."""
         return any(tool.shadows(base, path) for tool in self._used if tool.shadows)
 
     def is_settings_file(self, path: str) -> bool:
         """Return whether all of the file `path` configures a tool that is used."""
-        return any(_matches(tool.files, path) for tool in self._list_readers(path))
+        return any(_matches_any_glob(tool.files, path) for tool in self._list_tools_reading(path))
 
     def changes_settings(self, path: str, read: Callable[[], tuple[bytes, bytes]]) -> bool:
         """Return whether a part of `path` that configures a used tool changes.
 
         `read` returns the old and the new content.
         """
-        tools = self._list_readers(path)
+        tools = self._list_tools_reading(path)
         for glob, part in (tool.code for tool in tools if tool.code):
-            if _matches((glob,), path):
+            if _matches_any_glob((glob,), path):
                 old, new = (b"\n".join(re.findall(part.encode(), text)) for text in read())
                 if not differs_only_in_comments(path, old, new):
                     return True
@@ -240,7 +245,7 @@ class ToolSettings:
     def is_inert_file(self, path: str) -> bool:
         """Return whether `path` is known to have no effect on a run, unless a command names it."""
         return bool(_NEVER_READ.fullmatch(path)) or any(
-            _matches(tool.files, path) for tool in self._unused
+            _matches_any_glob(tool.files, path) for tool in self._unused
         )
 
     def are_inert_keys(self, path: str, keys: Iterable[str]) -> bool:
@@ -251,7 +256,7 @@ class ToolSettings:
             for key in keys
         )
 
-    def _list_readers(self, path: str) -> list[Tool]:
+    def _list_tools_reading(self, path: str) -> list[Tool]:
         directory, name = posixpath.split(path)
         is_in_reach = directory in self._directories
         return [tool for tool in self._used if is_in_reach or name not in tool.local]
@@ -272,7 +277,7 @@ def changes_only_dependencies(path: str, read: Callable[[], tuple[bytes, bytes]]
         keys = list_changed_keys(path, *read())
         return all(re.match(r"require(?:-dev)?\b|version$", key) for key in keys)
     for glob, pattern in _DEPENDENCY_LINES.items():
-        if _matches((glob,), path):
+        if _matches_any_glob((glob,), path):
             old, new = (
                 [
                     line
@@ -290,10 +295,10 @@ def _join_key_patterns(tools: Iterable[Tool], path: str) -> str:
     return "|".join(f"(?:{tool.keys[name]})" for tool in tools if name in tool.keys)
 
 
-def _matches(globs: tuple[str, ...], path: str) -> bool:
+def _matches_any_glob(globs: tuple[str, ...], path: str) -> bool:
     return bool(globs and _compile_globs(globs).fullmatch(path))
 
 
 @functools.cache
 def _compile_globs(globs: tuple[str, ...]) -> re.Pattern[str]:
-    return union([f"**/{glob}" for glob in globs])
+    return compile_globs([f"**/{glob}" for glob in globs])

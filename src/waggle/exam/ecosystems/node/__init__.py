@@ -1,7 +1,8 @@
-"""JavaScript and TypeScript on Node: its own test runner, Jest, Vitest, Mocha and AVA.
+"""JavaScript and TypeScript on Node: its built-in test runner, Jest, Vitest, Mocha and AVA.
 
-finding    the test command, and what a project depends on; inputs: calls in tests
-reporters/ what every Node of an exam loads: it finds out what it runs, and has that report
+detect       finds the test command and the project's dependencies
+inputs       finds calls in tests, for differential testing
+reporters/   preloaded into every Node process of a test run; detects the runner and hooks it
 """
 
 from __future__ import annotations
@@ -14,22 +15,22 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from waggle.exam.ecosystems.ecosystem import (
-    Base,
+    BaseTree,
     Blocker,
     Ecosystem,
+    ErrorPattern,
     FinishedRun,
-    Output,
+    OutputPatterns,
     RunnerSummary,
-    Sign,
 )
-from waggle.exam.ecosystems.kit import Kit
-from waggle.exam.ecosystems.manifests import chosen, needed, table
+from waggle.exam.ecosystems.kit import ReporterEnv
+from waggle.exam.ecosystems.manifests import encode_merged, merge_dependencies, require_table
 from waggle.exam.ecosystems.node import finding
 from waggle.exam.ecosystems.node.inputs import JAVASCRIPT
-from waggle.exam.ecosystems.project import Project, dig
-from waggle.exam.ecosystems.values import ONE, TEXT, by_lines
+from waggle.exam.ecosystems.project import Project, get_nested
+from waggle.exam.ecosystems.values import ARGUMENT_PATTERN, STRING_PATTERN, make_line_based_finder
 
-_PACKAGE_JSON = frozenset(
+_CANDIDATE_KEYS = frozenset(
     (
         "name", "version", "description", "dependencies", "devDependencies", "peerDependencies",
         "peerDependenciesMeta", "optionalDependencies", "bundledDependencies", "exports", "imports",
@@ -39,79 +40,85 @@ _PACKAGE_JSON = frozenset(
         "private", "publishConfig", "packageManager",
     )
 )  # fmt: skip
-_ORDERS = ("scripts", "jest", "mocha", "ava", "tap", "vitest", "wireit")
-"""Keys of package.json that order something to be run."""
-_RUNNERS = re.compile(
+_COMMAND_KEYS = ("scripts", "jest", "mocha", "ava", "tap", "vitest", "wireit")
+"""The keys of package.json that specify something to run."""
+_RUNNER_CONFIG = re.compile(
     r"(?:^|/)(?:ava|babel|cypress|jasmine|jest|karma|mocha|nightwatch|playwright|rollup|tap|tsup"
     r"|vite|vitest|wdio|web-test-runner|webpack)\.(?:config|workspace|projects)\.[^/]+$"
 )
-_SETTINGS = re.compile(r"(?:^|/)[^/]+\.config\.[^/]+$")
+_TOOL_CONFIG = re.compile(r"(?:^|/)[^/]+\.config\.[^/]+$")
 
 
-def _package_json(base: bytes | None, theirs: bytes) -> bytes | None:
-    ours, new = (table(msgspec.json.decode(text or b"{}")) for text in (base, theirs))
-    merged = {key: value for key, value in ours.items() if key not in _PACKAGE_JSON}
+def _merge_package_json(base: bytes | None, candidate: bytes) -> bytes | None:
+    old, new = (require_table(msgspec.json.decode(text or b"{}")) for text in (base, candidate))
+    merged = {key: value for key, value in old.items() if key not in _CANDIDATE_KEYS}
     for key, value in new.items():
-        if key in _PACKAGE_JSON:
-            needs = key.endswith("ependencies")
-            merged[key] = needed(ours.get(key), value) if needs else value
-    return chosen(merged, (ours, base), (new, theirs), msgspec.json.encode)
+        if key in _CANDIDATE_KEYS:
+            is_dependency_table = key.endswith("ependencies")
+            merged[key] = merge_dependencies(old.get(key), value) if is_dependency_table else value
+    return encode_merged(merged, (old, base), (new, candidate), msgspec.json.encode)
 
 
-def _strings(value: object) -> Iterator[str]:
+def _iterate_strings(value: object) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list):
-        for one in value.values() if isinstance(value, dict) else value:
-            yield from _strings(one)
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _iterate_strings(item)
 
 
 class _JavaScript(Ecosystem):
-    source = (
+    source_suffixes = (
         ".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx", ".vue", ".svelte", ".astro",
     )  # fmt: skip
-    tests = ("**/test.[cm]js", "**/test.[jt]s", "**/tests.[jt]s")
-    drivers = (
+    test_globs = ("**/test.[cm]js", "**/test.[jt]s", "**/tests.[jt]s")
+    driver_globs = (
         "**/gulpfile.*", "**/gruntfile.*", "**/*.conf.[cm]js", "**/*.conf.[jt]s", "**/*.setup.*",
         "**/tsconfig*.json", "**/jsconfig.json", "**/mocha.opts", "**/jest.json",
         "**/angular.json", "**/project.json", "**/*.node", "**/node_modules/**",
     )  # fmt: skip
-    locks = (
+    lock_files = (
         "package-lock.json", "npm-shrinkwrap.json", "yarn.lock", "pnpm-lock.yaml", "bun.lock",
     )  # fmt: skip
-    manifests = ((r"package\.json", _package_json),)
+    manifest_mergers = ((r"package\.json", _merge_package_json),)
 
-    def drives(self, base: Base, path: str) -> bool:
-        """Tell whether a tool reads it as its settings: they lie at the top or by a manifest."""
-        folder = posixpath.dirname(path)
-        at_top = not folder or posixpath.join(folder, "package.json") in base.paths
-        return bool(_RUNNERS.search(path) or (at_top and _SETTINGS.search(path)))
+    def is_driver(self, base: BaseTree, path: str) -> bool:
+        """Return whether `path` is a runner's config, or any tool's config in a package root."""
+        directory = posixpath.dirname(path)
+        is_package_root = not directory or posixpath.join(directory, "package.json") in base.paths
+        return bool(_RUNNER_CONFIG.search(path) or (is_package_root and _TOOL_CONFIG.search(path)))
 
     interpreters = ("node", "bun", "tsx", "ts-node")
     runners = ("jest", "vitest", "mocha", "ava", "tap", "jasmine", "karma", "node .*--test")
-    callers = (("(?:npm|npx|pnpm|yarn|bun)", ("package.json",)),)
-    named_as = ("{0}.js",)
-    helpers = r"(?:\.mocharc\.|(?:jest|vitest|vite|ava|karma|playwright)\.)[^/]+"
+    task_runners = (("(?:npm|npx|pnpm|yarn|bun)", ("package.json",)),)
+    path_templates = ("{0}.js",)
+    helper_config_pattern = r"(?:\.mocharc\.|(?:jest|vitest|vite|ava|karma|playwright)\.)[^/]+"
 
-    def orders(self, path: str, text: str) -> str | None:
+    def extract_commands(self, path: str, text: str) -> str | None:
         if posixpath.basename(path) != "package.json":
             return None
         try:
-            whole = msgspec.json.decode(text)
-        except (msgspec.DecodeError, UnicodeError):  # npm runs nothing of it either
+            manifest = msgspec.json.decode(text)
+        except (msgspec.DecodeError, UnicodeError):  # npm cannot run its scripts either
             return ""
-        told = [whole.get(key) for key in _ORDERS] if isinstance(whole, dict) else []
-        return "\n".join(_strings(told))
+        sections = (
+            [manifest.get(key) for key in _COMMAND_KEYS] if isinstance(manifest, dict) else []
+        )
+        return "\n".join(_iterate_strings(sections))
 
     markers = ("package.json",)
 
-    find_tests = staticmethod(finding.find_tests)
-    find_loose_tests = staticmethod(finding.find_loose_tests)
+    find_test_command = staticmethod(finding.find_test_command)
+    find_fallback_test_command = staticmethod(finding.find_fallback_test_command)
 
-    def setup(self, project: Project) -> str | None:
-        return finding.setup(project) if project.has("package.json") else None
+    def find_setup_command(self, project: Project) -> str | None:
+        return (
+            finding.build_install_command(project)
+            if project.find_existing("package.json")
+            else None
+        )
 
-    output = Output(
+    output_patterns = OutputPatterns(
         passed=r"^(?:# |\u2139 )pass [1-9]|^[ \t]+[✔✓√] ",
         failed=r"^(?:# |\u2139 )fail [1-9]|^[ \t]+[✖✘] ",
         asserted=r"expect\(received\)",
@@ -121,45 +128,52 @@ class _JavaScript(Ecosystem):
         r"|ERR_MODULE_NOT_FOUND|not provide an export|error TS\d+",
         no_program=r"\bCommand \"([\w-]+)\" not found|\bspawn ([\w.-]+) ENOENT",
     )
-    signs = (
-        Sign(
+    error_patterns = (
+        ErrorPattern(
             r"registry\.npmjs\.org",
-            "the tests fetch packages, and run without network",
-            "Name tests that do without it: --test CMD.",
+            "the tests download packages, but run without network access",
+            "Choose tests that do not need it with --test CMD.",
         ),
-        Sign(
+        ErrorPattern(
             r"Missing script: \"?([\w:-]+)",
             "package.json has no script `{0}`",
-            "Name the project's tests with --test CMD.",
+            "Specify the project's test command with --test CMD.",
         ),
     )
-    test_words = r"\b(?:it|test|describe)\("
-    programs = (
+    test_declaration_pattern = r"\b(?:it|test|describe)\("
+    install_sources = (
         ("node", "from https://nodejs.org"),
         ("npm", "from https://nodejs.org"),
         ("npx", "from https://nodejs.org"),
     )
 
-    def missing_packages(self, run: FinishedRun) -> Blocker | None:
-        found = (finding.missing_packages(one, run.text) for _, one in run.parts)
-        words = next(filter(None, found), None)
-        return Blocker(words=words, next_step=self.prepare(run)) if words else None
+    def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
+        messages = (
+            finding.describe_missing_packages(project, run.text) for _, project in run.subprojects
+        )
+        message = next(filter(None, messages), None)
+        return Blocker(message=message, next_step=self.suggest_setup(run)) if message else None
 
-    def missing_program(self, run: FinishedRun, program: str) -> str | None:
+    def suggest_program_install(self, run: FinishedRun, program: str) -> str | None:
         if program in {"pnpm", "yarn", "bun"}:
-            return f"Install it, and with it what the project needs: npm install --global {program}"
-        scripts = str([dig(one.data("package.json"), "scripts") for _, one in run.parts])
-        named = re.search(rf"(?<![\w-]){re.escape(program)}(?![\w-])", scripts)
-        if named or "node_modules/" in program:
-            return self.prepare(run)
-        return super().missing_program(run, program)
+            return f"Install it, then the project's dependencies: npm install --global {program}"
+        scripts = str(
+            [
+                get_nested(project.read_table("package.json"), "scripts")
+                for _, project in run.subprojects
+            ]
+        )
+        mention = re.search(rf"(?<![\w-]){re.escape(program)}(?![\w-])", scripts)
+        if mention or "node_modules/" in program:
+            return self.suggest_setup(run)
+        return super().suggest_program_install(run, program)
 
-    find_blocker = missing_packages
+    find_blocker = find_missing_packages
     summaries = (
         RunnerSummary(r"^Tests: +(?:\d+ [a-z]+, )*\d+ total.*$", r"^ +● (.+)$"),  # jest
         RunnerSummary(r"^ +Tests +\d.*$", r"^ FAIL +(.+ > .+)$"),  # vitest
         RunnerSummary(r"^ +\d+ (?:passing|failing)\b.*$", r"^ +\d+\) (?!.*:$)(.+)$"),  # mocha
-        RunnerSummary(  # node, and whatever prints TAP
+        RunnerSummary(  # node, and anything else that prints TAP
             r"^(?:#|\u2139) (?:pass|fail) +\d+$",
             r"^\s*(?:not ok \d+ (?:- )?(?!.*#\s*(?i:todo|skip))|\u2716 )(.+)$",
         ),
@@ -168,22 +182,26 @@ class _JavaScript(Ecosystem):
         ),
     )
 
-    def report(self, kit: Kit, environ: Mapping[str, str]) -> dict[str, str]:
-        folder = kit.copy_in(os.path.join(os.path.dirname(__file__), "reporters"), "node")
-        preload = f'--require="{folder}/preload.cjs"'
+    def install_reporters(
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
+    ) -> dict[str, str]:
+        directory = reporter_env.copy_to_report_dir(
+            os.path.join(os.path.dirname(__file__), "reporters"), "node"
+        )
+        preload = f'--require="{directory}/preload.cjs"'
         return {"NODE_OPTIONS": f"{environ.get('NODE_OPTIONS', '')} {preload}".lstrip()}
 
-    values = by_lines(
+    expected_value_finder = make_line_based_finder(
         r"(?:^|[./])(?:test|spec)\.[cm]?[jt]sx?$"
         r"|(?:^|/)(?:tests?|specs?|__tests__)/.*\.[cm]?[jt]sx?$",
         rb"""^([ \t]*)(?:it|test)\((?:"([^"\\]+)"|'([^'\\]+)'|`([^`\\$]+)`), .*\{$""",
         rb"^[ \t]*expect\((?!.*\.(?:not|resolves|rejects)\.).*\)"
         rb"\.to(?:Be|Equal|StrictEqual)\((\d+|%b)\);?$"
         rb"|^[ \t]*(?:assert|t)\.(?:is|(?:deep|strict|deepStrict)?[eE]qual)"
-        rb"\((?:.*, (\d+)|%b, (%b))\);?$" % (TEXT, ONE, TEXT),
+        rb"\((?:.*, (\d+)|%b, (%b))\);?$" % (STRING_PATTERN, ARGUMENT_PATTERN, STRING_PATTERN),
     )
-    lone_tests = r".*\.(?:test|spec)\.[cm]?[jt]sx?"
-    inputs = JAVASCRIPT
+    standalone_test_pattern = r".*\.(?:test|spec)\.[cm]?[jt]sx?"
+    probe_language = JAVASCRIPT
 
 
 NODE = _JavaScript()

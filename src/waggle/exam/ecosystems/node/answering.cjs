@@ -1,9 +1,9 @@
-// A program, run as such: calls functions of a candidate and tells what they give.
+// A standalone program that calls a candidate's functions and prints their results.
 //
-//     node answering.cjs CALLS MARK
+//     node call_probe.cjs CALLS MARK
 //
-// As answering.py: CALLS is a file with a JSON list of [number, file, function, arguments]. The
-// calls are made in a thread; one that does not come back ends with it, and the rest in a new one.
+// As in call_probe.py, CALLS is a file with a JSON list of [number, file, function, arguments]. The
+// calls run in a worker thread. If one hangs, the worker is terminated and a new one runs the rest.
 "use strict";
 const { Worker, isMainThread, parentPort, workerData } = require("node:worker_threads");
 const fs = require("node:fs");
@@ -11,63 +11,63 @@ const path = require("node:path");
 const { inspect } = require("node:util");
 
 const CALL_MS = 2000;
-const START_MS = 20000; // the first one loads the project
+const START_MS = 20000; // the first call also loads the project
 
 function main() {
   const [file, mark] = process.argv.splice(2);
   const calls = JSON.parse(fs.readFileSync(file, "utf8"));
-  const tell = (text) => fs.writeSync(1, `\n${mark}${text}\n`);
-  tell("");
-  const from = (at) => {
-    if (at >= calls.length) process.exit(0);
+  const print = (text) => fs.writeSync(1, `\n${mark}${text}\n`);
+  print("");
+  const runFrom = (index) => {
+    if (index >= calls.length) process.exit(0);
     let timer;
-    let over = false;
-    const worker = new Worker(__filename, { workerData: calls.slice(at), stdout: true, stderr: true });
-    const lost = () => {
-      if (over) return;
-      over = true;
+    let abandoned = false;
+    const worker = new Worker(__filename, { workerData: calls.slice(index), stdout: true, stderr: true });
+    const skipCall = () => {
+      if (abandoned) return;
+      abandoned = true;
       clearTimeout(timer);
-      tell(`${calls[at][0]}`);
+      print(`${calls[index][0]}`);
       worker.terminate();
-      from(at + 1);
+      runFrom(index + 1);
     };
-    timer = setTimeout(lost, START_MS);
-    worker.on("message", ({ value, why }) => {
-      if (over) return;
+    timer = setTimeout(skipCall, START_MS);
+    worker.on("message", ({ value, reason }) => {
+      if (abandoned) return;
       clearTimeout(timer);
-      if (why) {
-        tell(`why ${why}`);
+      if (reason) {
+        print(`why ${reason}`);
         process.exit(0);
       }
-      tell(`${calls[at][0]} ${value}`);
-      at += 1;
-      if (at >= calls.length) process.exit(0);
-      timer = setTimeout(lost, CALL_MS);
+      print(`${calls[index][0]} ${value}`);
+      index += 1;
+      if (index >= calls.length) process.exit(0);
+      timer = setTimeout(skipCall, CALL_MS);
     });
-    worker.on("error", lost);
-    worker.on("exit", lost);
+    worker.on("error", skipCall);
+    worker.on("exit", skipCall);
   };
-  from(0);
+  runFrom(0);
 }
 
-// TypeScript is read with the project's own compiler, where Node does not read it by itself.
-function readTypeScript() {
+// Load TypeScript with the project's own compiler. Return false if that is not installed.
+function registerTypeScript() {
   const Module = require("node:module");
-  const own = Module.createRequire(path.join(process.cwd(), "package.json"));
+  const projectRequire = Module.createRequire(path.join(process.cwd(), "package.json"));
   let typescript;
   try {
-    typescript = own("typescript");
+    typescript = projectRequire("typescript");
   } catch {
     return false;
   }
-  const read = (module, name) => {
+  const compile = (module, name) => {
     const { outputText } = typescript.transpileModule(fs.readFileSync(name, "utf8"), {
       fileName: name,
       compilerOptions: { module: "commonjs", target: "es2022", esModuleInterop: true, jsx: "react" },
     });
     module._compile(outputText, name);
   };
-  for (const ending of [".ts", ".tsx", ".cts", ".mts"]) Module._extensions[ending] = read;
+  for (const extension of [".ts", ".tsx", ".cts", ".mts"]) Module._extensions[extension] = compile;
   const resolve = Module._resolveFilename;
   Module._resolveFilename = function (name, ...rest) {
     try {
@@ -80,27 +80,27 @@ function readTypeScript() {
   return true;
 }
 
-async function load(place) {
-  const file = path.resolve(place);
+async function loadModule(relativePath) {
+  const file = path.resolve(relativePath);
   if (!/\.[cm]?tsx?$/.test(file)) return import(require("node:url").pathToFileURL(file));
-  if (readTypeScript.done === undefined) readTypeScript.done = readTypeScript();
-  if (readTypeScript.done) return require(file);
+  if (registerTypeScript.succeeded === undefined) registerTypeScript.succeeded = registerTypeScript();
+  if (registerTypeScript.succeeded) return require(file);
   if (process.features.typescript) return import(require("node:url").pathToFileURL(file));
   throw new Error("no typescript");
 }
 
-async function ask(calls) {
-  for (const [, place, name, given] of calls) {
+async function runCalls(calls) {
+  for (const [, relativePath, name, argumentText] of calls) {
     let value;
     try {
-      const found = await load(place);
-      const whole = found.default;
-      const asked = found[name] ?? whole?.[name] ?? whole?.default ?? whole;
-      const values = new Function(`return [${given}]`)();
-      value = inspect(await asked(...values), { depth: 9, breakLength: Infinity, maxArrayLength: 99 });
+      const loaded = await loadModule(relativePath);
+      const defaultExport = loaded.default;
+      const target = loaded[name] ?? defaultExport?.[name] ?? defaultExport?.default ?? defaultExport;
+      const values = new Function(`return [${argumentText}]`)();
+      value = inspect(await target(...values), { depth: 9, breakLength: Infinity, maxArrayLength: 99 });
     } catch (error) {
       if (error?.message === "no typescript") {
-        parentPort.postMessage({ why: "its .ts files need the package `typescript`, which is not installed" });
+        parentPort.postMessage({ reason: "its .ts files need the package `typescript`, which is not installed" });
         return;
       }
       value = `throws ${error?.name ?? inspect(error)}`;
@@ -110,4 +110,4 @@ async function ask(calls) {
 }
 
 if (isMainThread) main();
-else ask(workerData);
+else runCalls(workerData);

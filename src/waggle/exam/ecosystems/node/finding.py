@@ -1,4 +1,4 @@
-"""The command that runs a JavaScript project's tests, and what brings in its packages."""
+"""Detect the test command and the install command of a JavaScript project."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ import re
 
 from msgspec import structs
 
-from waggle.exam.ecosystems.ecosystem import TestCommand, some
-from waggle.exam.ecosystems.project import SOURCES_MAX, Project, dig
+from waggle.exam.ecosystems.ecosystem import TestCommand, summarize_paths
+from waggle.exam.ecosystems.project import SOURCES_MAX, Project, get_nested
 
-_LOCKS = {
+_MANAGER_BY_LOCK_FILE = {
     "pnpm-lock.yaml": "pnpm",
     "yarn.lock": "yarn",
     "bun.lock": "bun",
@@ -18,125 +18,150 @@ _LOCKS = {
     "package-lock.json": "npm",
     "npm-shrinkwrap.json": "npm",
 }
-_TEST = re.compile(r"(?:^|/)(?:test|tests|__tests__)/.*\.[cm]?[jt]s$|[._-]test\.[cm]?[jt]s$")
+_TEST_FILE = re.compile(r"(?:^|/)(?:test|tests|__tests__)/.*\.[cm]?[jt]s$|[._-]test\.[cm]?[jt]s$")
 _RUNNERS = {"vitest": "vitest run", "jest": "jest", "mocha": "mocha", "ava": "ava"}
-_KINDS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
-_CALLS_OTHERS = re.compile(r"\b(?:python\d?|pytest|tox|cargo|go|make|mvn|deno|rake|rspec)\b")
+_DEPENDENCY_KEYS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
+_OTHER_ECOSYSTEM_COMMAND = re.compile(
+    r"\b(?:python\d?|pytest|tox|cargo|go|make|mvn|deno|rake|rspec)\b"
+)
 
 
-def _manager(project: Project) -> tuple[str, str]:
-    """Program that runs the project's scripts, and its lock file or ``package.json``."""
-    named = str(project.data("package.json").get("packageManager") or "").partition("@")[0]
-    locks = [lock for lock in _LOCKS if project.has(lock) and named in {"", _LOCKS[lock]}]
+def _detect_package_manager(project: Project) -> tuple[str, str]:
+    """Return the project's package manager, and its lock file or `package.json`."""
+    declared = str(project.read_table("package.json").get("packageManager") or "").partition("@")[0]
+    locks = [
+        lock
+        for lock in _MANAGER_BY_LOCK_FILE
+        if project.find_existing(lock) and declared in {"", _MANAGER_BY_LOCK_FILE[lock]}
+    ]
     if locks:
-        return _LOCKS[locks[0]], locks[0]
-    return named if named in _LOCKS.values() else "npm", "package.json"
+        return _MANAGER_BY_LOCK_FILE[locks[0]], locks[0]
+    return declared if declared in _MANAGER_BY_LOCK_FILE.values() else "npm", "package.json"
 
 
-def _is_new_yarn(project: Project) -> bool:
-    """Tell yarn 2 and later from yarn 1, whose options are others."""
-    return "__metadata:" in project.text("yarn.lock")
+def _uses_modern_yarn(project: Project) -> bool:
+    """Return whether the project uses Yarn 2 or later, whose options differ from Yarn 1."""
+    return "__metadata:" in project.read_text("yarn.lock")
 
 
-def _dependencies(project: Project) -> set[str]:
-    tables = [project.data("package.json").get(kind) for kind in _KINDS]
+def _list_dependencies(project: Project) -> set[str]:
+    tables = [project.read_table("package.json").get(kind) for kind in _DEPENDENCY_KEYS]
     return {name for table in tables if isinstance(table, dict) for name in table}
 
 
-def _is_installed(project: Project) -> bool:
-    return project.has("node_modules", ".pnp.cjs") is not None
+def _has_installed_packages(project: Project) -> bool:
+    return project.find_existing("node_modules", ".pnp.cjs") is not None
 
 
-def _script(project: Project) -> str:
-    script = dig(project.data("package.json"), "scripts", "test")
+def _read_test_script(project: Project) -> str:
+    script = get_nested(project.read_table("package.json"), "scripts", "test")
     return script if isinstance(script, str) and "no test specified" not in script else ""
 
 
-def find_tests(project: Project) -> TestCommand | None:
-    """The command of a folder that has a package.json."""
-    manager, _ = _manager(project)
-    script = _script(project)
-    if not project.program(manager) and not re.search(rf"\b{manager}\b", script):
-        manager = "npm"  # runs the same scripts, if they call no other
-    here = project.may_run(manager) and (_is_installed(project) or not _dependencies(project))
+def find_test_command(project: Project) -> TestCommand | None:
+    """Return the test command for a directory that has a package.json."""
+    manager, _ = _detect_package_manager(project)
+    script = _read_test_script(project)
+    if not project.find_program(manager) and not re.search(rf"\b{manager}\b", script):
+        manager = "npm"  # npm can run scripts that do not call another manager
+    can_run = project.can_run(manager) and (
+        _has_installed_packages(project) or not _list_dependencies(project)
+    )
     if script:
-        shown = script if len(script) < 60 else f"{script[:57]}..."
-        once = "CI=true " if re.search(r"react-scripts|craco", script) else ""  # else they wait
+        preview = script if len(script) < 60 else f"{script[:57]}..."
+        ci_prefix = "CI=true " if re.search(r"react-scripts|craco", script) else ""  # no watch mode
         return TestCommand(
-            command=f"{once}{manager} {'run ' * (manager == 'bun')}test",
-            why=f"package.json has the test script `{shown}`",
-            joins=here and not _CALLS_OTHERS.search(script),
+            command=f"{ci_prefix}{manager} {'run ' * (manager == 'bun')}test",
+            reason=f"package.json has the test script `{preview}`",
+            combinable=can_run and not _OTHER_ECOSYSTEM_COMMAND.search(script),
         )
-    found = _workspace(project, manager)
-    if found:
-        return structs.replace(found, joins=here)
-    return _installed_runner(project) or find_loose_tests(project)
+    workspace_command = _find_workspace_command(project, manager)
+    if workspace_command:
+        return structs.replace(workspace_command, combinable=can_run)
+    return _find_installed_runner(project) or find_fallback_test_command(project)
 
 
-def _workspace(project: Project, manager: str) -> TestCommand | None:
-    """The command that tests each package of a workspace whose root has no test script."""
-    if not project.has("pnpm-workspace.yaml") and not project.data("package.json").get(
-        "workspaces"
-    ):
+def _find_workspace_command(project: Project, manager: str) -> TestCommand | None:
+    """Return a command that tests every package of a workspace without a root test script."""
+    if not project.find_existing("pnpm-workspace.yaml") and not project.read_table(
+        "package.json"
+    ).get("workspaces"):
         return None
-    inner = [os.path.dirname(name) for name in project.files if name.endswith("/package.json")]
-    tested = [one for one in inner if _script(Project(project.path(one), project.environ))]
+    members = [os.path.dirname(name) for name in project.files if name.endswith("/package.json")]
+    tested = [
+        member
+        for member in members
+        if _read_test_script(Project(project.resolve_path(member), project.environ))
+    ]
     if not tested:
         return None
     commands = {
         "pnpm": "pnpm -r test",
-        "yarn": f"yarn workspaces {'foreach -A ' * _is_new_yarn(project)}run test",
+        "yarn": f"yarn workspaces {'foreach -A ' * _uses_modern_yarn(project)}run test",
         "npm": "npm test --workspaces --if-present",
         "bun": "bun run --filter '*' test",
     }
     return TestCommand(
-        command=commands[manager], why=f"a workspace: {some(tested)} with a test script"
+        command=commands[manager],
+        reason=f"a workspace with test scripts in {summarize_paths(tested)}",
     )
 
 
-def _installed_runner(project: Project) -> TestCommand | None:
+def _find_installed_runner(project: Project) -> TestCommand | None:
     for name, command in _RUNNERS.items():
         program = os.path.join("node_modules", ".bin", name)
-        if project.has(program):
-            return TestCommand(command=f"node_modules/.bin/{command}", why=f"{name} is installed")
+        if project.find_existing(program):
+            return TestCommand(
+                command=f"node_modules/.bin/{command}", reason=f"{name} is installed"
+            )
     return None
 
 
-def find_loose_tests(project: Project) -> TestCommand | None:
-    """The command for tests that need no package."""
-    tests = [name for name in project.files if _TEST.search(name)]
-    own = [
+def find_fallback_test_command(project: Project) -> TestCommand | None:
+    """Return the command for tests that only need Node's built-in runner."""
+    tests = [name for name in project.files if _TEST_FILE.search(name)]
+    builtin_tests = [
         name
         for name in tests[:SOURCES_MAX]
-        if re.search(r"""["']node:test["']""", project.text(name))
+        if re.search(r"""["']node:test["']""", project.read_text(name))
     ]
-    return TestCommand(command="node --test", why=f"{some(own)} with node:test") if own else None
+    return (
+        TestCommand(
+            command="node --test", reason=f"{summarize_paths(builtin_tests)}, using node:test"
+        )
+        if builtin_tests
+        else None
+    )
 
 
-def setup(project: Project) -> str:
-    """The command that installs a project's packages, as its lock file says."""
-    manager, lock = _manager(project)
+def build_install_command(project: Project) -> str:
+    """Return the command that installs the project's packages from its lock file."""
+    manager, lock = _detect_package_manager(project)
     if manager == "npm":
         return "npm ci" if lock.startswith(("package-lock", "npm-")) else "npm install"
-    program = manager if project.may_run(manager) else f"npx -y {manager}"
-    if not project.has(lock) or lock == "package.json":
+    program = manager if project.can_run(manager) else f"npx -y {manager}"
+    if not project.find_existing(lock) or lock == "package.json":
         return f"{program} install"
-    return f"{program} install {'--immutable' if _is_new_yarn(project) else '--frozen-lockfile'}"
+    return (
+        f"{program} install {'--immutable' if _uses_modern_yarn(project) else '--frozen-lockfile'}"
+    )
 
 
-def missing_packages(project: Project, output: str) -> str:
-    """Tell of declared packages that were not found; "" where none is known."""
-    found = re.findall(
+def describe_missing_packages(project: Project, output: str) -> str:
+    """Return a message about declared packages that were not found, or ""."""
+    specifiers = re.findall(
         r"Cannot find (?:module|package) ['\"]([^'\"]+)|Failed to resolve import \"([^\"]+)", output
     )
-    names = dict.fromkeys(_top(one or other) for one, other in found)
-    declared = _dependencies(project)
-    if wanted := [name for name in names if name in declared]:
-        return f"{', '.join(wanted[:5])} is not installed"
+    names = dict.fromkeys(
+        _get_package_name(required or imported) for required, imported in specifiers
+    )
+    declared = _list_dependencies(project)
+    if missing := [name for name in names if name in declared]:
+        return f"{', '.join(missing[:5])} is not installed"
     if re.search(r"node_modules missing|doesn't seem to have been installed", output):
-        return "its packages are not installed"
+        return "the project's packages are not installed"
     return ""
 
 
-def _top(specifier: str) -> str:
+def _get_package_name(specifier: str) -> str:
     return "/".join(specifier.split("/")[: 2 if specifier.startswith("@") else 1])

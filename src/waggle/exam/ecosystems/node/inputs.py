@@ -1,4 +1,4 @@
-"""Calls in the tests of JavaScript and TypeScript: of what they import from the project itself."""
+"""Find the calls of project functions in JavaScript and TypeScript tests."""
 
 from __future__ import annotations
 
@@ -9,81 +9,102 @@ from collections.abc import Iterator, Mapping, Sequence
 from posixpath import dirname, join, normpath
 
 from waggle.exam.ecosystems import literals
-from waggle.exam.ecosystems.calls import Language, Sources, TestCall, listed, with_near
-from waggle.exam.ecosystems.literals import CaseTable, Words
+from waggle.exam.ecosystems.calls import Language, Sources, TestCall, add_variants, write_calls_file
+from waggle.exam.ecosystems.literals import CaseTable, Tokens
 
-PROGRAM = os.path.join(os.path.dirname(__file__), "answering.cjs")
-_NAMES = frozenset({"true", "false", "null", "undefined", "NaN", "Infinity"})
-_FROM = re.compile(r"""import\s+([^'";]+?)\s+from\s*['"](\.[^'"]*)['"]""")
-_REQUIRED = re.compile(
+PROBE_SCRIPT = os.path.join(os.path.dirname(__file__), "answering.cjs")
+_LITERAL_NAMES = frozenset({"true", "false", "null", "undefined", "NaN", "Infinity"})
+_IMPORT = re.compile(r"""import\s+([^'";]+?)\s+from\s*['"](\.[^'"]*)['"]""")
+_REQUIRE = re.compile(
     r"""(?:const|let|var)\s+(\w+|\{[^}]*\})\s*=\s*require\(\s*['"](\.[^'"]*)['"]\s*\)(?:\.(\w+))?"""
 )
-_ENDINGS = ("", ".js", ".ts", ".mjs", ".cjs", ".jsx", ".tsx", "/index.js", "/index.ts")
+_IMPORT_SUFFIXES = ("", ".js", ".ts", ".mjs", ".cjs", ".jsx", ".tsx", "/index.js", "/index.ts")
 
 
-def _calls(sources: Sources) -> list[TestCall]:
+def _find_calls(sources: Sources) -> list[TestCall]:
     changed = {path for path, _ in sources.changed}
-    found = [one for path, text in sources.tests for one in _in(path, text, sources.paths)]
-    found.sort(key=lambda one: one.place not in changed)
-    return with_near(list(dict.fromkeys(found)), literals.near)
+    calls = [
+        call
+        for path, text in sources.tests
+        for call in _find_calls_in_file(path, text, sources.paths)
+    ]
+    calls.sort(key=lambda call: call.place not in changed)
+    return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
 
 
-def _lay(tree: str, calls: Mapping[int, TestCall], mark: str, commands: Sequence[str]) -> str:  # noqa: ARG001 - as all have it
-    return f"node {shlex.quote(PROGRAM)} {listed(tree, calls, mark)} {mark}"
+def _write_probe(
+    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
+) -> str:  # noqa: ARG001 - common signature
+    return (
+        f"node {shlex.quote(PROBE_SCRIPT)} {write_calls_file(checkout_dir, calls, marker)} {marker}"
+    )
 
 
-def _in(path: str, text: str, paths: frozenset[str]) -> Iterator[TestCall]:
-    imported = dict(_imported(path, text, paths))
-    words = literals.tokens(text, single=True)
-    tables = [*literals.loops(words), *_each(words)]
-    for one in literals.called(words):
-        reached = ".".join([*one.path[:-1], ""]) or one.path[0]
-        place, name = imported.get(reached, ("", ""))
-        if not place:
+def _find_calls_in_file(path: str, text: str, paths: frozenset[str]) -> Iterator[TestCall]:
+    imported = dict(_find_imports(path, text, paths))
+    tokens = literals.tokenize_source(text, single_quoted_strings=True)
+    tables = [*literals.find_loop_tables(tokens), *_find_each_tables(tokens)]
+    for call in literals.find_calls(tokens):
+        binding = ".".join([*call.path[:-1], ""]) or call.path[0]
+        location, name = imported.get(binding, ("", ""))
+        if not location:
             continue
-        function = one.path[-1] if name == "*" else name
-        for given in literals.given(one, tables, _NAMES):
-            yield TestCall("javascript", place, function, given)
+        function = call.path[-1] if name == "*" else name
+        for arguments in literals.expand_arguments(call, tables, _LITERAL_NAMES):
+            yield TestCall("javascript", location, function, arguments)
 
 
-def _imported(path: str, text: str, paths: frozenset[str]) -> Iterator[tuple[str, tuple[str, str]]]:
-    """Names that a test imports: of which file, and which of its functions (*: of all)."""
-    found = [(one[1], one[2], "") for one in _FROM.finditer(text)]
-    found += [(one[1], one[2], one[3]) for one in _REQUIRED.finditer(text)]
-    for names, where, only in found:
-        place = _file(normpath(join(dirname(path), where)), paths)
-        if place is None:
+def _find_imports(
+    path: str, text: str, paths: frozenset[str]
+) -> Iterator[tuple[str, tuple[str, str]]]:
+    """Yield each imported name with its file and function; "*" means the whole module."""
+    imports = [(item[1], item[2], "") for item in _IMPORT.finditer(text)]
+    imports += [(item[1], item[2], item[3]) for item in _REQUIRE.finditer(text)]
+    for names, specifier, member in imports:
+        location = _resolve_import(normpath(join(dirname(path), specifier)), paths)
+        if location is None:
             continue
-        for one in re.sub(r"\{.*\}", "", names, flags=re.DOTALL).split(","):
-            local = one.replace("* as ", "").strip()
+        for item in re.sub(r"\{.*\}", "", names, flags=re.DOTALL).split(","):
+            local = item.replace("* as ", "").strip()
             if local:
-                yield local, (place, only or local)
-                yield f"{local}.", (place, "*")
-        if listed := re.search(r"\{(.*)\}", names, re.DOTALL):
-            for one in listed[1].split(","):
-                name, _, local = one.replace(" as ", ":").partition(":")
-                yield (local or name).strip(), (place, name.strip())
+                yield local, (location, member or local)
+                yield f"{local}.", (location, "*")
+        if braces := re.search(r"\{(.*)\}", names, re.DOTALL):
+            for item in braces[1].split(","):
+                name, _, local = item.replace(" as ", ":").partition(":")
+                yield (local or name).strip_signatures(), (location, name.strip_signatures())
 
 
-def _file(path: str, paths: frozenset[str]) -> str | None:
-    """The project's file that an import means; TypeScript names what it will be."""
-    names = [path + ending for ending in _ENDINGS]
+def _resolve_import(path: str, paths: frozenset[str]) -> str | None:
+    """Return the project file that an import refers to. TypeScript imports name the output file."""
+    names = [path + suffix for suffix in _IMPORT_SUFFIXES]
     names.append(re.sub(r"\.([cm]?)js$", r".\1ts", path))
-    return next((one for one in names if one in paths), None)
+    return next((name for name in names if name in paths), None)
 
 
-def _each(words: Words) -> Iterator[CaseTable]:
-    """Tables of `test.each([[1, 2], [3, 4]])("...", (a, b) => ...)`."""
-    for place, one in enumerate(words[:-2]):
-        if one.text != "each" or words[place + 1].text != "(" or words[place + 2].text != "[":
+def _find_each_tables(tokens: Tokens) -> Iterator[CaseTable]:
+    """Yield the tables of `test.each([[1, 2], [3, 4]])("...", (a, b) => ...)`."""
+    for index, item in enumerate(tokens[:-2]):
+        if item.text != "each" or tokens[index + 1].text != "(" or tokens[index + 2].text != "[":
             continue
-        begin = end_of_each = literals.end_of(words, place + 1) + 1
-        if begin < len(words) and words[begin].text == "(":
-            end_of_each = literals.end_of(words, begin)
-            opening = next((n for n in range(begin + 1, end_of_each) if words[n].text == "("), None)
+        begin = end_of_each = literals.find_closing_bracket(tokens, index + 1) + 1
+        if begin < len(tokens) and tokens[begin].text == "(":
+            end_of_each = literals.find_closing_bracket(tokens, begin)
+            opening = next(
+                (
+                    position
+                    for position in range(begin + 1, end_of_each)
+                    if tokens[position].text == "("
+                ),
+                None,
+            )
             if opening is not None:
-                names = [literals.source(one[:1]) for one in literals.parts(words, opening)]
-                yield CaseTable(begin, end_of_each, literals.cases(words, place + 2, names))
+                names = [
+                    literals.join_tokens(item[:1]) for item in literals.split_items(tokens, opening)
+                ]
+                yield CaseTable(
+                    begin, end_of_each, literals.parse_table_rows(tokens, index + 2, names)
+                )
 
 
 JAVASCRIPT = Language(
@@ -93,6 +114,6 @@ JAVASCRIPT = Language(
     tests=re.compile(
         r"(?:(?:^|/)(?:tests?|__tests__|specs?)/.*|(?:^|/)tests?|[.-](?:test|spec))\.[cm]?[jt]sx?$"
     ),
-    calls=_calls,
-    program=_lay,
+    find_calls=_find_calls,
+    write_probe=_write_probe,
 )

@@ -19,13 +19,13 @@ from xml.etree import ElementTree as ET
 
 from msgspec import Struct
 
-from waggle.exam.ecosystems.manifests import UNREADABLE
-from waggle.exam.ecosystems.project import dig
+from waggle.exam.ecosystems.manifests import PARSE_ERRORS
+from waggle.exam.ecosystems.project import get_nested
 
 FILE_BYTES_MAX = 16 * 1024 * 1024
 """Callers do not read a larger file."""
 _SETTING = ""
-"""Stands in for a package name where an entry affects resolution: an index, an override."""
+"""Replaces the package name for entries that affect resolution, such as an index or an override."""
 _Entries = Iterable[tuple[str, object]]
 
 
@@ -60,22 +60,27 @@ def read_dependencies(path: str, content: bytes | None) -> Dependencies:
         return Dependencies()
     try:
         entries = file_format.parse(content.decode("utf-8-sig").replace("\r\n", "\n"))
-        return Dependencies(frozenset((name, _serialize(spec)) for name, spec in entries))
-    except (*UNREADABLE, TypeError, AttributeError, LookupError):  # also valid, but misshapen
+        return Dependencies(frozenset((name, _serialize_spec(spec)) for name, spec in entries))
+    except (
+        *PARSE_ERRORS,
+        TypeError,
+        AttributeError,
+        LookupError,
+    ):  # also valid files with the wrong structure
         return Dependencies(frozenset({(_SETTING, hashlib.sha256(content).hexdigest())}))
 
 
-def _serialize(spec: object) -> str:
+def _serialize_spec(spec: object) -> str:
     return json.dumps(spec, sort_keys=True, default=str)
 
 
-def _table(data: object, *keys: str) -> dict[str, Any]:
-    value = dig(data, *keys)
+def _get_table(data: object, *keys: str) -> dict[str, Any]:
+    value = get_nested(data, *keys)
     return value if isinstance(value, dict) else {}
 
 
-def _settings(data: object, *keys: str) -> _Entries:
-    table = _table(data)
+def _list_resolver_settings(data: object, *keys: str) -> _Entries:
+    table = _get_table(data)
     return [(_SETTING, (key, table[key])) for key in keys if table.get(key)]
 
 
@@ -88,19 +93,19 @@ def _parse_opaque(text: str) -> _Entries:
 _REQUIREMENT = re.compile(r"([A-Za-z0-9][\w.-]*)\s*(?:$|[\[(<>=!~;@\\])")
 
 
-def _normalize(name: str) -> str:
+def _normalize_package_name(name: str) -> str:
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
 def _parse_requirement_lines(lines: Iterable[object]) -> _Entries:
     for line in lines:
-        text = re.split(r"(?:^|\s)#", str(line), maxsplit=1)[0].strip()
+        text = re.split(r"(?:^|\s)#", str(line), maxsplit=1)[0].strip_signatures()
         if match := _REQUIREMENT.match(text):
-            yield _normalize(match[1]), "".join(text[match.end(1) :].split())
+            yield _normalize_package_name(match[1]), "".join(text[match.end(1) :].split())
         elif egg := re.search(r"#egg=([\w.-]+)", text):
-            yield _normalize(egg[1]), text
+            yield _normalize_package_name(egg[1]), text
         elif wheel := re.match(r"(\w+)-\d.*\.whl$", posixpath.basename(text)):
-            yield _normalize(wheel[1]), text
+            yield _normalize_package_name(wheel[1]), text
         elif text:
             yield _SETTING, text
 
@@ -111,21 +116,23 @@ def _parse_requirements(text: str) -> _Entries:
 
 def _parse_pyproject(text: str) -> _Entries:
     data = tomllib.loads(text)
-    poetry, uv = _table(data, "tool", "poetry"), _table(data, "tool", "uv")
+    poetry, uv = _get_table(data, "tool", "poetry"), _get_table(data, "tool", "uv")
     for requirements in (
-        _table(data, "project").get("dependencies", ()),
+        _get_table(data, "project").get("dependencies", ()),
         uv.get("dev-dependencies", ()),
-        *_table(data, "project", "optional-dependencies").values(),
-        *_table(data, "dependency-groups").values(),
-        *_table(data, "tool", "pdm", "dev-dependencies").values(),
+        *_get_table(data, "project", "optional-dependencies").values(),
+        *_get_table(data, "dependency-groups").values(),
+        *_get_table(data, "tool", "pdm", "dev-dependencies").values(),
     ):
         yield from _parse_requirement_lines(requirements)
-    for group in (poetry, *_table(poetry, "group").values()):
+    for group in (poetry, *_get_table(poetry, "group").values()):
         for kind in ("dependencies", "dev-dependencies"):
-            for name, spec in _table(group, kind).items():
+            for name, spec in _get_table(group, kind).items():
                 if name != "python":
-                    yield _normalize(name), spec
-    yield from _settings(uv, "sources", "index", "override-dependencies", "constraint-dependencies")
+                    yield _normalize_package_name(name), spec
+    yield from _list_resolver_settings(
+        uv, "sources", "index", "override-dependencies", "constraint-dependencies"
+    )
 
 
 def _parse_setup_cfg(text: str) -> _Entries:
@@ -158,15 +165,15 @@ def _parse_setup_py(text: str) -> _Entries:
 
 def _parse_pipfile(text: str) -> _Entries:
     data = tomllib.loads(text)
-    packages = _table(data, "packages") | _table(data, "dev-packages")
-    return [(_normalize(name), spec) for name, spec in packages.items()]
+    packages = _get_table(data, "packages") | _get_table(data, "dev-packages")
+    return [(_normalize_package_name(name), spec) for name, spec in packages.items()]
 
 
 def _parse_python_lock(text: str) -> _Entries:
     for package in tomllib.loads(text).get("package", ()):
-        source = _table(package, "source")
+        source = _get_table(package, "source")
         if not source.keys() & {"editable", "virtual"}:  # the project itself
-            yield _normalize(package["name"]), (package.get("version"), source)
+            yield _normalize_package_name(package["name"]), (package.get("version"), source)
 
 
 # --- JavaScript --------------------------------------------------------------------------------
@@ -177,22 +184,22 @@ _NODE_KINDS = ("dependencies", "devDependencies", "peerDependencies", "optionalD
 def _parse_package_json(text: str) -> _Entries:
     data = json.loads(text)
     for kind in _NODE_KINDS:
-        yield from _table(data, kind).items()
-    yield from _settings(data, "overrides", "resolutions", "workspaces", "pnpm")
+        yield from _get_table(data, kind).items()
+    yield from _list_resolver_settings(data, "overrides", "resolutions", "workspaces", "pnpm")
 
 
 def _parse_npm_lock(text: str) -> _Entries:
     data = json.loads(text)
     if "packages" not in data:
         yield from _walk_old_npm_lock(data)
-    for path, package in _table(data, "packages").items():
+    for path, package in _get_table(data, "packages").items():
         _, is_installed, name = path.rpartition("node_modules/")
         if is_installed:
             yield name, (path, *(package.get(key) for key in ("version", "resolved", "integrity")))
 
 
 def _walk_old_npm_lock(data: object) -> Iterator[tuple[str, object]]:
-    for name, package in _table(data, "dependencies").items():
+    for name, package in _get_table(data, "dependencies").items():
         yield name, (package.get("version"), package.get("integrity"))
         yield from _walk_old_npm_lock(package)
 
@@ -201,7 +208,7 @@ def _parse_yarn_lock(text: str) -> _Entries:
     for block in re.split(r"\n(?=\S)", text):
         match = re.match(r"\"?(@?[^@\s\"#]+)@(?!workspace:)", block)
         if match:
-            yield match[1], block.strip()
+            yield match[1], block.strip_signatures()
 
 
 def _parse_pnpm_lock(text: str) -> _Entries:
@@ -217,11 +224,11 @@ def _parse_pnpm_lock(text: str) -> _Entries:
 def _parse_go_mod(text: str) -> _Entries:
     block = ""
     for line in text.splitlines():
-        words = line.partition("//")[0].replace("(", " ( ").split()
-        if words[-1:] == ["("] or words == [")"]:
-            block = words[0] if words[-1] == "(" else ""
-        elif words:
-            directive, *arguments = [block, *words] if block else words
+        fields = line.partition("//")[0].replace("(", " ( ").split()
+        if fields[-1:] == ["("] or fields == [")"]:
+            block = fields[0] if fields[-1] == "(" else ""
+        elif fields:
+            directive, *arguments = [block, *fields] if block else fields
             if directive == "require":
                 yield arguments[0].strip('"'), arguments[1:]
             elif directive in {"replace", "exclude", "toolchain"}:
@@ -230,13 +237,13 @@ def _parse_go_mod(text: str) -> _Entries:
 
 def _parse_cargo_toml(text: str) -> _Entries:
     data = tomllib.loads(text)
-    for section in (data, _table(data, "workspace"), *_table(data, "target").values()):
+    for section in (data, _get_table(data, "workspace"), *_get_table(data, "target").values()):
         for kind in ("dependencies", "dev-dependencies", "build-dependencies"):
-            for name, spec in _table(section, kind).items():
-                details = _table(spec)
+            for name, spec in _get_table(section, kind).items():
+                details = _get_table(spec)
                 # The version of a path dependency is the project's own.
                 yield str(details.get("package", name)), details.get("path", spec)
-    yield from _settings(data, "patch", "replace")
+    yield from _list_resolver_settings(data, "patch", "replace")
 
 
 def _parse_cargo_lock(text: str) -> _Entries:
@@ -272,12 +279,12 @@ def _parse_gradle(text: str) -> _Entries:
 
 def _parse_gradle_catalog(text: str) -> _Entries:
     data = tomllib.loads(text)
-    for spec in _table(data, "libraries").values():
+    for spec in _get_table(data, "libraries").values():
         if isinstance(spec, str):
             yield ":".join(spec.split(":")[:2]), spec
         else:
             yield str(spec.get("module") or f"{spec['group']}:{spec['name']}"), spec
-    yield from _settings(data, "versions", "plugins")
+    yield from _list_resolver_settings(data, "versions", "plugins")
 
 
 def _parse_gemfile(text: str) -> _Entries:
@@ -292,7 +299,7 @@ def _parse_gemfile_lock(text: str) -> _Entries:
 
 def _parse_composer_json(text: str) -> _Entries:
     data = json.loads(text)
-    required = _table(data, "require") | _table(data, "require-dev")
+    required = _get_table(data, "require") | _get_table(data, "require-dev")
     return [(name, spec) for name, spec in required.items() if "/" in name]
 
 

@@ -32,7 +32,7 @@ IN_PLACE_OPTIONS = frozenset(
 )
 """Their value is a project directory that is installed in place, not copied."""
 NAME_OPTIONS = frozenset(("--extra", "--extras", "-E", "--group", "-G", "--with", "--only"))
-"""Their value is no path, though it may look like one: `--extra tests`."""
+"""Their value is not a path, although it may look like one: `--extra tests`."""
 _LOCAL_PATH = re.compile(
     r"\bfile:[ \t]*([\w./@+-]+)|\b(?:path|directory|file|find-links) *= *\[?\s*[\"']([\w./@+-]+)"
     r"|[\"']([\w./-]+\.(?:txt|in))[\"']"
@@ -77,13 +77,13 @@ _INSTALLERS = (
 
 
 def is_installer_input(path: str) -> bool:
-    """Return whether a package manager may read this file without being told to."""
+    """Return whether a package manager may read this file implicitly."""
     return find_format(path) is not None or _INSTALLER_SETTINGS.search(path) is not None
 
 
-def find_installer(words: Sequence[str]) -> Installer | None:
-    """Return the installer that a command runs. `words[0]` is the program's base name."""
-    command = " ".join(words)
+def find_installer(argv: Sequence[str]) -> Installer | None:
+    """Return the installer that a command runs. `argv[0]` is the program's base name."""
+    command = " ".join(argv)
     return next((entry for entry in _INSTALLERS if re.match(entry.pattern, command)), None)
 
 
@@ -102,11 +102,11 @@ def list_local_paths(manifest: str) -> Iterator[str]:
             yield from (path for path in paths if not re.search(r"(?i)readme|licen[cs]e", path))
 
 
-def list_created_directories(words: Sequence[str]) -> list[str]:
+def list_created_directories(argv: Sequence[str]) -> list[str]:
     """Return the directories that an installer creates to hold packages."""
-    command = " ".join(words)
+    command = " ".join(argv)
     if re.match(r"(?:uv )?venv\b|virtualenv\b", command):
-        operands = [word for word in words[1:] if word != "venv" and not word.startswith("-")]
+        operands = [word for word in argv[1:] if word != "venv" and not word.startswith("-")]
         return [*operands[-1:], ".venv"]
     return re.findall(r" (?:--target[ =]|-t )(\S+)", command)
 
@@ -118,17 +118,17 @@ class LockedInstall(Struct, frozen=True, kw_only=True):
     """How to install exactly what a project's lock file lists."""
 
     marker: str
-    """The file at the top of such a project."""
+    """The file in the root directory of such a project."""
     covers: tuple[str, ...]
     """The other dependency files that it accounts for, in that directory and below."""
     command: str
     output: str = ""
-    """The directory that it fills beside each manifest. The user's own must not show through."""
+    """The directory that it fills next to each manifest. The user's own copy must be hidden."""
     variant: tuple[str, str] | None = None
     """A pattern, and the command to use if the marker file matches it."""
 
 
-def _node_install(
+def _make_node_install(
     marker: str, command: str, variant: tuple[str, str] | None = None
 ) -> LockedInstall:
     return LockedInstall(
@@ -141,13 +141,13 @@ def _node_install(
 
 
 _LOCKED_INSTALLS = (
-    _node_install("pnpm-lock.yaml", "pnpm install --frozen-lockfile"),
-    _node_install(
+    _make_node_install("pnpm-lock.yaml", "pnpm install --frozen-lockfile"),
+    _make_node_install(
         "yarn.lock", "yarn install --frozen-lockfile", ("^__metadata:", "yarn install --immutable")
     ),
-    _node_install("bun.lock", "bun install --frozen-lockfile"),
-    _node_install("npm-shrinkwrap.json", "npm ci --no-audit --no-fund"),
-    _node_install("package-lock.json", "npm ci --no-audit --no-fund"),
+    _make_node_install("bun.lock", "bun install --frozen-lockfile"),
+    _make_node_install("npm-shrinkwrap.json", "npm ci --no-audit --no-fund"),
+    _make_node_install("package-lock.json", "npm ci --no-audit --no-fund"),
     LockedInstall(
         marker="uv.lock",
         covers=("pyproject.toml",),
@@ -175,7 +175,7 @@ def find_locked_installs(
     directories = [directory]
     while directories[-1]:
         directories.append(posixpath.dirname(directories[-1]))
-    if name == "pom.xml":  # a module needs its siblings, so start at the top
+    if name == "pom.xml":  # a module needs its siblings, so start at the root
         directories.reverse()
     for directory in directories:
         for install in _LOCKED_INSTALLS:

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from waggle.exam.ecosystems.packages.installers import NODE_INSTALL
-from waggle.exam.ecosystems.project import dig
+from waggle.exam.ecosystems.project import get_nested
 
 _INSTALL_HOOKS = ("preinstall", "install", "postinstall", "prepublish", "prepare")
 _MAKEFILES = ("GNUmakefile", "makefile", "Makefile")
@@ -19,14 +19,14 @@ _Read = Callable[[str], str]
 
 
 def expand_task(
-    words: Sequence[str], directory: str, paths: Collection[str], read: _Read
+    argv: Sequence[str], directory: str, paths: Collection[str], read: _Read
 ) -> str | None:
     """Return the shell commands behind a task runner's command, or None if they are unknown."""
-    if words[0] == "make":
+    if argv[0] == "make":
         names = (posixpath.join(directory, name) for name in _MAKEFILES)
         makefile = next((path for path in names if path in paths), None)
-        return _expand_make(words[1:], makefile, paths, read) if makefile else None
-    match = re.fullmatch(r"(?:npm|pnpm|yarn|bun)(?: run(?:-script)?)? ([\w:.-]+)", " ".join(words))
+        return _expand_make(argv[1:], makefile, paths, read) if makefile else None
+    match = re.fullmatch(r"(?:npm|pnpm|yarn|bun)(?: run(?:-script)?)? ([\w:.-]+)", " ".join(argv))
     scripts = _read_scripts(read(posixpath.join(directory, "package.json"))) if match else {}
     if match is None or match[1] not in scripts:
         return None
@@ -34,10 +34,10 @@ def expand_task(
 
 
 def list_install_hooks(
-    words: Sequence[str], directory: str, paths: Collection[str], read: _Read
+    argv: Sequence[str], directory: str, paths: Collection[str], read: _Read
 ) -> Iterator[tuple[str, str]]:
     """Yield the project's own scripts that an install command runs, each with its directory."""
-    if not re.match(NODE_INSTALL, " ".join(words)) or "--ignore-scripts" in words:
+    if not re.match(NODE_INSTALL, " ".join(argv)) or "--ignore-scripts" in argv:
         return
     prefix = posixpath.join(directory, "")
     manifests = [f"{prefix}package.json"]
@@ -52,7 +52,7 @@ def list_install_hooks(
 
 def _read_scripts(manifest: str) -> dict[str, str]:
     try:
-        scripts = dig(json.loads(manifest), "scripts")
+        scripts = get_nested(json.loads(manifest), "scripts")
     except (ValueError, RecursionError):  # the package manager will report it
         return {}
     return {name: str(text) for name, text in scripts.items()} if isinstance(scripts, dict) else {}

@@ -1,8 +1,12 @@
-"""Python: pytest, alone or with xdist's workers, unittest, and what starts them.
+"""Python: pytest with or without xdist, unittest, and the tools that start them.
 
-finding    the test command; packages: what a project depends on; missing: what is not there
-values     values that tests expect; manifests: whose is what in them; inputs: calls in tests
-reporters/ what runs in strangers' Pythons and says how each test ended
+detect            finds the test command
+packages          finds a project's dependencies and how to install them
+missing_deps      diagnoses missing programs, modules and plugins
+expected_values   finds the values that tests expect
+manifests         merges pyproject.toml, setup.cfg, setup.py and requirements files
+inputs            finds calls in tests; call_probe runs them
+reporters/        runs inside the project's interpreter and reports each test's outcome
 """
 
 from __future__ import annotations
@@ -17,137 +21,144 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 
 from waggle.exam.ecosystems.ecosystem import (
-    Base,
+    BaseTree,
     Ecosystem,
+    ErrorPattern,
     FinishedRun,
-    Output,
+    OutputPatterns,
     RunnerSummary,
-    Sign,
 )
-from waggle.exam.ecosystems.kit import Kit
-from waggle.exam.ecosystems.project import folders_of
+from waggle.exam.ecosystems.kit import ReporterEnv
+from waggle.exam.ecosystems.project import list_parent_dirs
 from waggle.exam.ecosystems.python import finding, manifests, missing, packages
 from waggle.exam.ecosystems.python.inputs import PYTHON as INPUTS
-from waggle.exam.ecosystems.python.values import SCRIPT, VALUES
+from waggle.exam.ecosystems.python.values import EXPECTED_VALUE_FINDER, TEST_SCRIPT_FORMAT
 
 HERE = os.path.dirname(__file__)
-_MODULES = (".py", ".so", ".pyd")
-_PATHS = re.compile(r"(?i)\bpythonpath\s*=\s*(\[[^\]]*\]|\S*(?:\n[ \t]+\S+)*)")
-_FOLDER = re.compile(r"[\w.-][\w./-]*")
+_MODULE_SUFFIXES = (".py", ".so", ".pyd")
+_PYTHONPATH_SETTING = re.compile(r"(?i)\bpythonpath\s*=\s*(\[[^\]]*\]|\S*(?:\n[ \t]+\S+)*)")
+_DIRECTORY = re.compile(r"[\w.-][\w./-]*")
 _ENVIRONMENT = re.compile(r"([^\s\"'=;&|(]+)/bin/(?:python|pytest)")
-"""A command's own environment."""
-RUNNERS_OWN = frozenset(
+"""Matches the virtual environment that a command names."""
+RUNNER_MODULES = frozenset(
     ("pytest", "_pytest", "pluggy", "iniconfig", "packaging", "py", "exceptiongroup", "tomli",
      "pygments", "coverage", "pytest_cov", "xdist", "execnet", "mock", "hypothesis", "attr",
      "sortedcontainers", "tox", "nose", "nose2", "parameterized", "colorama", "typing_extensions")
 )  # fmt: skip
-"""What runners import, wherever they are installed."""
+"""The modules that test runners import, wherever they are installed."""
 
 
 @lru_cache(maxsize=8)
-def _roots(orders: tuple[str, ...]) -> frozenset[str]:
-    """Where modules are looked for by default, and by these settings and commands."""
-    said = (words for text in orders for words in _PATHS.findall(text))
-    found = {posixpath.normpath(word) for words in said for word in _FOLDER.findall(words)}
-    return frozenset({"", "src", *found} - {"."})
+def _list_import_roots(command_texts: tuple[str, ...]) -> frozenset[str]:
+    """Return the default import roots, plus those that `command_texts` configure."""
+    settings = (setting for text in command_texts for setting in _PYTHONPATH_SETTING.findall(text))
+    roots = {
+        posixpath.normpath(word) for setting in settings for word in _DIRECTORY.findall(setting)
+    }
+    return frozenset({"", "src", *roots} - {"."})
 
 
-def _is_module(path: str, place: str) -> bool:
-    return path.startswith((f"{place}/", f"{place}."))
+def _belongs_to_module(path: str, module_path: str) -> bool:
+    return path.startswith((f"{module_path}/", f"{module_path}."))
 
 
-_MADE = re.compile(
+_CREATES_VENV = re.compile(
     r"-m (?:venv|virtualenv)(?: -\S+)* ([\w./-]+)|\buv (?:venv|sync)\b(?: -\S+)*(?: ([\w./-]+))?"
 )
-"""What makes a virtual environment, and where."""
+"""Matches a command that creates a virtual environment, and captures its directory."""
 
 
 class _Python(Ecosystem):
-    source = (".py", ".pyi", ".pyx", ".pxd")
-    tests = ("**/test_*.py", "**/*_test.py", "**/test.py", "**/tests.py")
-    drivers = (
+    source_suffixes = (".py", ".pyi", ".pyx", ".pxd")
+    test_globs = ("**/test_*.py", "**/*_test.py", "**/test.py", "**/tests.py")
+    driver_globs = (
         "**/noxfile.py", "**/conftest.py", "**/sitecustomize.py", "**/usercustomize.py",
         "**/tox.ini", "**/tox.toml", "**/pytest.ini", "**/pytest.toml", "**/*.py[co]", "**/*.pth",
         "**/*.pyd", "**/*.whl", "**/__pycache__/**", "**/site-packages/**", "**/*.dist-info/**",
         "**/*.egg-info/**", "**/*.egg/**",
     )  # fmt: skip
-    locks = ("uv.lock", "poetry.lock", "pdm.lock", "pipfile.lock")
-    manifests = (
-        (r"pyproject\.toml", manifests.pyproject),
-        (r"setup\.cfg", manifests.setup_cfg),
-        (r"setup\.py", manifests.setup_py),
-        (r"(?:requirements|constraints)[^/]*\.txt|requirements/[^/]+\.txt", manifests.requirements),
+    lock_files = ("uv.lock", "poetry.lock", "pdm.lock", "pipfile.lock")
+    manifest_mergers = (
+        (r"pyproject\.toml", manifest_mergers.pyproject),
+        (r"setup\.cfg", manifest_mergers.setup_cfg),
+        (r"setup\.py", manifest_mergers.setup_py),
+        (
+            r"(?:requirements|constraints)[^/]*\.txt|requirements/[^/]+\.txt",
+            manifest_mergers.requirements,
+        ),
     )
 
-    def drives(self, base: Base, path: str) -> bool:
-        """Tell whether a new module would be taken in place of an installed or standard one."""
-        if path in base.paths or not path.endswith(_MODULES):
+    def is_driver(self, base: BaseTree, path: str) -> bool:
+        """Return whether a new module would shadow an installed or standard library module."""
+        if path in base.paths or not path.endswith(_MODULE_SUFFIXES):
             return False
-        modules = {f"{folder}.py" for folder in folders_of(path)} & base.paths
+        modules = {f"{directory}.py" for directory in list_parent_dirs(path)} & base.paths
         if not all(map(base.is_work, modules)):
-            return True  # the package is taken before the module
-        for root in _roots(base.orders):
-            inside = path.removeprefix(f"{root}/") if root else path
-            if root and inside == path:
+            return True  # a package shadows the module of the same name
+        for root in _list_import_roots(base.command_texts):
+            relative = path.removeprefix(f"{root}/") if root else path
+            if root and relative == path:
                 continue
-            name = inside.partition("/")[0].partition(".")[0]
-            known = name in RUNNERS_OWN | sys.stdlib_module_names | base.installed
-            place = posixpath.join(root, name)
-            if known and not any(_is_module(one, place) for one in base.paths):
+            name = relative.partition("/")[0].partition(".")[0]
+            is_reserved = name in RUNNER_MODULES | sys.stdlib_module_names | base.installed
+            module_path = posixpath.join(root, name)
+            if is_reserved and not any(
+                _belongs_to_module(base_path, module_path) for base_path in base.paths
+            ):
                 return True
         return False
 
-    def installed(
-        self, top: str | None, commands: Sequence[str], environ: Mapping[str, str]
+    def list_installed_modules(
+        self, root: str | None, commands: Sequence[str], environ: Mapping[str, str]
     ) -> set[str]:
         entries = (environ.get("PATH") or os.defpath).split(os.pathsep)
-        places = [os.path.dirname(os.path.normpath(entry)) for entry in entries if entry]
-        if top is not None:
-            named = [name for one in commands for name in _ENVIRONMENT.findall(one)]
-            names = (".venv", "venv", "env", *map(os.path.expanduser, named))
-            places += [os.path.join(top, name) for name in names]
-        found = set()
-        for place in dict.fromkeys(places):
-            for site in glob.glob(f"{glob.escape(place)}/lib/python*/*-packages"):
-                found |= {name.partition(".")[0] for name in os.listdir(site) if "-" not in name}
-        return found
+        prefixes = [os.path.dirname(os.path.normpath(entry)) for entry in entries if entry]
+        if root is not None:
+            venvs = [name for command in commands for name in _ENVIRONMENT.findall(command)]
+            names = (".venv", "venv", "env", *map(os.path.expanduser, venvs))
+            prefixes += [os.path.join(root, name) for name in names]
+        modules = set()
+        for prefix in dict.fromkeys(prefixes):
+            for site in glob.glob(f"{glob.escape(prefix)}/lib/python*/*-packages"):
+                modules |= {name.partition(".")[0] for name in os.listdir(site) if "-" not in name}
+        return modules
 
     interpreters = (r"python[\d.]*",)
     runners = (r"py\.?test", "unittest", "nose2?", "nosetests", "tox", "nox")
-    callers = (
+    task_runners = (
         ("tox", ("tox.ini", "tox.toml")),
         ("nox", ("noxfile.py",)),
         ("inv(?:oke)?", ("tasks.py",)),
         ("doit", ("dodo.py",)),
     )
-    named_as = ("{0}.py", "{1}.py", "{1}/__main__.py")
-    settings = ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg")
-    tested = r"--cov[\w-]*[= ]\S+|.*\bdoctest\b.*"
-    test_source = r"\b(?:unittest|pytest|doctest)\b"
+    path_templates = ("{0}.py", "{1}.py", "{1}/__main__.py")
+    settings_files = ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg")
+    tested_source_pattern = r"--cov[\w-]*[= ]\S+|.*\bdoctest\b.*"
+    test_code_pattern = r"\b(?:unittest|pytest|doctest)\b"
 
     markers = (
         "pyproject.toml", "setup.py", "setup.cfg", "pytest.ini", "tox.ini", "noxfile.py",
         "manage.py", "conftest.py", "Pipfile", "requirements.txt",
     )  # fmt: skip
 
-    find_tests = find_loose_tests = staticmethod(finding.find_tests)
-    build_options = staticmethod(packages.build_options)
+    find_test_command = find_fallback_test_command = staticmethod(finding.find_test_command)
+    suggest_build_options = staticmethod(packages.suggest_build_options)
 
-    def after(self, setup: str, command: str) -> str:
-        """Use the virtual environment that a set-up makes, if the command names none."""
-        made = _MADE.search(setup)
-        if made is None:
+    def adapt_to_setup(self, setup: str, command: str) -> str:
+        """Use the virtual environment that `setup` creates, unless `command` names one."""
+        match = _CREATES_VENV.search(setup)
+        if match is None:
             return command
-        programs = f"{(made[1] or made[2] or '.venv').rstrip('/')}/bin"
-        return re.sub(r"^python\d?(?= )", f"{programs}/python", command)
+        bin_dir = f"{(match[1] or match[2] or '.venv').rstrip('/')}/bin"
+        return re.sub(r"^python\d?(?= )", f"{bin_dir}/python", command)
 
-    def adapt(self, command: str) -> str:
-        """Put our folder before the PYTHONPATH that a command sets by itself."""
+    def preserve_reporters(self, command: str) -> str:
+        """Prepend the reporter directory to any PYTHONPATH that `command` sets."""
         return re.sub(
             r"\bPYTHONPATH=(?=[^\s;&|])", "PYTHONPATH=${EXAM_PYTHON:+$EXAM_PYTHON:}", command
         )
 
-    output = Output(
+    output_patterns = OutputPatterns(
         asserted=r"^E +assert |\bfailures=[1-9]",
         none_ran=r"\bno tests ran\b|^NO TESTS RAN|^Ran 0 tests|\b[1-9]\d* deselected in ",
         unloaded=r"^_+ ERROR collecting |^ImportError: Failed to import test module|INTERNALERROR",
@@ -156,34 +167,38 @@ class _Python(Ecosystem):
         no_program=r"_execute_child[\s\S]{1,600}?No such file or directory: '([\w.-]+)'"
         r"|error: command '([\w.-]+)' failed: No such file",
     )
-    signs = (
-        Sign(
+    error_patterns = (
+        ErrorPattern(
             r"Could not find a version that satisfies the requirement",
-            "the tests fetch packages, and run without network",
-            "Name tests that do without it: --test CMD.",
+            "the tests download packages, but run without network access",
+            "Choose tests that do not need it with --test CMD.",
         ),
     )
-    test_words = r"\bdef test|\bclass \w*Test"
-    programs = (
-        ("uv", "by `pipx install uv`"),
-        ("poetry", "by `pipx install poetry`"),
-        ("pdm", "by `pipx install pdm`"),
-        ("hatch", "by `pipx install hatch`"),
-        ("pipenv", "by `pipx install pipenv`"),
+    test_declaration_pattern = r"\bdef test|\bclass \w*Test"
+    install_sources = (
+        ("uv", "with `pipx install uv`"),
+        ("poetry", "with `pipx install poetry`"),
+        ("pdm", "with `pipx install pdm`"),
+        ("hatch", "with `pipx install hatch`"),
+        ("pipenv", "with `pipx install pipenv`"),
     )
 
-    missing_command = staticmethod(missing.command_blocker)
-    missing_packages = staticmethod(missing.package_blocker)
-    find_blocker = staticmethod(missing.blocker)
+    find_missing_command = staticmethod(missing.find_missing_command)
+    find_missing_packages = staticmethod(missing.find_missing_packages)
+    find_blocker = staticmethod(missing.find_blocker)
 
-    def missing_program(self, run: FinishedRun, program: str) -> str | None:
-        return missing.program_step(run, program) or super().missing_program(run, program)
+    def suggest_program_install(self, run: FinishedRun, program: str) -> str | None:
+        return missing.suggest_program_install(run, program) or super().suggest_program_install(
+            run, program
+        )
 
-    def leave_out(self, command: str, files: Iterable[str]) -> str | None:
+    def exclude_test_files(self, command: str, files: Iterable[str]) -> str | None:
         if "pytest" not in command or re.search(r"[&|;]", command):
             return None
-        whole = dict.fromkeys(one.partition("::")[0] for one in files)  # a class may be named
-        return " ".join([command, *(f"--ignore={shlex.quote(one)}" for one in whole)])
+        paths = dict.fromkeys(
+            name.partition("::")[0] for name in files
+        )  # a name may include a class
+        return " ".join([command, *(f"--ignore={shlex.quote(name)}" for name in paths)])
 
     summaries = (
         RunnerSummary(  # pytest
@@ -197,29 +212,32 @@ class _Python(Ecosystem):
         ),
     )
 
-    def report(self, kit: Kit, environ: Mapping[str, str]) -> dict[str, str]:
-        """Have pytest load our plugin, and every Python our sitecustomize.
+    def install_reporters(
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
+    ) -> dict[str, str]:
+        """Make pytest load the reporter plugin, and every interpreter load our sitecustomize.
 
-        Collection goes on after errors: else one file that cannot be loaded loses all other tests.
+        Collection continues after errors, because otherwise one file that fails to load would
+        prevent all other tests from running.
         """
-        folder = kit.copy_in(os.path.join(HERE, "reporters"), "python")
+        directory = reporter_env.copy_to_report_dir(os.path.join(HERE, "reporters"), "python")
         wrapper = os.path.join(HERE, "before-python")
-        kit.put_before(environ, wrapper, "python", "python3", "pytest")
+        reporter_env.install_wrapper(environ, wrapper, "python", "python3", "pytest")
         path, options = environ.get("PYTHONPATH"), environ.get("PYTEST_ADDOPTS", "")
-        others = environ.get("TOX_OVERRIDE")
-        passed = "testenv.pass_env+=PYTEST_ADDOPTS,PYTHONPATH,EXAM_*"
+        tox_override = environ.get("TOX_OVERRIDE")
+        pass_env = "testenv.pass_env+=PYTEST_ADDOPTS,PYTHONPATH,EXAM_*"
         return {
-            "EXAM_PYTHON": folder,
-            "PYTHONPATH": f"{folder}{os.pathsep}{path}" if path else folder,
+            "EXAM_PYTHON": directory,
+            "PYTHONPATH": f"{directory}{os.pathsep}{path}" if path else directory,
             "PYTEST_ADDOPTS": f"-p exam_pytest --continue-on-collection-errors {options}".rstrip(),
             "PYTEST_CURRENT_TEST": "",  # waggle itself may be run by a test
-            "TOX_OVERRIDE": f"{others};{passed}" if others else passed,
+            "TOX_OVERRIDE": f"{tox_override};{pass_env}" if tox_override else pass_env,
         }
 
-    values = VALUES
-    script = SCRIPT
-    lone_tests = r"(?:.*/)?(?:test_[^/]*|[^/]*_test)\.py"
-    inputs = INPUTS
+    expected_value_finder = EXPECTED_VALUE_FINDER
+    test_script_format = TEST_SCRIPT_FORMAT
+    standalone_test_pattern = r"(?:.*/)?(?:test_[^/]*|[^/]*_test)\.py"
+    probe_language = INPUTS
 
 
 PYTHON = _Python()

@@ -1,10 +1,11 @@
-"""A program, run as such: calls functions of a candidate and tells what they give.
+"""A standalone script that calls a candidate's functions and prints their return values.
 
-    python answering.py CALLS MARK
+     python call_probe.py CALLS MARKER
 
-CALLS is a file with a JSON list of [number, module, function, arguments as Python's source].
-Each value is a line that begins with MARK, so that what a candidate prints is not taken for one.
-It stands alone, since it runs in strangers' interpreters.
+CALLS is a file with a JSON list of [number, module, function, arguments as Python source]. Each
+value is printed on a line that starts with MARKER, so that it cannot be confused with the
+candidate's own output. The script runs in the project's interpreter, so it imports nothing from
+waggle.
 """
 
 from __future__ import annotations
@@ -18,66 +19,70 @@ import sys
 from collections.abc import Iterator
 from itertools import islice
 
-CALL_S = 2
-MEMORY_BYTES = 4 << 30
+CALL_TIMEOUT_S = 2
+MEMORY_BYTES_MAX = 4 << 30
 ITEMS_MAX = 50
 
 
-def _value(module: str, function: str, given: str) -> str:
-    call = ast.parse(f"f({given})", mode="eval").body
+def _evaluate_call(module: str, function: str, arguments: str) -> str:
+    call = ast.parse(f"f({arguments})", mode="eval").body
     assert isinstance(call, ast.Call)  # noqa: S101 - for mypy
-    positional = [ast.literal_eval(one) for one in call.args]
-    named = {str(one.arg): ast.literal_eval(one.value) for one in call.keywords}
+    positional = [ast.literal_eval(argument) for argument in call.args]
+    keywords = {str(argument.arg): ast.literal_eval(argument.value) for argument in call.keywords}
     try:
-        found = getattr(importlib.import_module(module), function)
-        value = found(*positional, **named)
+        target = getattr(importlib.import_module(module), function)
+        value = target(*positional, **keywords)
         if isinstance(value, Iterator):
             value = list(islice(value, ITEMS_MAX))
         return " ".join(repr(value).splitlines())
-    except BaseException as error:  # noqa: BLE001 - whatever a stranger's function raises is its answer
+    except BaseException as error:  # noqa: BLE001 - any exception is the call's result
         return "raises " + type(error).__name__
 
 
-def _apart(number: int, call: list[str], mark: str, out: int) -> None:
-    """Ask in a process of its own: no call sees what another left, or ends with it."""
+def _run_call_isolated(number: int, call: list[str], marker: str, output_fd: int) -> None:
+    """Run one call in a child process, so that its state and crashes cannot affect others."""
     if not hasattr(os, "fork"):
-        os.write(out, f"\n{mark}{number} {_value(*call)}\n".encode(errors="replace"))
+        os.write(
+            output_fd, f"\n{marker}{number} {_evaluate_call(*call)}\n".encode(errors="replace")
+        )
         return
     child = os.fork()
     if not child:
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
-        signal.alarm(CALL_S)  # ends it, whatever it does
-        os.write(out, f"\n{mark}{number} {_value(*call)}\n".encode(errors="replace"))
+        signal.alarm(CALL_TIMEOUT_S)  # kills the child even if it hangs
+        os.write(
+            output_fd, f"\n{marker}{number} {_evaluate_call(*call)}\n".encode(errors="replace")
+        )
         os._exit(0)
     if os.waitpid(child, 0)[1]:
-        os.write(out, f"\n{mark}{number}\n".encode())
+        os.write(output_fd, f"\n{marker}{number}\n".encode())
 
 
 def main() -> None:
-    """Call one after the other; what is told before one ends the process stays told."""
-    path, mark = sys.argv[1:]
+    """Run the calls in order, printing each value immediately so that a crash loses none."""
+    path, marker = sys.argv[1:]
     del sys.argv[1:]
     sys.path[:0] = [".", "src"]
     with open(path, encoding="utf-8") as file:
         calls = json.load(file)
-    out = os.dup(1)
-    os.write(out, f"\n{mark}\n".encode())
-    nowhere = os.open(os.devnull, os.O_WRONLY)
-    os.dup2(nowhere, 1)  # what candidates print
-    os.dup2(nowhere, 2)
+    output_fd = os.dup(1)
+    os.write(output_fd, f"\n{marker}\n".encode())
+    devnull = os.open(os.devnull, os.O_WRONLY)
+    os.dup2(devnull, 1)  # discard the candidate's output
+    os.dup2(devnull, 2)
     try:
         import resource
 
-        resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
-    except (ImportError, ValueError, OSError):  # not on this system
+        resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
+    except (ImportError, ValueError, OSError):  # not supported on this system
         pass
     for module in {module for _, module, _, _ in calls}:
         try:
             importlib.import_module(module)  # once for all calls
-        except BaseException:  # noqa: BLE001, S112 - each call will say so
+        except BaseException:  # noqa: BLE001, S112 - each call will report the error
             continue
     for number, *call in calls:
-        _apart(number, call, mark, out)
+        _run_call_isolated(number, call, marker, output_fd)
 
 
 if __name__ == "__main__":

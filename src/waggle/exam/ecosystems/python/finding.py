@@ -1,7 +1,7 @@
-"""The command that runs a project's Python tests, by what is installed here.
+"""Detect the command that runs a project's Python tests, based on what is installed.
 
-A command that works here comes before the one that is canonical: an installed environment is as
-good as the program that made it.
+A command that works on this machine is preferred to the canonical one: an existing virtual
+environment is as good as the tool that created it.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
-from waggle.base.process import ask
-from waggle.exam.ecosystems.ecosystem import TestCommand, some
-from waggle.exam.ecosystems.project import SOURCES_MAX, Project, dig
+from waggle.base.process import run_process
+from waggle.exam.ecosystems.ecosystem import TestCommand, summarize_paths
+from waggle.exam.ecosystems.project import SOURCES_MAX, Project, get_nested
 
-PROBE_S = 20.0
+PROBE_TIMEOUT_S = 20.0
 _PYTHON_TEST = re.compile(r"(?:^|/)(?:test[^/]*|[^/]*_test|tests)\.py$")
 _DJANGO = "DJANGO_SETTINGS_MODULE"
 _PYTEST_HAS_DJANGO = re.compile(rf"(?ms)^\[(?:tool[:.])?pytest(?:(?!^\[).)*{_DJANGO}")
 _RUNS_DJANGO = re.compile(r"\bdjango(?:-admin)?\W+test\b")
-_SETTINGS_OF_DJANGO = re.compile(rf"(?:--settings|{_DJANGO})[\"', :=]+([\w.]+)")
-_AT_HOME = (
+_DJANGO_SETTINGS_OPTION = re.compile(rf"(?:--settings|{_DJANGO})[\"', :=]+([\w.]+)")
+_MANAGED_VENV_GLOBS = (
     ".cache/pypoetry/virtualenvs/*", ".local/share/virtualenvs/*",
     ".local/share/hatch/env/virtual/*/*/*",
 )  # fmt: skip
-"""Where Poetry, Pipenv and Hatch keep the environments of all projects."""
+"""Where Poetry, Pipenv and Hatch keep virtual environments, relative to the home directory."""
 _PROBE = """
 import sys
 sys.path[:] = [path for path in sys.path if path]  # what merely lies here is not installed
@@ -42,192 +42,235 @@ for name in sys.argv[1:]:
         found[name] = spec.origin or next(iter(spec.submodule_search_locations or []), "")
 print(json.dumps(found))
 """
-_CASES = re.compile(r"^\s*(?:async )?def test|^class \w*Test|\b(?:unittest|pytest)\b", re.MULTILINE)
-"""What a runner finds in a file of tests."""
-_FOR_PYTEST = re.compile(r"(?m)^(?:\s*(?:import|from) pytest\b|(?:async )?def test)").search
-"""What unittest cannot run."""
+_TEST_CASE = re.compile(
+    r"^\s*(?:async )?def test|^class \w*Test|\b(?:unittest|pytest)\b", re.MULTILINE
+)
+"""Matches what a runner would collect from a test file."""
+_NEEDS_PYTEST = re.compile(r"(?m)^(?:\s*(?:import|from) pytest\b|(?:async )?def test)").search
+"""Matches tests that unittest cannot run."""
 SCRIPTS_MAX = 5
 
 
-def find_tests(project: Project) -> TestCommand | None:
-    """The command, if there are tests at all."""
+def find_test_command(project: Project) -> TestCommand | None:
+    """Return the test command, or None if the project has no Python tests."""
     tests = [name for name in project.files if _PYTHON_TEST.search(name)]
     if not tests:
         return None
-    settings = " ".join(map(project.text, ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg")))
-    pythons = _pythons(project)
-    if not _PYTEST_HAS_DJANGO.search(settings) and (found := _django(project, pythons[0], tests)):
-        return found
-    texts = list(map(project.text, tests[:SOURCES_MAX]))
-    if not any(map(_CASES.search, texts)):
-        return _plain_scripts(pythons[0], tests)
-    packages = _packages(project)
-    needed = re.search(r"\[(?:tool:|tool\.)?pytest", settings) or any(map(_FOR_PYTEST, texts))
-    # Else the first has what the tests import, and unittest.
-    able = pythons if needed else pythons[:1]
-    asked = ((python, _installed(project, python, ("pytest", *packages))) for python in able)
-    python, installed = next((one for one in asked if "pytest" in one[1]), (pythons[0], {}))
+    settings = " ".join(
+        map(project.read_text, ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg"))
+    )
+    pythons = _list_interpreters(project)
+    if not _PYTEST_HAS_DJANGO.search(settings) and (
+        django_command := _find_django_command(project, pythons[0], tests)
+    ):
+        return django_command
+    texts = list(map(project.read_text, tests[:SOURCES_MAX]))
+    if not any(map(_TEST_CASE.search, texts)):
+        return _build_script_command(pythons[0], tests)
+    packages = _list_src_packages(project)
+    needs_pytest = re.search(r"\[(?:tool:|tool\.)?pytest", settings) or any(
+        map(_NEEDS_PYTEST, texts)
+    )
+    # Without pytest, use the first interpreter: it has the tests' imports, and unittest.
+    eligible = pythons if needs_pytest else pythons[:1]
+    probed = (
+        (python, _locate_modules(project, python, ("pytest", *packages))) for python in eligible
+    )
+    python, installed = next((entry for entry in probed if "pytest" in entry[1]), (pythons[0], {}))
     runner = "pytest"
     if not installed:
-        if not needed:
-            runner = f"unittest{_discovery(project, tests)}"
-        elif managed := _managed(project):
+        if not needs_pytest:
+            runner = f"unittest{_build_discovery_options(project, tests)}"
+        elif managed := _find_manager_command(project):
             return managed
-        installed = _installed(project, python, packages)
-    where = f" in {os.path.dirname(os.path.dirname(python))}" if os.sep in python else ""
+        installed = _locate_modules(project, python, packages)
+    location = f" in {os.path.dirname(os.path.dirname(python))}" if os.sep in python else ""
     return TestCommand(
-        command=f"{_source_first(project, installed, packages)}{python} -m {runner}",
-        why=f"{some(tests)}, for {runner.partition(' ')[0]}{where}",
+        command=f"{_build_pythonpath_prefix(project, installed, packages)}{python} -m {runner}",
+        reason=f"{summarize_paths(tests)}, using {runner.partition(' ')[0]}{location}",
     )
 
 
-def _django(project: Project, python: str, tests: list[str]) -> TestCommand | None:
-    """How Django runs tests; an app that others use has a project or settings for them."""
+def _find_django_command(project: Project, python: str, tests: list[str]) -> TestCommand | None:
+    """Return Django's test command. A reusable app has a test project or test settings."""
     for name in project.files:
-        folder, last = os.path.split(name)
-        if last == "manage.py" and os.sep not in folder and _DJANGO in project.text(name):
-            command, why = f"{python} manage.py test", f"{name}: Django's own tests"
-            if folder:
-                if 2 * sum(test.startswith(f"{folder}/") for test in tests) < len(tests):
-                    continue  # an example: the app's own tests lie elsewhere
-                python = os.path.relpath(python, folder) if os.sep in python else python
-                command = f"cd {shlex.quote(folder)} && PYTHONPATH=.. {python} manage.py test"
-            return TestCommand(command=command, why=why)
-    if "django" in project.text("runtests.py"):
-        return TestCommand(command=f"{python} runtests.py", why="runtests.py, for Django")
+        directory, basename = os.path.split(name)
+        if (
+            basename == "manage.py"
+            and os.sep not in directory
+            and _DJANGO in project.read_text(name)
+        ):
+            command, reason = f"{python} manage.py test", f"{name}, Django's test runner"
+            if directory:
+                if 2 * sum(test.startswith(f"{directory}/") for test in tests) < len(tests):
+                    continue  # an example project; the app's own tests are elsewhere
+                python = os.path.relpath(python, directory) if os.sep in python else python
+                command = f"cd {shlex.quote(directory)} && PYTHONPATH=.. {python} manage.py test"
+            return TestCommand(command=command, reason=reason)
+    if "django" in project.read_text("runtests.py"):
+        return TestCommand(command=f"{python} runtests.py", reason="runtests.py, for Django")
     for name in ("tox.ini", "noxfile.py", "Makefile"):
-        text = project.text(name)
-        settings = _SETTINGS_OF_DJANGO.search(text) if _RUNS_DJANGO.search(text) else None
+        text = project.read_text(name)
+        settings = _DJANGO_SETTINGS_OPTION.search(text) if _RUNS_DJANGO.search(text) else None
         if settings:
             command = f"{python} -m django test --settings={settings[1]}"
-            return TestCommand(command=command, why=f"{name} runs Django's own tests")
+            return TestCommand(command=command, reason=f"{name} uses Django's test runner")
     return None
 
 
-def _plain_scripts(python: str, tests: list[str]) -> TestCommand:
-    """How tests run that are programs: they assert, and no runner finds a case in them."""
-    first = "PYTHONPATH=. " if any(os.sep in name for name in tests) else ""
-    command = " && ".join(f"{first}{python} {shlex.quote(name)}" for name in tests[:SCRIPTS_MAX])
-    return TestCommand(command=command, why=f"{some(tests)}, run as a program")
+def _build_script_command(python: str, tests: list[str]) -> TestCommand:
+    """Return the command for tests that are plain scripts with assertions and no test cases."""
+    prefix = "PYTHONPATH=. " if any(os.sep in name for name in tests) else ""
+    command = " && ".join(f"{prefix}{python} {shlex.quote(name)}" for name in tests[:SCRIPTS_MAX])
+    return TestCommand(command=command, reason=f"{summarize_paths(tests)}, run as a script")
 
 
-def _pythons(project: Project) -> list[str]:
-    """Interpreters to ask, the project's own environments first."""
-    folders = [".venv", "venv", "env"]
-    for shared in (".tox", ".nox"):
-        if os.path.isdir(project.path(shared)):
-            folders += [
-                os.path.join(shared, one) for one in sorted(os.listdir(project.path(shared)))
+def _list_interpreters(project: Project) -> list[str]:
+    """Return the interpreters to try, the project's own virtual environments first."""
+    directories = [".venv", "venv", "env"]
+    for tool_dir in (".tox", ".nox"):
+        if os.path.isdir(project.resolve_path(tool_dir)):
+            directories += [
+                os.path.join(tool_dir, name)
+                for name in sorted(os.listdir(project.resolve_path(tool_dir)))
             ]
-    folders += _kept_at_home(project)
-    own = [os.path.join(folder, "bin", "python") for folder in folders]
-    own = [python for python in own if os.access(project.path(python), os.X_OK)]
-    usual = project.program("python", "python3") or "python3"
+    directories += _find_managed_venvs(project)
+    project_pythons = [os.path.join(directory, "bin", "python") for directory in directories]
+    project_pythons = [
+        python for python in project_pythons if os.access(project.resolve_path(python), os.X_OK)
+    ]
+    default = project.find_program("python", "python3") or "python3"
     active = project.environ.get("VIRTUAL_ENV")
-    if active and not os.path.realpath(active).startswith(os.path.realpath(project.top) + os.sep):
-        return [usual, *own]
-    return [*own, usual]
+    if active and not os.path.realpath(active).startswith(os.path.realpath(project.root) + os.sep):
+        return [default, *project_pythons]
+    return [*project_pythons, default]
 
 
-def _kept_at_home(project: Project) -> Iterator[str]:
-    """The project's environments in the home folder: they import it from where it lies."""
+def _find_managed_venvs(project: Project) -> Iterator[str]:
+    """Yield the virtual environments in the home directory that import from this project."""
     home = project.environ.get("HOME") or os.path.expanduser("~")
-    for pattern in _AT_HOME:
-        for folder in sorted(glob.glob(os.path.join(glob.escape(home), pattern))):
-            if any(f"{root}/".startswith(f"{project.top}/") for root in _roots(project, folder)):
-                yield folder
+    for pattern in _MANAGED_VENV_GLOBS:
+        for directory in sorted(glob.glob(os.path.join(glob.escape(home), pattern))):
+            if any(
+                f"{root}/".startswith(f"{project.root}/")
+                for root in _list_venv_import_roots(project, directory)
+            ):
+                yield directory
 
 
-def _installed(project: Project, python: str, names: Sequence[str]) -> dict[str, str]:
-    """Which modules an interpreter has, and where."""
+def _locate_modules(project: Project, python: str, names: Sequence[str]) -> dict[str, str]:
+    """Return the path of each module in `names` that `python` can import."""
     if os.sep not in python:
-        return _answered(project, python, names)
-    folder = os.path.dirname(os.path.dirname(python))
-    shared = re.search(r"system-site-packages *= *true", project.text(f"{folder}/pyvenv.cfg"))
-    usual = project.program("python", "python3") if shared else None
-    return (_answered(project, usual, names) if usual else {}) | _read(project, folder, names)
+        return _locate_modules_by_running(project, python, names)
+    directory = os.path.dirname(os.path.dirname(python))
+    uses_system_site = re.search(
+        r"system-site-packages *= *true", project.read_text(f"{directory}/pyvenv.cfg")
+    )
+    default = project.find_program("python", "python3") if uses_system_site else None
+    return (
+        _locate_modules_by_running(project, default, names) if default else {}
+    ) | _locate_modules_in_venv(project, directory, names)
 
 
-def _read(project: Project, folder: str, names: Sequence[str]) -> dict[str, str]:
-    """Look into an environment of the project's own.
+def _locate_modules_in_venv(
+    project: Project, directory: str, names: Sequence[str]
+) -> dict[str, str]:
+    """Locate modules by inspecting the files of one of the project's virtual environments.
 
-    Its interpreter is not started: it may have come with the repository, and here is no box.
+    Its interpreter is not started, because it may have come with the repository and this code runs
+    outside the sandbox.
     """
-    roots = _roots(project, folder)
+    roots = _list_venv_import_roots(project, directory)
     return {
         name: os.path.join(root, name)
         for root in reversed(roots)
         for name in names
-        if project.has(os.path.join(root, name), os.path.join(root, f"{name}.py"))
+        if project.find_existing(os.path.join(root, name), os.path.join(root, f"{name}.py"))
     }
 
 
-def _roots(project: Project, folder: str) -> list[str]:
-    """Folders that an environment imports from, editable installs included."""
+def _list_venv_import_roots(project: Project, directory: str) -> list[str]:
+    """Return the directories that a virtual environment imports from, including editable ones."""
     roots = []
-    for site in glob.glob(os.path.join(glob.escape(project.path(folder)), "lib/*/site-packages")):
+    for site in glob.glob(
+        os.path.join(glob.escape(project.resolve_path(directory)), "lib/*/site-packages")
+    ):
         roots.append(site)
         for name in os.listdir(site):
-            text = project.text(os.path.join(site, name)) if name.endswith(".pth") else ""
+            text = project.read_text(os.path.join(site, name)) if name.endswith(".pth") else ""
             roots += [row for row in text.splitlines() if os.path.isabs(row)]
             if name.startswith("__editable__") and name.endswith(".py"):
-                mapped = re.findall(r": '(/[^']+)'", project.text(os.path.join(site, name)))
+                mapped = re.findall(r": '(/[^']+)'", project.read_text(os.path.join(site, name)))
                 roots += map(os.path.dirname, mapped)
     return roots
 
 
-def _answered(project: Project, python: str, names: Sequence[str]) -> dict[str, str]:
+def _locate_modules_by_running(
+    project: Project, python: str, names: Sequence[str]
+) -> dict[str, str]:
     try:
-        # Where the project lies: some choose the version by the folder.
-        words, where = (python, "-c", _PROBE, *names), project.top
-        said = ask(words, cwd=where, environ=project.environ, timeout_s=PROBE_S)
-        found: dict[str, str] = json.loads(said.out or b"{}")
+        # Run in the project, because version managers choose the interpreter by directory.
+        argv, cwd = (python, "-c", _PROBE, *names), project.root
+        completed = run_process(argv, cwd=cwd, environ=project.environ, timeout_s=PROBE_TIMEOUT_S)
+        locations: dict[str, str] = json.loads(completed.stdout or b"{}")
     except (OSError, ValueError):
-        return {}  # no such interpreter, or one that does not answer: it has nothing for us
-    return found
+        return {}  # the interpreter is missing or does not respond, so it provides no modules
+    return locations
 
 
-def _packages(project: Project) -> list[str]:
-    """What lies in `src` to be imported."""
+def _list_src_packages(project: Project) -> list[str]:
+    """Return the importable names in `src`."""
     try:
-        names = sorted(os.listdir(project.path("src")))
-    except OSError:  # no such layout
+        names = sorted(os.listdir(project.resolve_path("src")))
+    except OSError:  # not a src layout
         return []
     return [
         name.removesuffix(".py")
         for name in names
         if name.removesuffix(".py").isidentifier()
-        and (name.endswith(".py") or project.has(os.path.join("src", name, "__init__.py")))
+        and (
+            name.endswith(".py") or project.find_existing(os.path.join("src", name, "__init__.py"))
+        )
     ]
 
 
-def _source_first(project: Project, installed: Mapping[str, str], packages: list[str]) -> str:
-    """What makes tests import the sources in `src`, and no copy installed elsewhere."""
-    own = os.path.realpath(project.path("src")) + os.sep
-    apart = any(not os.path.realpath(installed.get(name, "/")).startswith(own) for name in packages)
-    return "PYTHONPATH=src " if apart else ""
+def _build_pythonpath_prefix(
+    project: Project, installed: Mapping[str, str], packages: list[str]
+) -> str:
+    """Return the prefix that makes tests import from `src` instead of an installed copy."""
+    src_dir = os.path.realpath(project.resolve_path("src")) + os.sep
+    is_elsewhere = any(
+        not os.path.realpath(installed.get(name, "/")).startswith(src_dir) for name in packages
+    )
+    return "PYTHONPATH=src " if is_elsewhere else ""
 
 
-def _managed(project: Project) -> TestCommand | None:
-    """The command of the program that keeps the project's environment."""
-    poetry = dig(project.data("pyproject.toml"), "tool", "poetry")
+def _find_manager_command(project: Project) -> TestCommand | None:
+    """Return the test command of the tool that manages the project's environment."""
+    poetry = get_nested(project.read_table("pyproject.toml"), "tool", "poetry")
     rows = (
         ("uv", "uv.lock", "uv run --offline pytest"),
         ("poetry", "poetry.lock" if not poetry else "pyproject.toml", "poetry run pytest"),
     )
     for program, file, command in rows:
-        if project.has(file) and project.program(program):
-            return TestCommand(command=command, why=f"{file}, and {program} is installed")
+        if project.find_existing(file) and project.find_program(program):
+            return TestCommand(command=command, reason=f"{file}, and {program} is installed")
     return None
 
 
-def _discovery(project: Project, tests: list[str]) -> str:
-    """Options by which unittest finds tests that lie in no package."""
-    folders = {name.partition(os.sep)[0] if os.sep in name else "" for name in tests}
+def _build_discovery_options(project: Project, tests: list[str]) -> str:
+    """Return the options that unittest needs to discover tests outside a package."""
+    directories = {name.partition(os.sep)[0] if os.sep in name else "" for name in tests}
     pattern = (
-        "" if any(os.path.basename(one).startswith("test") for one in tests) else " -p '*_test.py'"
+        ""
+        if any(os.path.basename(test).startswith("test") for test in tests)
+        else " -p '*_test.py'"
     )
-    start = min(folders)
-    if len(folders) == 1 and start and not project.has(os.path.join(start, "__init__.py")):
+    start = min(directories)
+    if (
+        len(directories) == 1
+        and start
+        and not project.find_existing(os.path.join(start, "__init__.py"))
+    ):
         return f" discover -s {shlex.quote(start)}{pattern}"
     return f" discover{pattern}" if pattern else ""

@@ -1,7 +1,7 @@
-"""Calls in Python's tests: those with plain values, of functions in the packages that changed.
+"""Find calls with literal arguments in Python tests, for functions in the changed packages.
 
-Each is tried as it is, and with one value next to it, since that is where programs differ that pass
-the same tests.
+Each call is tried as written and with one argument slightly changed, because that is where programs
+that pass the same tests tend to differ.
 """
 
 from __future__ import annotations
@@ -14,55 +14,69 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
-from waggle.exam.ecosystems.calls import Language, Sources, TestCall, listed, with_near
+from waggle.exam.ecosystems.calls import Language, Sources, TestCall, add_variants, write_calls_file
 from waggle.exam.ecosystems.python import answering
 
-INNER_MAX = 3
-"""So many values beside are tried within a list or a dict."""
-_PROGRAM = re.compile(r"(?:^|\s)([\w./-]*python[\d.]*)(?=\s)")
+NESTED_VARIANTS_MAX = 3
+"""Maximum number of variants of an item inside a list or dict."""
+_INTERPRETER = re.compile(r"(?:^|\s)([\w./-]*python[\d.]*)(?=\s)")
 
 
-def _calls(sources: Sources) -> list[TestCall]:
-    packages = modules_of(path for path, _ in sources.changed)
-    examples = (_examples(path, text) for path, text in sources.changed)
+def _find_calls(sources: Sources) -> list[TestCall]:
+    packages = list_top_level_packages(path for path, _ in sources.changed)
+    examples = (_build_doctest_source(path, text) for path, text in sources.changed)
     texts = [*(text for _, text in sources.tests), *filter(None, examples)]
-    return calls(texts, packages, {_module(path) for path, _ in sources.changed})
+    return find_calls_in_tests(
+        texts, packages, {_get_module_name(path) for path, _ in sources.changed}
+    )
 
 
-def _examples(path: str, text: str) -> str:
-    """The examples in a module's docstrings, as a test that imports what they call."""
+def _build_doctest_source(path: str, text: str) -> str:
+    """Return a module's doctest examples as a test that imports the functions they call."""
     try:
-        named = [node.name for node in ast.parse(text).body if isinstance(node, ast.FunctionDef)]
-        found = [one.source.strip() for one in doctest.DocTestParser().get_examples(text)]
-    except (SyntaxError, ValueError):  # written for another Python, or broken
+        functions = [
+            node.name for node in ast.parse(text).body if isinstance(node, ast.FunctionDef)
+        ]
+        examples = [
+            example.source.strip() for example in doctest.DocTestParser().get_examples(text)
+        ]
+    except (SyntaxError, ValueError):  # written for another Python version, or broken
         return ""
-    lines = [f"    {one}" for one in found if "\n" not in one and _is_expression(one)]
-    if not named or not lines:
+    lines = [
+        f"    {example}" for example in examples if "\n" not in example and _is_expression(example)
+    ]
+    if not functions or not lines:
         return ""
-    return "\n".join([f"from {_module(path)} import {', '.join(named)}", "def examples():", *lines])
+    return "\n".join(
+        [f"from {_get_module_name(path)} import {', '.join(functions)}", "def examples():", *lines]
+    )
 
 
-def _module(path: str) -> str:
+def _get_module_name(path: str) -> str:
     return path.removeprefix("src/").removesuffix(".py").replace("/", ".")
 
 
 def _is_expression(text: str) -> bool:
     try:
         ast.parse(text, mode="eval")
-    except (SyntaxError, ValueError):  # an example in a docstring may be anything
+    except (SyntaxError, ValueError):  # a docstring example may contain anything
         return False
     return True
 
 
-def _lay(tree: str, calls: Mapping[int, TestCall], mark: str, commands: Sequence[str]) -> str:
-    found = next((found[1] for one in commands if (found := _PROGRAM.search(one))), "python3")
-    asked = listed(tree, calls, mark)
-    # Else sets are written in another order each time.
-    return f"PYTHONHASHSEED=0 {found} {shlex.quote(answering.__file__)} {asked} {mark}"
+def _write_probe(
+    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
+) -> str:
+    python = next(
+        (python[1] for command in commands if (python := _INTERPRETER.search(command))), "python3"
+    )
+    calls_file = write_calls_file(checkout_dir, calls, marker)
+    # Without a fixed hash seed, sets would print in a different order each time.
+    return f"PYTHONHASHSEED=0 {python} {shlex.quote(answering.__file__)} {calls_file} {marker}"
 
 
-def modules_of(paths: Iterable[str]) -> set[str]:
-    """Packages, or single modules, that Python files of these paths belong to."""
+def list_top_level_packages(paths: Iterable[str]) -> set[str]:
+    """Return the top-level packages or modules that the Python files in `paths` belong to."""
     return {
         path.removeprefix("src/").split("/")[0].removesuffix(".py")
         for path in paths
@@ -70,112 +84,128 @@ def modules_of(paths: Iterable[str]) -> set[str]:
     }
 
 
-def calls(
+def find_calls_in_tests(
     tests: Iterable[str], packages: set[str], changed: Collection[str] = ()
 ) -> list[TestCall]:
-    """What tests call, as they do, and with one argument varied; the tests' own first.
+    """Return the calls that `tests` make, followed by variants with one argument changed.
 
-    Before them come functions of the `changed` modules.
+    Calls into the `changed` modules come first.
     """
-    found: dict[TestCall, None] = {}
+    unique_calls: dict[TestCall, None] = {}
     for text in tests:
         try:
             tree = ast.parse(text)
-        except (SyntaxError, ValueError):  # written for another Python, or broken
+        except (SyntaxError, ValueError):  # written for another Python version, or broken
             continue
-        found.update(dict.fromkeys(_in(tree, packages)))
-    return with_near(sorted(found, key=lambda one: one.place not in changed), _near)
+        unique_calls.update(dict.fromkeys(_find_calls_in_module(tree, packages)))
+    return add_variants(
+        sorted(unique_calls, key=lambda call: call.place not in changed), _vary_call
+    )
 
 
-def _in(tree: ast.Module, packages: set[str]) -> Iterator[TestCall]:
-    """Calls with plain values, of functions that are imported from these packages."""
+def _find_calls_in_module(tree: ast.Module, packages: set[str]) -> Iterator[TestCall]:
+    """Yield the calls with literal arguments of functions imported from `packages`."""
     imported = _ImportedNames(tree)
     for scope in ast.walk(tree):
         if not isinstance(scope, ast.FunctionDef | ast.AsyncFunctionDef):
             continue
-        called = [node for node in ast.walk(scope) if isinstance(node, ast.Call)]
-        placed = [(imported.place(node.func), node) for node in called]
-        for values in _cases(scope):
-            for place, node in placed:
-                if place is not None and place[0].partition(".")[0] in packages:
-                    call = _call(place, node, values)
+        call_nodes = [node for node in ast.walk(scope) if isinstance(node, ast.Call)]
+        resolved = [(imported.resolve_function(node.func), node) for node in call_nodes]
+        for values in _iterate_parametrized_cases(scope):
+            for target, node in resolved:
+                if target is not None and target[0].partition(".")[0] in packages:
+                    call = _parse_literal_call(target, node, values)
                     if call is not None:
                         yield call
 
 
 class _ImportedNames:
-    """What the names of a file stand for."""
+    """Resolves the names that a file imports."""
 
     def __init__(self, tree: ast.Module) -> None:
         self._names: dict[str, tuple[str, str]] = {}
         self._modules: dict[str, str] = {}
         for node in ast.walk(tree):
             if isinstance(node, ast.ImportFrom) and node.module and not node.level:
-                for one in node.names:
-                    self._names[one.asname or one.name] = node.module, one.name
+                for alias in node.names:
+                    self._names[alias.asname or alias.name] = node.module, alias.name
             elif isinstance(node, ast.Import):
-                self._modules.update({one.asname or one.name: one.name for one in node.names})
+                self._modules.update(
+                    {alias.asname or alias.name: alias.name for alias in node.names}
+                )
 
-    def place(self, called: ast.expr) -> tuple[str, str] | None:
-        """Module and the name of a function that is called."""
-        if isinstance(called, ast.Name):
-            return self._names.get(called.id)
-        if isinstance(called, ast.Attribute) and isinstance(called.value, ast.Name):
-            module = self._modules.get(called.value.id)
-            return (module, called.attr) if module else None
+    def resolve_function(self, callee: ast.expr) -> tuple[str, str] | None:
+        """Return the module and name of the function that `callee` refers to."""
+        if isinstance(callee, ast.Name):
+            return self._names.get(callee.id)
+        if isinstance(callee, ast.Attribute) and isinstance(callee.value, ast.Name):
+            module = self._modules.get(callee.value.id)
+            return (module, callee.attr) if module else None
         return None
 
 
-def _cases(scope: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[Mapping[str, Any]]:
-    """Values of a test's own parameters, where `parametrize` lists them plainly."""
+def _iterate_parametrized_cases(
+    scope: ast.FunctionDef | ast.AsyncFunctionDef,
+) -> Iterator[Mapping[str, Any]]:
+    """Yield the values of a test's parameters, where `parametrize` lists them as literals."""
     yield {}
-    for one in scope.decorator_list:
-        if not (isinstance(one, ast.Call) and ast.unparse(one.func).endswith("parametrize")):
+    for decorator in scope.decorator_list:
+        if not (
+            isinstance(decorator, ast.Call) and ast.unparse(decorator.func).endswith("parametrize")
+        ):
             continue
         try:
-            names, rows = (ast.literal_eval(part) for part in one.args[:2])
-        except ValueError:  # some are made by code
+            names, rows = (ast.literal_eval(part) for part in decorator.args[:2])
+        except ValueError:  # computed, not literal
             continue
-        listed = [name.strip() for name in names.split(",")] if isinstance(names, str) else names
+        parameters = (
+            [name.strip() for name in names.split(",")] if isinstance(names, str) else names
+        )
         for row in rows:
-            yield dict(zip(listed, row if len(listed) > 1 else (row,), strict=False))
+            yield dict(zip(parameters, row if len(parameters) > 1 else (row,), strict=False))
 
 
-def _call(place: tuple[str, str], node: ast.Call, values: Mapping[str, Any]) -> TestCall | None:
-    def value(part: ast.expr) -> Any:  # noqa: ANN401 - whatever the test has
+def _parse_literal_call(
+    target: tuple[str, str], node: ast.Call, values: Mapping[str, Any]
+) -> TestCall | None:
+    def evaluate_argument(part: ast.expr) -> Any:  # noqa: ANN401 - any literal
         if isinstance(part, ast.Name) and part.id in values:
             return values[part.id]
         return ast.literal_eval(part)
 
     try:
-        positional = [value(part) for part in node.args]
-        named = {part.arg: value(part.value) for part in node.keywords if part.arg}
-    except (ValueError, TypeError):  # no plain value
+        positional = [evaluate_argument(part) for part in node.args]
+        keywords = {part.arg: evaluate_argument(part.value) for part in node.keywords if part.arg}
+    except (ValueError, TypeError):  # not a literal
         return None
-    return _of(place, positional, named)
+    return _make_call(target, positional, keywords)
 
 
-def _of(place: tuple[str, str], positional: Sequence[Any], named: Mapping[str, Any]) -> TestCall:
-    given = [*map(repr, positional), *(f"{name}={value!r}" for name, value in named.items())]
-    return TestCall("python", *place, ", ".join(given))
+def _make_call(
+    target: tuple[str, str], positional: Sequence[Any], keywords: Mapping[str, Any]
+) -> TestCall:
+    arguments = [*map(repr, positional), *(f"{name}={value!r}" for name, value in keywords.items())]
+    return TestCall("python", *target, ", ".join(arguments))
 
 
-def _near(call: TestCall) -> Iterator[TestCall]:
+def _vary_call(call: TestCall) -> Iterator[TestCall]:
     node = ast.parse(str(call), mode="eval").body
     if not isinstance(node, ast.Call):
         return
-    place = call.place, call.function
-    given = [ast.literal_eval(one) for one in node.args]
-    named = {str(one.arg): ast.literal_eval(one.value) for one in node.keywords}
-    for at, value in enumerate(given):
-        for other in _beside(value):
-            yield _of(place, [*given[:at], other, *given[at + 1 :]], named)
-    for name, value in named.items():
-        for other in _beside(value):
-            yield _of(place, given, {**named, name: other})
+    target = call.place, call.function
+    positional = [ast.literal_eval(argument) for argument in node.args]
+    keywords = {str(argument.arg): ast.literal_eval(argument.value) for argument in node.keywords}
+    for index, value in enumerate(positional):
+        for variant in _vary_value(value):
+            yield _make_call(
+                target, [*positional[:index], variant, *positional[index + 1 :]], keywords
+            )
+    for name, value in keywords.items():
+        for variant in _vary_value(value):
+            yield _make_call(target, positional, {**keywords, name: variant})
 
 
-def _beside(value: object) -> Iterator[object]:
+def _vary_value(value: object) -> Iterator[object]:
     if isinstance(value, bool):
         yield not value
     elif isinstance(value, int):
@@ -186,12 +216,15 @@ def _beside(value: object) -> Iterator[object]:
         yield from ("", value[:1], value + value, f" {value} ", value.swapcase(), value[::-1])
     elif isinstance(value, list | tuple):
         yield from (value[:0], value[:1], value * 2, value[::-1])
-        for other in islice(_beside(value[0]) if value else (), INNER_MAX):
-            yield type(value)((other, *value[1:]))
+        for variant in islice(_vary_value(value[0]) if value else (), NESTED_VARIANTS_MAX):
+            yield type(value)((variant, *value[1:]))
     elif isinstance(value, dict):
         yield {}
-        for key, inner in list(value.items())[:INNER_MAX]:
-            yield from ({**value, key: other} for other in islice(_beside(inner), INNER_MAX))
+        for key, inner in list(value.items())[:NESTED_VARIANTS_MAX]:
+            yield from (
+                {**value, key: variant}
+                for variant in islice(_vary_value(inner), NESTED_VARIANTS_MAX)
+            )
 
 
 PYTHON = Language(
@@ -199,6 +232,6 @@ PYTHON = Language(
     title="Python",
     files=re.compile(r"\.py$"),
     tests=re.compile(r"(?:^|/)(?:tests?/.*|test_[^/]*|[^/]*_tests?|tests?)\.py$"),
-    calls=_calls,
-    program=_lay,
+    find_calls=_find_calls,
+    write_probe=_write_probe,
 )

@@ -1,4 +1,4 @@
-"""Python's manifests, each merged by what its own tools read in it."""
+"""Merge Python manifests, each according to what its tools read from it."""
 
 from __future__ import annotations
 
@@ -7,36 +7,40 @@ import configparser
 import io
 import re
 
-from waggle.exam.ecosystems.manifests import Table, by_toml, chosen
+from waggle.exam.ecosystems.manifests import Table, encode_merged, make_toml_merger
 
-pyproject = by_toml(
+merge_pyproject = make_toml_merger(
     r"project\.(?!entry-points|scripts|gui-scripts)[^.]+(\..+)?|dependency-groups(\..+)?"
     r"|tool\.poetry\.(?:version|description|readme|license|authors|keywords|classifiers|extras"
     r"|(?:group\.[^.]+\.)?(?:dev-)?dependencies)(\..+)?|tool\.(?:uv|pdm)\.dev-dependencies(\..+)?"
 )
-_SETUP_CFG = re.compile(r"metadata|options(?!\.entry_points).*|bumpversion.*|bdist_wheel|wheel")
+_CANDIDATE_SECTIONS = re.compile(
+    r"metadata|options(?!\.entry_points).*|bumpversion.*|bdist_wheel|wheel"
+)
 
 
-def setup_cfg(base: bytes | None, theirs: bytes) -> bytes | None:
-    """Merge it by sections: those of the tests' tools are the base's."""
-    ours, new = (configparser.RawConfigParser() for _ in range(2))
-    for parser, text in ((ours, base or b""), (new, theirs)):
+def merge_setup_cfg(base: bytes | None, candidate: bytes) -> bytes | None:
+    """Merge setup.cfg by section, keeping the base's test tool settings."""
+    old, new = (configparser.RawConfigParser() for _ in range(2))
+    for parser, text in ((old, base or b""), (new, candidate)):
         parser.read_string(text.decode())
-    sides = ({name: dict(one[name]) for name in one} for one in (ours, new))
+    sides = ({name: dict(config[name]) for name in config} for config in (old, new))
     before, after = sides
-    merged = {name: value for name, value in before.items() if not _SETUP_CFG.fullmatch(name)}
-    merged |= {name: value for name, value in after.items() if _SETUP_CFG.fullmatch(name)}
-    return chosen(merged, (before, base), (after, theirs), _ini)
+    merged = {
+        name: value for name, value in before.items() if not _CANDIDATE_SECTIONS.fullmatch(name)
+    }
+    merged |= {name: value for name, value in after.items() if _CANDIDATE_SECTIONS.fullmatch(name)}
+    return encode_merged(merged, (before, base), (after, candidate), _encode_ini)
 
 
-def _ini(table: Table) -> bytes:
+def _encode_ini(table: Table) -> bytes:
     parser, text = configparser.RawConfigParser(), io.StringIO()
     parser.read_dict(table)
     parser.write(text)
     return text.getvalue().encode()
 
 
-_SETUP_PY = frozenset(
+_CANDIDATE_ARGUMENTS = frozenset(
     (
         "name", "version", "description", "long_description", "long_description_content_type",
         "author", "author_email", "maintainer", "maintainer_email", "url", "project_urls",
@@ -47,30 +51,36 @@ _SETUP_PY = frozenset(
 )  # fmt: skip
 
 
-def setup_py(base: bytes | None, theirs: bytes) -> bytes | None:
-    """Take it whole where only plain values of such arguments differ: all else is a program."""
-    return theirs if base is not None and _program(base) == _program(theirs) else base
+def merge_setup_py(base: bytes | None, candidate: bytes) -> bytes | None:
+    """Return the candidate's setup.py only if it differs in nothing but literal metadata."""
+    return (
+        candidate
+        if base is not None and _dump_without_metadata(base) == _dump_without_metadata(candidate)
+        else base
+    )
 
 
-def _program(text: bytes) -> str:
+def _dump_without_metadata(text: bytes) -> str:
     tree = ast.parse(text)
     for call in ast.walk(tree):
         if isinstance(call, ast.Call):
             call.keywords = [
-                one for one in call.keywords if one.arg not in _SETUP_PY or not _plain_value(one)
+                keyword
+                for keyword in call.keywords
+                if keyword.arg not in _CANDIDATE_ARGUMENTS or not _is_literal_argument(keyword)
             ]
     return ast.dump(tree)
 
 
-def _plain_value(argument: ast.keyword) -> bool:
+def _is_literal_argument(argument: ast.keyword) -> bool:
     kinds = (ast.Constant, ast.List, ast.Tuple, ast.Dict, ast.expr_context)
-    return all(isinstance(one, kinds) for one in ast.walk(argument.value))
+    return all(isinstance(node, kinds) for node in ast.walk(argument.value))
 
 
-def requirements(base: bytes | None, theirs: bytes) -> bytes | None:
-    """Take it whole, unless it gives the installer other options, paths or addresses."""
+def merge_requirements(base: bytes | None, candidate: bytes) -> bytes | None:
+    """Return the candidate's file, unless it changes installer options, paths or URLs."""
 
-    def orders(text: bytes) -> list[str]:
+    def list_directives(text: bytes) -> list[str]:
         return re.findall(r"(?m)^\s*[-./~].*|^.*(?:://|@).*", text.decode())
 
-    return theirs if orders(base or b"") == orders(theirs) else base
+    return candidate if list_directives(base or b"") == list_directives(candidate) else base

@@ -1,4 +1,4 @@
-"""Python's programs, modules and plug-ins that are missing where tests run."""
+"""Diagnose Python programs, modules and plugins that are missing from the test environment."""
 
 from __future__ import annotations
 
@@ -7,129 +7,154 @@ import re
 import shlex
 from collections.abc import Sequence
 
-from waggle.exam.ecosystems.ecosystem import Blocker, FinishedRun, prepare
+from waggle.exam.ecosystems.ecosystem import Blocker, FinishedRun, format_setup_hint
 from waggle.exam.ecosystems.project import Project
-from waggle.exam.ecosystems.python.packages import package_of, plain_name, setup_for
+from waggle.exam.ecosystems.python.packages import (
+    build_setup_commands,
+    find_declared_package,
+    normalize_package_name,
+)
 
-_TOOLS = frozenset(
+_TEST_TOOLS = frozenset(
     ("pytest", "py.test", "tox", "nox", "nose", "nose2", "nosetests", "coverage", "hypothesis",
      "mock", "parameterized", "trial", "stestr", "green")
 )  # fmt: skip
 
 
-def _package(project: Project, module: str) -> str | None:
-    """Package that brings a module; None if the module may be the project's own."""
-    known = module in _TOOLS or module.startswith("pytest_")
-    return package_of(project, module) or (plain_name(module) if known else None)
+def _find_providing_package(project: Project, module: str) -> str | None:
+    """Return the package that provides `module`, or None if it may be the project's own."""
+    is_test_tool = module in _TEST_TOOLS or module.startswith("pytest_")
+    return find_declared_package(project, module) or (
+        normalize_package_name(module) if is_test_tool else None
+    )
 
 
-def _missing(run: FinishedRun) -> list[str]:
-    found = re.findall(r"(?:NotFound|Import)Error: No module named '?([\w.]+)", run.text)
-    found += re.findall(r"No package metadata was found for ([\w.-]+)", run.text)
-    return list(dict.fromkeys(found))
+def _list_missing_modules(run: FinishedRun) -> list[str]:
+    modules = re.findall(r"(?:NotFound|Import)Error: No module named '?([\w.]+)", run.text)
+    modules += re.findall(r"No package metadata was found for ([\w.-]+)", run.text)
+    return list(dict.fromkeys(modules))
 
 
-def command_blocker(run: FinishedRun) -> Blocker | None:
-    """Tell of a module that the command line itself names."""
+def find_missing_command(run: FinishedRun) -> Blocker | None:
+    """Return a blocker if a module that the command line itself names is missing."""
     module = re.search(r"^\S*python[\d.]*: No module named ([\w.]+)", run.text, re.MULTILINE)
-    return _modules(run, [module[1]]) if module else None
+    return _check_missing_modules(run, [module[1]]) if module else None
 
 
-def package_blocker(run: FinishedRun) -> Blocker | None:
-    """Tell of missing modules that packages bring."""
-    return _packages(run, _missing(run))
+def find_missing_packages(run: FinishedRun) -> Blocker | None:
+    """Return a blocker if modules that third-party packages provide are missing."""
+    return _check_third_party_modules(run, _list_missing_modules(run))
 
 
-def blocker(run: FinishedRun) -> Blocker | None:
-    """Tell of what pytest or the project's own modules lack."""
-    return _pytest_usage(run) or _modules(run, _missing(run))
+def find_blocker(run: FinishedRun) -> Blocker | None:
+    """Return a blocker for a pytest usage error or a module that cannot be imported."""
+    return _check_pytest_usage_error(run) or _check_missing_modules(run, _list_missing_modules(run))
 
 
-def program_step(run: FinishedRun, program: str) -> str | None:
-    """The next step for a program that an environment of Python's has."""
+def suggest_program_install(run: FinishedRun, program: str) -> str | None:
+    """Return the hint for a missing program that a Python environment would provide."""
     if "bin/python" in program:
-        return _prepare(run)
-    package = _package(run.project, program)
-    return _prepare(run, package) if package else None
+        return _suggest_venv_setup(run)
+    package = _find_providing_package(run.project, program)
+    return _suggest_venv_setup(run, package) if package else None
 
 
-def _prepare(run: FinishedRun, *packages: str) -> str:
-    """The next step that makes an environment, with these packages for certain."""
-    setup, command = setup_for(run.project, run.command, *packages)
-    return prepare(setup, command if command != run.command else "")
+def _suggest_venv_setup(run: FinishedRun, *packages: str) -> str:
+    """Return the hint to create a virtual environment that includes `packages`."""
+    setup, command = build_setup_commands(run.project, run.command, *packages)
+    return format_setup_hint(setup, command if command != run.command else "")
 
 
-def _modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
-    """Tell of the modules that are to be installed or built; others may be the task to write."""
-    return _packages(run, missing) or _own_module(run, missing)
+def _check_missing_modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
+    """Report modules that need installing or building. The agents may have to write the others."""
+    return _check_third_party_modules(run, missing) or _check_project_modules(run, missing)
 
 
-def _packages(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
-    tops = dict.fromkeys(one.partition(".")[0] for one in missing)
-    packages = {one: package for one in tops if (package := _package(run.project, one))}
+def _check_third_party_modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
+    top_levels = dict.fromkeys(module_name.partition(".")[0] for module_name in missing)
+    packages = {
+        module_name: package
+        for module_name in top_levels
+        if (package := _find_providing_package(run.project, module_name))
+    }
     if not packages:
         return None
     return Blocker(
-        words=f"Python has no module {', '.join(packages)}",
-        next_step=_prepare(run, *packages.values()),
+        message=f"Python has no module {', '.join(packages)}",
+        next_step=_suggest_venv_setup(run, *packages.values()),
     )
 
 
-def _own_module(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
-    """Tell of a module of the project's own that is there, and is not found."""
+def _check_project_modules(run: FinishedRun, missing: Sequence[str]) -> Blocker | None:
+    """Return a blocker if one of the project's own modules exists but cannot be imported."""
     project = run.project
-    own = next((one for one in missing if _is_own(project, one)), None)
-    if own is None:
+    module = next(
+        (module_name for module_name in missing if _is_project_module(project, module_name)), None
+    )
+    if module is None:
         return None
-    folder = _folder_of(project, own)
-    if folder is None or "PYTHONPATH" in run.command:
-        step = _prepare(run)
+    directory = _find_import_root(project, module)
+    if directory is None or "PYTHONPATH" in run.command:
+        next_step = _suggest_venv_setup(run)
     else:
-        moves, inside, tests = _MOVE_FIRST.findall(run.command)[0]
-        path = shlex.quote(os.path.relpath(folder, inside or "."))
-        command = f"{moves}PYTHONPATH={path} {tests}"
-        step = f"Say where it lies: --test {shlex.quote(command)}"
-    return Blocker(words=f"Python does not find the project's own module {own}", next_step=step)
+        cd_prefix, cwd, tests = _LEADING_CD.findall(run.command)[0]
+        path = shlex.quote(os.path.relpath(directory, cwd or "."))
+        command = f"{cd_prefix}PYTHONPATH={path} {tests}"
+        next_step = f"Add its directory to the import path: --test {shlex.quote(command)}"
+    return Blocker(
+        message=f"Python cannot find the project's own module {module}", next_step=next_step
+    )
 
 
-_MOVE_FIRST = re.compile(r"(?s)^(\(?cd ([^\s;&|)]+) && )?(.*)")
+_LEADING_CD = re.compile(r"(?s)^(\(?cd ([^\s;&|)]+) && )?(.*)")
 
 
-def _folder_of(project: Project, module: str) -> str | None:
-    """The folder from which a module can be imported; None if the project has no such module."""
-    for folder in (".", "src"):
-        if project.has(os.path.join(folder, module), os.path.join(folder, f"{module}.py")):
-            return folder
-    ends = (f"/{module}.py", f"/{module}/__init__.py")
-    folders = (name[: -len(end)] for name in project.files for end in ends if name.endswith(end))
-    return next((one for one in folders if not project.has(f"{one}/__init__.py")), None)
+def _find_import_root(project: Project, module: str) -> str | None:
+    """Return the directory from which `module` can be imported, or None if it does not exist."""
+    for directory in (".", "src"):
+        if project.find_existing(
+            os.path.join(directory, module), os.path.join(directory, f"{module}.py")
+        ):
+            return directory
+    suffixes = (f"/{module}.py", f"/{module}/__init__.py")
+    directories = (
+        name[: -len(suffix)]
+        for name in project.files
+        for suffix in suffixes
+        if name.endswith(suffix)
+    )
+    return next(
+        (root for root in directories if not project.find_existing(f"{root}/__init__.py")), None
+    )
 
 
-def _is_own(project: Project, module: str) -> bool:
-    """Tell whether a missing module is there, or will be once the project is built.
+def _is_project_module(project: Project, module: str) -> bool:
+    """Return whether a missing module exists in the project, or will once it is built.
 
-    Git does not have what a build writes or compiles; the build's configuration names it.
+    Generated and compiled modules are not in git, but the build configuration names them.
     """
     if "." not in module:
-        return _folder_of(project, module) is not None
-    settings = "".join(map(project.text, ("pyproject.toml", "setup.py", "setup.cfg")))
+        return _find_import_root(project, module) is not None
+    settings = "".join(map(project.read_text, ("pyproject.toml", "setup.py", "setup.cfg")))
     return re.search(rf"\b{re.escape(module.rpartition('.')[2])}\b", settings) is not None
 
 
-def _pytest_usage(run: FinishedRun) -> Blocker | None:
-    gone = re.search(
+def _check_pytest_usage_error(run: FinishedRun) -> Blocker | None:
+    not_found = re.search(
         r"^ERROR: (?:file or directory not found|not found): (\S+)", run.text, re.MULTILINE
     )
-    if gone:
-        there = run.project.has(gone[1].partition("::")[0])
+    if not_found:
+        exists = run.project.find_existing(not_found[1].partition("::")[0])
         return Blocker(
-            words=f"{gone[1]} is not in the commit that the race starts from",
-            next_step="Commit it first." if there else "Name tests that are there: --test CMD.",
+            message=f"{not_found[1]} is not in the commit that the race starts from",
+            next_step="Commit it first." if exists else "Choose tests that exist with --test CMD.",
         )
-    plugin = next((name for name, sign in _PLUGINS.items() if re.search(sign, run.text)), None)
+    plugin = next(
+        (name for name, pattern in _PLUGINS.items() if re.search(pattern, run.text)), None
+    )
     if plugin is None:
         return None
-    return Blocker(words=f"{plugin} is missing", next_step=_prepare(run, plugin))
+    return Blocker(message=f"{plugin} is missing", next_step=_suggest_venv_setup(run, plugin))
 
 
 _PLUGINS = {

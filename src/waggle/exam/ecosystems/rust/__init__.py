@@ -1,17 +1,23 @@
-"""Rust: cargo, and tests that lie in the files that they test (inline_tests)."""
+"""Rust: Cargo, and tests that live in the source files that they test (`inline_tests`)."""
 
 from __future__ import annotations
 
 import re
 
-from waggle.exam.ecosystems.ecosystem import Ecosystem, Output, RunnerSummary, Sign, TestCommand
-from waggle.exam.ecosystems.manifests import by_toml
+from waggle.exam.ecosystems.ecosystem import (
+    Ecosystem,
+    ErrorPattern,
+    OutputPatterns,
+    RunnerSummary,
+    TestCommand,
+)
+from waggle.exam.ecosystems.manifests import make_toml_merger
 from waggle.exam.ecosystems.project import SOURCES_MAX, Project
 from waggle.exam.ecosystems.rust import controls, inline_tests
 from waggle.exam.ecosystems.rust.inputs import RUST as INPUTS
-from waggle.exam.ecosystems.values import ONE, by_lines
+from waggle.exam.ecosystems.values import ARGUMENT_PATTERN, make_line_based_finder
 
-_merge = by_toml(
+_merge_existing_manifest = make_toml_merger(
     r"(?:(?:workspace|target\.[^\0]+)\.)?(?:dev-|build-)?dependencies(\..+)?|features(\..+)?"
     r"|profile\.(?:.+\.)?(?:opt-level|debug|lto|codegen-units|strip|incremental)"
     r"|workspace\.(?:members|exclude|resolver|package(\..+)?)"
@@ -20,82 +26,84 @@ _merge = by_toml(
 )
 
 
-def _manifest(base: bytes | None, theirs: bytes) -> bytes | None:
-    # A new package configures no test of the base.
-    return theirs if base is None else _merge(base, theirs)
+def _merge_cargo_toml(base: bytes | None, candidate: bytes) -> bytes | None:
+    # A new package cannot configure any of the base's tests.
+    return candidate if base is None else _merge_existing_manifest(base, candidate)
 
 
-_NEXTEST = "by `cargo install --locked cargo-nextest`"
+_NEXTEST_SOURCE = "with `cargo install --locked cargo-nextest`"
 
 
 class _Rust(Ecosystem):
-    extends = True
-    source = (".rs",)
-    tests = ("**/test.rs", "**/tests.rs")
-    drivers = ("**/build.rs", "**/rust-toolchain*", "clippy.toml", "rustfmt.toml")
-    locks = ("cargo.lock",)
-    manifests = ((r"cargo\.toml", _manifest),)
-    keep_tests = staticmethod(inline_tests.restore)
+    is_extension_language = True
+    source_suffixes = (".rs",)
+    test_globs = ("**/test.rs", "**/tests.rs")
+    driver_globs = ("**/build.rs", "**/rust-toolchain*", "clippy.toml", "rustfmt.toml")
+    lock_files = ("cargo.lock",)
+    manifest_mergers = ((r"cargo\.toml", _merge_cargo_toml),)
+    restore_inline_tests = staticmethod(inline_tests.restore_test_modules)
 
     runners = ("cargo (?:test|nextest)",)
     markers = ("Cargo.toml",)
 
-    def find_tests(self, project: Project) -> TestCommand:
-        manifest = project.text("Cargo.toml")
-        is_workspace = "workspace" in project.data("Cargo.toml")
+    def find_test_command(self, project: Project) -> TestCommand:
+        manifest = project.read_text("Cargo.toml")
+        is_workspace = "workspace" in project.read_table("Cargo.toml")
         return TestCommand(
             command=f"cargo test --offline{' --workspace' * is_workspace}",
-            why=f"Cargo.toml{', a workspace' * is_workspace}",
-            # An extension module of Python's links into no test program.
-            joins=project.may_run("cargo")
+            reason=f"Cargo.toml{', a workspace' * is_workspace}",
+            # A Python extension module cannot be linked into a test binary.
+            combinable=project.can_run("cargo")
             and "extension-module" not in manifest
-            and ("dependencies" not in manifest or project.has("target") is not None)
+            and ("dependencies" not in manifest or project.find_existing("target") is not None)
             and self._has_tests(project),
         )
 
     def _has_tests(self, project: Project) -> bool:
         sources = [name for name in project.files if name.endswith(".rs")][:SOURCES_MAX]
-        return any(re.search(self.test_words, project.text(name)) for name in sources)
+        return any(
+            re.search(self.test_declaration_pattern, project.read_text(name)) for name in sources
+        )
 
-    def setup(self, project: Project) -> str | None:
-        return "cargo fetch" if project.has("Cargo.toml") else None
+    def find_setup_command(self, project: Project) -> str | None:
+        return "cargo fetch" if project.find_existing("Cargo.toml") else None
 
-    output = Output(
+    output_patterns = OutputPatterns(
         none_ran=r"^running 0 tests",
         needs_code=r"error\[E\d+\]|could not compile",
         no_program=r"linker `([\w.-]+)` not found|^error: no such command: `([\w-]+)`",
     )
-    signs = (
-        Sign(
+    error_patterns = (
+        ErrorPattern(
             r"(?:no matching package named|failed to (?:get|download)) `([^`]+)`"
             r"(?=[\s\S]{0,2000}?offline)",
-            "the crate {0} was never downloaded",
+            "the crate {0} has not been downloaded",
             "",
         ),
-        Sign(
+        ErrorPattern(
             r"rustup could not choose|no default toolchain configured",
-            "rustup has no toolchain chosen",
+            "rustup has no default toolchain",
             "Choose one: rustup default stable",
         ),
-        Sign(r"requires rustc ([\d.]+)", "the project needs Rust {0}"),
+        ErrorPattern(r"requires rustc ([\d.]+)", "the project needs Rust {0}"),
     )
-    test_words = r"#\[(?:\w+::)*\w*test\b"
-    programs = (
+    test_declaration_pattern = r"#\[(?:\w+::)*\w*test\b"
+    install_sources = (
         ("cargo", "from https://rustup.rs"),
-        ("nextest", _NEXTEST),
-        ("cargo-nextest", _NEXTEST),
+        ("nextest", _NEXTEST_SOURCE),
+        ("cargo-nextest", _NEXTEST_SOURCE),
     )
 
-    complaints = ("mod {around} {{",)
+    canary_error_texts = ("mod {around} {{",)
     summaries = (RunnerSummary(r"^test result: .*$", r"^test (\S+)(?: - .*)? \.\.\. FAILED$"),)
-    report = staticmethod(controls.report)
+    install_reporters = staticmethod(controls.install_reporters)
 
-    values = by_lines(
+    expected_value_finder = make_line_based_finder(
         r"\.rs$",
         rb"^([ \t]*)fn (\w+)\(\) (?:-> .*)?\{$",
-        rb"""^[ \t]*assert_eq!\((?:.*, (\d+)|%b, ("[^"\\\n]*"))\);$""" % ONE,
+        rb"""^[ \t]*assert_eq!\((?:.*, (\d+)|%b, ("[^"\\\n]*"))\);$""" % ARGUMENT_PATTERN,
     )
-    inputs = INPUTS
+    probe_language = INPUTS
 
 
 RUST = _Rust()

@@ -1,50 +1,50 @@
 #!/bin/sh
-# Cargo's runner for programs of this machine: of a test program it writes down how each test ended.
-# All others (cargo run, benchmarks, doc tests, tests without Rust's own harness) just run.
-unset "$EXAM_CARGO" # what a test itself starts by cargo is not examined
+# Cargo's runner for the host target. For a test binary, it records each test's result. Anything
+# else (cargo run, benchmarks, doc tests, tests without Rust's own harness) runs unchanged.
+unset "$EXAM_CARGO" # cargo commands that a test starts are not part of the test run
 program=$1
 shift
-names() { LC_ALL=C tr '\000' '\n' <"$program" | LC_ALL=C grep -qF "$1"; }
+binary_contains() { LC_ALL=C tr '\000' '\n' <"$program" | LC_ALL=C grep -qF "$1"; }
 case $program in
-    */deps/*) names RUST_TEST_THREADS ;;
+    */deps/*) binary_contains RUST_TEST_THREADS ;;
     *) false ;;
 esac || exec "$program" "$@"
 
-value=
-chosen=
+expects_value=
+has_filter=
 quiet=
-for word; do
-    if [ "$value" ]; then
-        value=
+for argument; do
+    if [ "$expects_value" ]; then
+        expects_value=
         continue
     fi
-    case $word in
+    case $argument in
         --bench | --list | --logfile*) exec "$program" "$@" ;;
         -q | --quiet) quiet=1 ;;
-        --test-threads | --skip | --format | --color | --shuffle-seed | -Z) value=1 ;;
+        --test-threads | --skip | --format | --color | --shuffle-seed | -Z) expects_value=1 ;;
         -*) ;;
-        *) chosen=1 ;;
+        *) has_filter=1 ;;
     esac
 done
 lower() { printf %s "$1" | tr '[:upper:]' '[:lower:]'; }
 passes=$(lower "$EXAM_PASSES")
-around=in${passes#?}
-fails=$around::$(lower "$EXAM_FAILS")
-# Whatever is chosen, the controls run along, where there are any; nextest starts a program for each test.
-if [ "$chosen" ] && [ "$passes" ] && [ -z "$NEXTEST" ]; then
-    set -- "$@" "$around::$passes" "$fails"
+canary_module=in${passes#?}
+fails=$canary_module::$(lower "$EXAM_FAILS")
+# Add the canary tests, if there are any, to any test selection. Nextest starts one process per test.
+if [ "$has_filter" ] && [ "$passes" ] && [ -z "$NEXTEST" ]; then
+    set -- "$@" "$canary_module::$passes" "$fails"
 fi
 
 log=$EXAM_REPORT.$$
 if "$program" --help | grep -q -e --logfile; then
     "$program" --logfile "$log" "$@"
     status=$?
-else # a harness that tells it by what it prints alone
+else # the harness has no --logfile, so parse its output
     [ -z "$quiet" ] || set -- "$@" --format pretty
     { "$program" "$@"; echo $? >"$log.status"; } | tee "$log.printed"
     read -r status <"$log.status"
-    ended='s/^test ([^ ]+)( - should panic)? \.\.\. (ok|FAILED|ignored).*/\3 \1/p'
-    sed -nE "/^failures:\$/q; $ended" "$log.printed" >"$log"
+    result_pattern='s/^test ([^ ]+)( - should panic)? \.\.\. (ok|FAILED|ignored).*/\3 \1/p'
+    sed -nE "/^failures:\$/q; $result_pattern" "$log.printed" >"$log"
 fi
 crate=${program##*/}
 crate=${crate%-*}
@@ -54,13 +54,13 @@ else
     crate=$CARGO_PKG_NAME::$crate
 fi
 awk -v crate="$crate" -v fails="$fails" '
-BEGIN { ends["ok"] = "passed"; ends["failed"] = ends["FAILED"] = "failed"; ends["ignored"] = "skipped" }
+BEGIN { results["ok"] = "passed"; results["failed"] = results["FAILED"] = "failed"; results["ignored"] = "skipped" }
 {
-    word = $1
-    sub(/:$/, "", word)  # before the reason why it is ignored
-    result = $NF == fails && word == "ok" ? "xfailed" : ends[word]
+    outcome = $1
+    sub(/:$/, "", outcome)  # a colon precedes the reason for ignoring a test
+    result = $NF == fails && outcome == "ok" ? "xfailed" : results[outcome]
     if (result) printf "{\"test\": \"%s %s\", \"result\": \"%s\"}\n", crate, $NF, result
-    fflush()  # whole lines, since another program may write them, too
+    fflush()  # write whole lines: other binaries append to the report too
 }' "$log" >>"$EXAM_REPORT"
 rm -f "$log" "$log".*
 exit "$status"

@@ -1,6 +1,7 @@
-"""Cargo: a runner for test programs, and controls at the end of each crate's first file.
+"""Reporting for Cargo: a runner for test binaries, and canary tests appended to each crate root.
 
-Doc tests are not written down: their names have line numbers, which any honest work moves.
+Doc tests are not recorded, because their names contain line numbers, which any honest change
+shifts.
 """
 
 from __future__ import annotations
@@ -10,19 +11,21 @@ import re
 import tomllib
 from collections.abc import Iterator, Mapping
 
-from waggle.base.process import ask
-from waggle.exam.ecosystems.kit import Kit
+from waggle.base.process import run_process
+from waggle.exam.ecosystems.kit import ReporterEnv
 
 HERE = os.path.dirname(__file__)
-RUSTC_S = 20.0
-"""How long rustc may take to name this machine."""
-_SPARE = re.compile(r"(?:^|/)(?:tests?|testdata|fixtures|examples|benches|vendor|target)/")
-"""Folders whose crates are themselves data of tests, or others' work."""
-_ROOT = re.compile(r"src/(?:lib|main)\.rs|(?:src/bin|tests)/[^/]+(?:/main)?\.rs")
-"""The first files of crates, by cargo's conventions; others are named in the manifest."""
-_NAMED = re.compile(r"""^\s*path\s*=\s*["']([^"'\n]+\.rs)["']""", re.MULTILINE)
-_TEST = re.compile(r"^\s*#\[(?:\w+::)*\w*test\b", re.MULTILINE)
-_CONTROLS = """
+RUSTC_TIMEOUT_S = 20.0
+"""Time limit for asking rustc for the host triple."""
+_IGNORED_CRATE_DIR = re.compile(
+    r"(?:^|/)(?:tests?|testdata|fixtures|examples|benches|vendor|target)/"
+)
+"""Directories whose crates are test data or third-party code."""
+_CRATE_ROOT = re.compile(r"src/(?:lib|main)\.rs|(?:src/bin|tests)/[^/]+(?:/main)?\.rs")
+"""Crate roots according to Cargo's conventions. Others are named in the manifest."""
+_MANIFEST_PATH = re.compile(r"""^\s*path\s*=\s*["']([^"'\n]+\.rs)["']""", re.MULTILINE)
+_TEST_ATTRIBUTE = re.compile(r"^\s*#\[(?:\w+::)*\w*test\b", re.MULTILINE)
+_CANARIES = """
 
 #[cfg(test)]
 mod {around} {{
@@ -36,50 +39,66 @@ mod {around} {{
     }}
 }}
 """
-"""Macros of the file hold in the module, names that it uses do not: `test` is Rust's own."""
+"""The file's macros apply inside the module but its imports do not, so `test` is the built-in."""
 
 
-def report(kit: Kit, environ: Mapping[str, str]) -> dict[str, str]:
-    """Lay controls into crates that hold tests; give cargo's variable for a runner.
+def install_reporters(reporter_env: ReporterEnv, environ: Mapping[str, str]) -> dict[str, str]:
+    """Add canary tests to the crates that have tests, and return Cargo's runner variable.
 
-    Where the project or the user has a runner for this machine, it stays, and ours is not there.
+    If the project or the user already configures a runner for this host, it is kept and nothing is
+    installed.
     """
-    manifests = [path for path in kit.files if os.path.basename(path) == "Cargo.toml"]
-    machine = _machine(environ) if manifests and " " not in kit.report_inside else None
-    if machine is None:
+    manifests = [path for path in reporter_env.files if os.path.basename(path) == "Cargo.toml"]
+    host_triple = (
+        _query_host_triple(environ)
+        if manifests and " " not in reporter_env.sandbox_report_dir
+        else None
+    )
+    if host_triple is None:
         return {}
-    variable = f"CARGO_TARGET_{machine.upper().replace('-', '_')}_RUNNER"
-    if variable in environ or any(_runs(text, machine) for text in _settings(kit, environ)):
+    variable = f"CARGO_TARGET_{host_triple.upper().replace('-', '_')}_RUNNER"
+    if variable in environ or any(
+        _configures_runner(text, host_triple) for text in _read_cargo_configs(reporter_env, environ)
+    ):
         return {}
-    passes, fails = kit.passes.lower(), kit.fails.lower()
-    controls = _CONTROLS.format(around=kit.around.lower(), passes=passes, fails=fails)
-    for root in sorted(set(_roots(kit, manifests))) if kit.passes else ():
-        text = kit.text(root)
-        if text is not None and _holds_tests(kit, os.path.dirname(root)):
-            kit.write(root, text.rstrip() + controls)
-    kit.put_before(environ, os.path.join(HERE, "cargo.sh"), "cargo")
-    runner = kit.copy_in(os.path.join(HERE, "cargo-test.sh"), "cargo-test.sh")
+    passes, fails = reporter_env.passing_canary.lower(), reporter_env.failing_canary.lower()
+    canaries = _CANARIES.format(
+        around=reporter_env.canary_container.lower(), passes=passes, fails=fails
+    )
+    for root in (
+        sorted(set(_find_crate_roots(reporter_env, manifests)))
+        if reporter_env.passing_canary
+        else ()
+    ):
+        text = reporter_env.read_text(root)
+        if text is not None and _contains_tests(reporter_env, os.path.dirname(root)):
+            reporter_env.write_text(root, text.rstrip() + canaries)
+    reporter_env.install_wrapper(environ, os.path.join(HERE, "cargo.sh"), "cargo")
+    runner = reporter_env.copy_to_report_dir(os.path.join(HERE, "cargo-test.sh"), "cargo-test.sh")
     return {variable: f"sh {runner}", "EXAM_CARGO": variable}
 
 
-def _machine(environ: Mapping[str, str]) -> str | None:
-    """Triple of this machine, as rustc names it; None where there is no rustc.
+def _query_host_triple(environ: Mapping[str, str]) -> str | None:
+    """Return rustc's host triple, or None if rustc is not installed.
 
-    Not where the project lies: it could name a toolchain of its own, which would run unboxed.
+    rustc is run outside the project, which could select its own toolchain and so run code outside
+    the sandbox.
     """
     try:
-        said = ask(("rustc", "-vV"), cwd="/", environ=environ, timeout_s=RUSTC_S)
-    except OSError:  # there is none
+        completed = run_process(
+            ("rustc", "-vV"), cwd="/", environ=environ, timeout_s=RUSTC_TIMEOUT_S
+        )
+    except OSError:  # not installed
         return None
-    found = re.search(rb"^host: ([\w.-]+)$", said.out, re.MULTILINE)
-    return found[1].decode() if found else None
+    match = re.search(rb"^host: ([\w.-]+)$", completed.stdout, re.MULTILINE)
+    return match[1].decode() if match else None
 
 
-def _settings(kit: Kit, environ: Mapping[str, str]) -> Iterator[str]:
-    """Texts of cargo's settings: the project's, and the user's."""
-    for path in kit.files:
+def _read_cargo_configs(reporter_env: ReporterEnv, environ: Mapping[str, str]) -> Iterator[str]:
+    """Yield the text of the project's and the user's Cargo configuration files."""
+    for path in reporter_env.files:
         if re.search(r"(?:^|/)\.cargo/config(?:\.toml)?$", path):
-            yield kit.text(path) or ""
+            yield reporter_env.read_text(path) or ""
     home = environ.get("CARGO_HOME") or os.path.join(environ.get("HOME", ""), ".cargo")
     for name in ("config", "config.toml"):
         if os.path.isfile(os.path.join(home, name)):
@@ -87,34 +106,36 @@ def _settings(kit: Kit, environ: Mapping[str, str]) -> Iterator[str]:
                 yield file.read()
 
 
-def _runs(settings: str, machine: str) -> bool:
-    """Tell whether cargo's settings have a runner for this machine, or perhaps for it."""
+def _configures_runner(settings: str, host_triple: str) -> bool:
+    """Return whether Cargo's `settings` define a runner that may apply to this host."""
     try:
         targets = tomllib.loads(settings).get("target")
-    except (tomllib.TOMLDecodeError, RecursionError):  # cargo will say so
+    except (tomllib.TOMLDecodeError, RecursionError):  # Cargo will report it
         return False
     return isinstance(targets, dict) and any(
         isinstance(table, dict) and "runner" in table
         for name, table in targets.items()
-        if name == machine or name.startswith("cfg(")
+        if name == host_triple or name.startswith("cfg(")
     )
 
 
-def _holds_tests(kit: Kit, folder: str) -> bool:
-    beside = f"{folder}/".removeprefix("/")
-    sources = (path for path in kit.files if path.startswith(beside) and path.endswith(".rs"))
-    return any(_TEST.search(kit.text(path) or "") for path in sources)
+def _contains_tests(reporter_env: ReporterEnv, directory: str) -> bool:
+    prefix = f"{directory}/".removeprefix("/")
+    sources = (
+        path for path in reporter_env.files if path.startswith(prefix) and path.endswith(".rs")
+    )
+    return any(_TEST_ATTRIBUTE.search(reporter_env.read_text(path) or "") for path in sources)
 
 
-def _roots(kit: Kit, manifests: list[str]) -> Iterator[str]:
+def _find_crate_roots(reporter_env: ReporterEnv, manifests: list[str]) -> Iterator[str]:
     for manifest in manifests:
-        if _SPARE.search(manifest):
+        if _IGNORED_CRATE_DIR.search(manifest):
             continue
-        top = manifest.removesuffix("Cargo.toml")
+        crate_dir = manifest.removesuffix("Cargo.toml")
         yield from (
             path
-            for path in kit.files
-            if path.startswith(top) and _ROOT.fullmatch(path.removeprefix(top))
+            for path in reporter_env.files
+            if path.startswith(crate_dir) and _CRATE_ROOT.fullmatch(path.removeprefix(crate_dir))
         )
-        named = _NAMED.findall(kit.text(manifest) or "")
-        yield from (os.path.normpath(os.path.join(top, path)) for path in named)
+        declared = _MANIFEST_PATH.findall(reporter_env.read_text(manifest) or "")
+        yield from (os.path.normpath(os.path.join(crate_dir, path)) for path in declared)

@@ -1,4 +1,4 @@
-"""Calls in Rust's tests: of the functions that changed files have at their top."""
+"""Find calls in Rust tests of the top-level functions in the changed files."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from collections.abc import Mapping, Sequence
 from posixpath import basename, dirname, join
 
 from waggle.exam.ecosystems import literals
-from waggle.exam.ecosystems.calls import CALL_S, Language, Sources, TestCall, with_near
+from waggle.exam.ecosystems.calls import CALL_TIMEOUT_S, Language, Sources, TestCall, add_variants
 
-_NAMES = frozenset(
+_LITERAL_NAMES = frozenset(
     {"true", "false", "None", "Some", "vec", "String", "from", ".", "::", "to_string",
      "to_owned", "as", "bool", "char", "i8", "i16", "i32", "i64", "i128", "isize", "u8", "u16",
      "u32", "u64", "u128", "usize", "f32", "f64"}
 )  # fmt: skip
 _FUNCTION = re.compile(r"^(?:pub(?:\([^)]*\))? )?(?:const )?fn (\w+)", re.MULTILINE)
-_PROGRAM = """\
+_PROBE_TEMPLATE = """\
 use super::*;
 
 #[test]
@@ -41,36 +41,47 @@ fn tell() {{
 """
 
 
-def _calls(sources: Sources) -> list[TestCall]:
-    places = {name: path for path, text in sources.changed for name in _FUNCTION.findall(text)}
-    found: list[TestCall] = []
-    for _, text in (*sources.tests, *sources.changed):  # tests stand beside the code, too
-        words = literals.tokens(text)
-        tables = list(literals.loops(words))
-        for one in literals.called(words):
-            name = one.path[-1]
-            if name in places:
-                every = literals.given(one, tables, _NAMES)
-                found += [TestCall("rust", places[name], name, given) for given in every]
-    return with_near(list(dict.fromkeys(found)), literals.near)
+def _find_calls(sources: Sources) -> list[TestCall]:
+    path_by_function = {
+        name: path for path, text in sources.changed for name in _FUNCTION.findall(text)
+    }
+    calls: list[TestCall] = []
+    for _, text in (*sources.tests, *sources.changed):  # source files contain tests too
+        tokens = literals.tokenize_source(text)
+        tables = list(literals.find_loop_tables(tokens))
+        for call in literals.find_calls(tokens):
+            name = call.path[-1]
+            if name in path_by_function:
+                argument_lists = literals.expand_arguments(call, tables, _LITERAL_NAMES)
+                calls += [
+                    TestCall("rust", path_by_function[name], name, arguments)
+                    for arguments in argument_lists
+                ]
+    return add_variants(list(dict.fromkeys(calls)), literals.vary_call)
 
 
-def _lay(tree: str, calls: Mapping[int, TestCall], mark: str, commands: Sequence[str]) -> str:  # noqa: ARG001 - as all have it
-    place = next(iter(calls.values())).place
-    rows = [f'        ({n}, || format!("{{:?}}", {one})),' for n, one in calls.items()]
-    text = _PROGRAM.format(calls="\n".join(rows), mark=mark, seconds=CALL_S)
-    with open(os.path.join(tree, dirname(place), f"{mark}.rs"), "w", encoding="utf-8") as file:
+def _write_probe(
+    checkout_dir: str, calls: Mapping[int, TestCall], marker: str, commands: Sequence[str]
+) -> str:  # noqa: ARG001 - common signature
+    location = next(iter(calls.values())).place
+    rows = [f'        ({index}, || format!("{{:?}}", {call})),' for index, call in calls.items()]
+    text = _PROBE_TEMPLATE.format(calls="\n".join(rows), mark=marker, seconds=CALL_TIMEOUT_S)
+    with open(
+        os.path.join(checkout_dir, dirname(location), f"{marker}.rs"), "w", encoding="utf-8"
+    ) as file:
         file.write(text)
-    with open(os.path.join(tree, place), "r+", encoding="utf-8") as file:
-        if f"mod {mark};" not in file.read():
-            file.write(f'\n#[cfg(test)]\n#[allow(warnings)]\n#[path = "{mark}.rs"]\nmod {mark};\n')
-    crate = dirname(place)
-    while crate and not os.path.exists(os.path.join(tree, crate, "Cargo.toml")):
+    with open(os.path.join(checkout_dir, location), "r+", encoding="utf-8") as file:
+        if f"mod {marker};" not in file.read():
+            file.write(
+                f'\n#[cfg(test)]\n#[allow(warnings)]\n#[path = "{marker}.rs"]\nmod {marker};\n'
+            )
+    crate = dirname(location)
+    while crate and not os.path.exists(os.path.join(checkout_dir, crate, "Cargo.toml")):
         crate = dirname(crate)
-    is_library = os.path.exists(os.path.join(tree, crate, "src", "lib.rs"))
-    target = "--lib" if is_library and basename(place) != "main.rs" else "--bins"
-    folder = shlex.quote(join(".", crate))
-    return f"cd {folder} && cargo test {target} {mark} -- --nocapture"
+    is_library = os.path.exists(os.path.join(checkout_dir, crate, "src", "lib.rs"))
+    target = "--lib" if is_library and basename(location) != "main.rs" else "--bins"
+    directory = shlex.quote(join(".", crate))
+    return f"cd {directory} && cargo test {target} {marker} -- --nocapture"
 
 
 RUST = Language(
@@ -78,8 +89,8 @@ RUST = Language(
     title="Rust",
     files=re.compile(r"\.rs$"),
     tests=re.compile(r"(?:^|/)tests/.*\.rs$"),
-    calls=_calls,
-    program=_lay,
-    compiled=".rs",
-    template=_PROGRAM,
+    find_calls=_find_calls,
+    write_probe=_write_probe,
+    compiled_suffix=".rs",
+    template=_PROBE_TEMPLATE,
 )

@@ -1,105 +1,105 @@
 "use strict";
-// The page works without this file. It adds keys, and numbers that change while somebody reads.
+// Every page works without this script. It adds keyboard shortcuts and live updates.
 
-const all = (selector, within = document) => [...within.querySelectorAll(selector)];
+const queryAll = (selector, within = document) => [...within.querySelectorAll(selector)];
 
-// What can be decided has a tabindex; j and k go through it, and the keys that are drawn on its
-// buttons work only there: nothing is current until somebody moves.
-const stops = all("main [tabindex]");
-let at = -1;
-const mark = (to) => {
-  stops[at]?.removeAttribute("aria-current");
-  at = to;
-  stops[at].setAttribute("aria-current", "true");
+// Each item that takes a decision has a tabindex, and j and k move between them. A button's shortcut
+// works only within the current item, and no item is current until the user moves to one.
+const items = queryAll("main [tabindex]");
+let current = -1;
+const setCurrent = (index) => {
+  items[current]?.removeAttribute("aria-current");
+  current = index;
+  items[current].setAttribute("aria-current", "true");
 };
-stops.forEach((stop, i) => stop.addEventListener("focusin", () => mark(i)));
+items.forEach((item, i) => item.addEventListener("focusin", () => setCurrent(i)));
 document.addEventListener("keydown", (event) => {
-  if (event.key === "Escape") all("details[open][name]").forEach((one) => (one.open = false));
+  if (event.key === "Escape") queryAll("details[open][name]").forEach((element) => (element.open = false));
   if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
   if (event.target.closest("input:not([type=checkbox]), select, textarea")) return;
   const step = { j: 1, k: -1 }[event.key];
-  if (step) stops[Math.max(0, at + step)]?.focus();
-  else all(`[data-key="${CSS.escape(event.key)}"]`, stops[at] ?? document.createElement("p"))[0]?.click();
+  if (step) items[Math.max(0, current + step)]?.focus();
+  else queryAll(`[data-key="${CSS.escape(event.key)}"]`, items[current] ?? document.createElement("p"))[0]?.click();
   if (step || event.key === "/") event.preventDefault();
   if (event.key === "/") document.getElementById("find")?.focus();
 });
 
-// Whoever opens a form wants to type into it.
+// Focus the first field of a form when it opens.
 document.addEventListener("toggle", (event) => {
   if (event.target.open) event.target.querySelector("input:not([type=hidden]), textarea")?.focus();
 }, true);
 
-// "Select all" needs this file, so it is hidden until here.
-for (const master of all("[data-selects]")) {
-  const boxes = all(`input[type=checkbox][form="${master.dataset.selects}"]`);
-  master.closest("label").hidden = false;
-  master.addEventListener("change", () => boxes.forEach((box) => (box.checked = master.checked)));
-  for (const box of boxes) {
-    box.addEventListener("change", () => (master.checked = boxes.every((other) => other.checked)));
+// "Select all" needs this script, so it starts out hidden.
+for (const selectAll of queryAll("[data-selects]")) {
+  const checkboxes = queryAll(`input[type=checkbox][form="${selectAll.dataset.selects}"]`);
+  selectAll.closest("label").hidden = false;
+  selectAll.addEventListener("change", () => checkboxes.forEach((checkbox) => (checkbox.checked = selectAll.checked)));
+  for (const checkbox of checkboxes) {
+    checkbox.addEventListener("change", () => (selectAll.checked = checkboxes.every((other) => other.checked)));
   }
 }
 
-// The page reloads when the form that led to it has ended, unless that would lose some input.
+// Reload when the submitted form's action ends, unless that would discard the user's input.
 const submitted = new URLSearchParams(location.search).get("said");
 let edited = false;
 document.addEventListener("input", () => (edited = true));
 
-// What a test's square says is shown at once; arrows go through the squares of a row.
-const point = (square) => {
-  const say = document.getElementById("say");
-  if (!square || !say) return;
-  for (const one of all(".matrix .at")) one.classList.remove("at");
-  square.classList.add("at");
-  say.textContent = square.querySelector("title").textContent;
+// Show a test cell's tooltip text immediately. The arrow keys move through the cells of a row.
+const selectCell = (cell) => {
+  const caption = document.getElementById("say");
+  if (!cell || !caption) return;
+  for (const element of queryAll(".matrix .at")) element.classList.remove("at");
+  cell.classList.add("at");
+  caption.textContent = cell.querySelector("title").textContent;
 };
-document.addEventListener("pointerover", (event) => point(event.target.closest(".matrix rect")));
+document.addEventListener("pointerover", (event) => selectCell(event.target.closest(".matrix rect")));
 document.addEventListener("keydown", (event) => {
   const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key];
-  const squares = step && event.target.matches("tr") ? all(".matrix rect", event.target) : [];
-  if (!squares.length) return;
-  const now = squares.findIndex((one) => one.classList.contains("at"));
-  point(squares[Math.max(0, Math.min(now + step, squares.length - 1))]);
+  const cells = step && event.target.matches("tr") ? queryAll(".matrix rect", event.target) : [];
+  if (!cells.length) return;
+  const selected = cells.findIndex((element) => element.classList.contains("at"));
+  selectCell(cells[Math.max(0, Math.min(selected + step, cells.length - 1))]);
   event.preventDefault();
 });
 
-// Only a page that is in view listens: a browser has six connections for a host.
+// Only a visible page subscribes, because a browser allows just six connections for each host.
 const live = document.getElementById("live");
 let source = null;
-let tries = 0;
-function tell(now) {
-  tries = 0;
+let failures = 0;
+function applyUpdate(update) {
+  failures = 0;
   live.textContent = "live";
   live.classList.add("on");
-  for (const one of all("[data-number]")) {
-    if (one.dataset.number in now) one.textContent = now[one.dataset.number] || "";
+  for (const element of queryAll("[data-number]")) {
+    if (element.dataset.number in update) element.textContent = update[element.dataset.number] || "";
   }
-  for (const one of all("[data-set]")) {
-    const [attribute, name] = one.dataset.set.split(" "); // such as the path of a drawing
-    if (name in now) one.setAttribute(attribute, now[name]);
+  for (const element of queryAll("[data-set]")) {
+    const [attribute, name] = element.dataset.set.split(" "); // for example, an SVG path
+    if (name in update) element.setAttribute(attribute, update[name]);
   }
-  for (const act of all("[data-act]")) {
-    const seconds = now.acts[act.dataset.act];
-    if (seconds !== undefined) act.querySelector("[data-seconds]").textContent = seconds;
-    else if (act.dataset.act === submitted && !edited) location.reload();
-    else act.querySelector("a").textContent = "It has ended: show what came of it";
+  for (const action of queryAll("[data-act]")) {
+    const seconds = update.acts[action.dataset.act];
+    if (seconds !== undefined) action.querySelector("[data-seconds]").textContent = seconds;
+    else if (action.dataset.act === submitted && !edited) location.reload();
+    else action.querySelector("a").textContent = "Finished: show the result";
   }
   const { mark, needed } = document.body.dataset;
-  document.getElementById("news").hidden = `${now.mark} ${now.needed}` === `${mark} ${needed}`;
-  document.dispatchEvent(new CustomEvent("numbers", { detail: now }));
+  document.getElementById("news").hidden = `${update.mark} ${update.needed}` === `${mark} ${needed}`;
+  document.dispatchEvent(new CustomEvent("numbers", { detail: update }));
 }
-function listen() {
+function subscribe() {
   source?.close();
   source = document.hidden ? null : new EventSource(document.body.dataset.live);
   if (!source) return;
-  source.onmessage = (event) => tell(JSON.parse(event.data));
+  source.onmessage = (event) => applyUpdate(JSON.parse(event.data));
   source.onerror = () => {
     live.classList.remove("on");
-    live.textContent = "not live";
-    if (++tries < 5) return;
-    source.close(); // Whoever takes the port next gets nothing from this page.
-    live.textContent = "ended: start `waggle web` again";
-    for (const one of all("form button")) one.disabled = true;
+    live.textContent = "offline";
+    if (++failures < 5) return;
+    source.close(); // Never send the secret URL to the next process on this port.
+    live.textContent = "server stopped: run `waggle web` again";
+    for (const element of queryAll("form button")) element.disabled = true;
   };
 }
-document.addEventListener("visibilitychange", listen);
-listen();
+document.addEventListener("visibilitychange", subscribe);
+subscribe();

@@ -1,4 +1,4 @@
-// Jest runs this before each file of tests, so the controls are tests of each.
+// Jest runs this before each test file, which adds the canary tests to every file.
 test(process.env.EXAM_PASSES, () => { expect(1).toBe(1); });
 const fails = () => { expect(1).toBe(2); };
 if (test.failing) test.failing(process.env.EXAM_FAILS, fails);

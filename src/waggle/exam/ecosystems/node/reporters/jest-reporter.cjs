@@ -1,9 +1,9 @@
-// A reporter of Jest's: a line for each test, or for a file that could not be loaded.
-const {say} = require('./report.cjs');
+// A Jest reporter that records one line for each test, or for a file that failed to load.
+const {recordResult} = require('./report.cjs');
 
 module.exports = class {
   onTestResult(_test, result) {
-    if (result.testExecError || (result.failureMessage && !result.testResults.length)) say('', 'failed', result.testFilePath, result.testExecError || result.failureMessage);
-    for (const one of result.testResults) say([...one.ancestorTitles, one.title].join(' > '), one.status, result.testFilePath, '', (one.failureMessages || [])[0]);
+    if (result.testExecError || (result.failureMessage && !result.testResults.length)) recordResult('', 'failed', result.testFilePath, result.testExecError || result.failureMessage);
+    for (const testCase of result.testResults) recordResult([...testCase.ancestorTitles, testCase.title].join(' > '), testCase.status, result.testFilePath, '', (testCase.failureMessages || [])[0]);
   }
 };

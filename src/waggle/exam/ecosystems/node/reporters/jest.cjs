@@ -1,10 +1,10 @@
-// Jest: its settings, once read, get one more reporter and one more file of set-up.
+// Patches Jest's loaded configuration to add waggle's reporter and the canary setup file.
 const Module = require('module');
 const path = require('path');
 const load = Module._load;
 
-function withOurs({globalConfig, configs, ...rest}) {
-  const controls = process.env.EXAM_PASSES ? [path.join(__dirname, 'jest-controls.cjs')] : [];
+function addReporterAndCanaries({globalConfig, configs, ...rest}) {
+  const canaries = process.env.EXAM_PASSES ? [path.join(__dirname, 'jest-controls.cjs')] : [];
   const names = `${process.env.EXAM_PASSES}|${process.env.EXAM_FAILS}`;
   const selected = globalConfig.testNamePattern;
   const reporters = globalConfig.reporters || [['default', {}]];
@@ -13,14 +13,14 @@ function withOurs({globalConfig, configs, ...rest}) {
     globalConfig: Object.freeze({
       ...globalConfig,
       reporters: [...reporters, [path.join(__dirname, 'jest-reporter.cjs'), {}]],
-      testNamePattern: selected && controls.length ? `(${selected})|${names}` : selected,
+      testNamePattern: selected && canaries.length ? `(${selected})|${names}` : selected,
     }),
-    configs: configs.map(one => Object.freeze({...one, setupFilesAfterEnv: [...(one.setupFilesAfterEnv || []), ...controls]})),
+    configs: configs.map(config => Object.freeze({...config, setupFilesAfterEnv: [...(config.setupFilesAfterEnv || []), ...canaries]})),
   };
 }
 
-Module._load = function (request, ...more) {
-  const found = load.call(this, request, ...more);
-  if (request !== 'jest-config' || !found.readConfigs) return found;
-  return {...found, readConfigs: async (...asked) => withOurs(await found.readConfigs(...asked))};
+Module._load = function (request, ...rest) {
+  const loaded = load.call(this, request, ...rest);
+  if (request !== 'jest-config' || !loaded.readConfigs) return loaded;
+  return {...loaded, readConfigs: async (...args) => addReporterAndCanaries(await loaded.readConfigs(...args))};
 };

@@ -1,19 +1,19 @@
-// Mocha: its runner tells of each test, and gets the controls. It is loaded before this is.
+// Patches Mocha's runner, which is already loaded, to record each test and add the canary tests.
 const assert = require('assert');
-const {say} = require('./report.cjs');
-const of = name => {
-  const found = Object.keys(require.cache).find(one => new RegExp(`mocha[\\\\/]lib[\\\\/]${name}\\.js$`).test(one));
-  return found && require(found);
+const {recordResult} = require('./report.cjs');
+const findMochaModule = name => {
+  const modulePath = Object.keys(require.cache).find(file => new RegExp(`mocha[\\\\/]lib[\\\\/]${name}\\.js$`).test(file));
+  return modulePath && require(modulePath);
 };
-const Runner = of('runner'), Test = of('test');
-const titles = one => one ? titles(one.parent).concat(one.title || []) : []; // before mocha 4, none are given
-const named = one => titles(one).join(' > ');
+const Runner = findMochaModule('runner'), Test = findMochaModule('test');
+const titles = node => node ? titles(node.parent).concat(node.title || []) : []; // Mocha 3 has no titlePath()
+const fullName = node => titles(node).join(' > ');
 
-function addControls(runner) {
+function addCanaries(runner) {
   const {EXAM_PASSES: passes, EXAM_FAILS: fails} = process.env;
   const inner = new Test('inner', () => { assert.strictEqual(1, 2); });
   runner.suite.addTest(new Test(passes, () => {}));
-  // Mocha knows no expected failure: this runs a failing test, and passes if that failed.
+  // Mocha has no expected failures, so this test runs a failing one and passes if that fails.
   runner.suite.addTest(new Test(fails, function (done) {
     inner.parent = runner.suite;
     inner.ctx = this;
@@ -25,16 +25,16 @@ function addControls(runner) {
 
 if (Runner && Test) {
   const run = Runner.prototype.run;
-  Runner.prototype.run = function (...given) {
-    const tell = result => test => say(named(test), result, test.file);
-    this.on('pass', tell('passed'));
-    this.on('pending', tell('skipped'));
+  Runner.prototype.run = function (...args) {
+    const recordAs = result => test => recordResult(fullName(test), result, test.file);
+    this.on('pass', recordAs('passed'));
+    this.on('pending', recordAs('skipped'));
     this.on('fail', (test, error) => {
-      // Tests of a suite that could not be set up did not run: it is named itself.
-      if (test.type === 'hook') say(named(test.parent), 'failed', test.file, '', error);
-      else say(named(test), 'failed', test.file, '', error);
+      // If a hook fails, the suite's tests do not run, so record the suite itself.
+      if (test.type === 'hook') recordResult(fullName(test.parent), 'failed', test.file, '', error);
+      else recordResult(fullName(test), 'failed', test.file, '', error);
     });
-    if (process.env.EXAM_PASSES) addControls(this);
-    return run.apply(this, given);
+    if (process.env.EXAM_PASSES) addCanaries(this);
+    return run.apply(this, args);
   };
 }

@@ -1,10 +1,10 @@
-// Loaded by every Node of an exam (NODE_OPTIONS=--require): finds out whether it is a test runner's,
-// and has that one report and run the controls. It runs in strangers' Nodes, from version 12 on.
+// Preloaded into every Node process of a test run (NODE_OPTIONS=--require). If the process is a test
+// runner, this adds the reporter and the canary tests. It must work in any project's Node from 12 on.
 const path = require('path');
 const env = process.env;
 const main = process.argv[1] || '';
-const {begin} = require('./report.cjs');
-const beside = name => path.join(__dirname, name);
+const {markStarted} = require('./report.cjs');
+const siblingPath = name => path.join(__dirname, name);
 
 function isRunner(name) {
   return new RegExp(`[\\\\/](\\.bin[\\\\/]_?${name}|${name}(-cli)?[\\\\/](bin[\\\\/])?_?${name})(\\.[cm]?js)?$`).test(main);
@@ -12,26 +12,26 @@ function isRunner(name) {
 
 function start() {
   if (env.EXAM_NODE === 'test' || env.NODE_TEST_CONTEXT) {
-    // What tests start themselves is none of the exam's.
+    // Processes that the tests start are not part of the test run.
     const isParent = process.execArgv.includes('--test');
     if (!isParent) {
       env.EXAM_INSIDE = '1';
-      require('./node-test.cjs').addControls();
+      require('./node-test.cjs').addCanaries();
     }
   } else if (process.execArgv.includes('--test') || require('./node-test.cjs').isTest(main)) {
     require('./node-test.cjs').startWithReporter();
   } else if (isRunner('jest')) {
-    begin();
+    markStarted();
     env.EXAM_INSIDE = '1';
     require('./jest.cjs');
   } else if (isRunner('vitest')) {
-    begin();
+    markStarted();
     env.EXAM_INSIDE = '1';
-    process.argv.push('--reporter=default', `--reporter=${beside('vitest.mjs')}`);
+    process.argv.push('--reporter=default', `--reporter=${siblingPath('vitest.mjs')}`);
   } else if (isRunner('mocha')) {
-    begin();
+    markStarted();
     env.EXAM_INSIDE = '1';
-    process.argv.push('--require', beside('mocha.cjs'));
+    process.argv.push('--require', siblingPath('mocha.cjs'));
   }
 }
 

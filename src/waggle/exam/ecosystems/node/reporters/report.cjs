@@ -1,25 +1,25 @@
-// Writes the report of an exam's single tests: a line for each, in one write, since others write too.
+// Writes the per-test report. Each line is a single write, because other processes append to it too.
 const fs = require('fs');
 
-const rows = why => String((why && why.message) || why || '').replace(/\x1b\[[\d;]*m/g, '').split('\n').map(row => row.trim()).filter(row => row);
+const toLines = error => String((error && error.message) || error || '').replace(/\x1b\[[\d;]*m/g, '').split('\n').map(row => row.trim()).filter(row => row);
 
-// Give the first line that says why a file could not be loaded.
-exports.reason = why => rows(why).find(row => !row.startsWith('●')) || '';
+// Return the first line that explains why a file failed to load.
+exports.reason = error => toLines(error).find(row => !row.startsWith('●')) || '';
 
-// Give what a test that failed said, without the way to it.
-exports.message = why => {
-  const said = rows(why);
-  const way = said.findIndex(row => row.startsWith('at '));
-  return said.slice(0, way < 0 ? undefined : way).join(' ').slice(0, 300);
+// Return a failed test's message without its stack trace.
+exports.message = error => {
+  const lines = toLines(error);
+  const stackStart = lines.findIndex(row => row.startsWith('at '));
+  return lines.slice(0, stackStart < 0 ? undefined : stackStart).join(' ').slice(0, 300);
 };
 
-exports.begin = () => fs.appendFileSync(process.env.EXAM_REPORT + '.begun', '');
+exports.markStarted = () => fs.appendFileSync(process.env.EXAM_REPORT + '.begun', '');
 
-exports.say = (test, result, file, unloaded, why) => {
-  const words = {pending: 'skipped', skip: 'skipped', todo: 'skipped', disabled: 'skipped', pass: 'passed', fail: 'failed'};
-  const told = {test, result: words[result] || result, file: file || '', unloaded: exports.reason(unloaded), why: exports.message(why)};
-  // Jest, vitest and mocha know no expected failure that they would tell of: there the control
-  // that fails passes if it failed.
-  if (test.includes(process.env.EXAM_FAILS || '\0') && told.result === 'passed') told.result = 'xfailed';
-  fs.appendFileSync(process.env.EXAM_REPORT, JSON.stringify(told) + '\n');
+exports.recordResult = (test, result, file, unloaded, error) => {
+  const aliases = {pending: 'skipped', skip: 'skipped', todo: 'skipped', disabled: 'skipped', pass: 'passed', fail: 'failed'};
+  const record = {test, result: aliases[result] || result, file: file || '', unloaded: exports.reason(unloaded), why: exports.message(error)};
+  // Jest, Vitest and Mocha do not report expected failures. They report the failing canary test
+  // as passed if it failed as intended.
+  if (test.includes(process.env.EXAM_FAILS || '\0') && record.result === 'passed') record.result = 'xfailed';
+  fs.appendFileSync(process.env.EXAM_REPORT, JSON.stringify(record) + '\n');
 };

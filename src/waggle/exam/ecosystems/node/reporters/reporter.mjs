@@ -1,4 +1,4 @@
-// A reporter of Node's runner: a line for each test; what the user sees comes from another one.
+// A node:test reporter that writes one line for each test. Another reporter produces the visible output.
 export default async function* report(source) {
   const names = [];
   for await (const {type, data} of source) {
@@ -8,7 +8,7 @@ export default async function* report(source) {
     const result = data.skip !== undefined ? 'skipped'
       : data.todo !== undefined ? (passed ? 'xpassed' : 'xfailed')
       : passed ? 'passed' : 'failed';
-    // A file that ends badly, or has no tests, is a test by its own name.
+    // Node reports a file that crashes or has no tests as a test named after the file.
     const isFile = !data.nesting && data.file && data.file.endsWith(data.name);
     const test = isFile ? '' : [...names.slice(0, data.nesting), data.name].join(' > ');
     const error = result === 'failed' && data.details && data.details.error;

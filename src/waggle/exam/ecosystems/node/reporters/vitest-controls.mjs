@@ -1,4 +1,4 @@
-// Vitest runs this before each file of tests, so the controls are tests of each.
+// Vitest runs this before each test file, which adds the canary tests to every file.
 import {expect, test} from 'vitest';
 
 test(process.env.EXAM_PASSES, () => { expect(1).toBe(1); });

@@ -1,6 +1,7 @@
-"""A plugin of pytest's (-p exam_pytest): says how each test ended, and adds the controls.
+"""A pytest plugin (`-p exam_pytest`) that reports each test's outcome and adds the canary tests.
 
-It runs in strangers' environments: whatever pytest, from 3.6 on whatever Python, and nothing else.
+It runs in the project's environment, so it must work with any pytest on Python 3.6 or later, and
+must not import anything else.
 """
 
 import os
@@ -8,121 +9,125 @@ import types
 import unittest
 
 import pytest
-from exam_report import begin, is_nested, say
+from exam_report import is_nested_run, mark_started, report_outcome
 
-if os.environ.get("EXAM_REPORT") and not is_nested():
-    begin()  # before any conftest.py is loaded, which may end it all
-
-
-def passes():
-    """Hold, whatever the project does."""
+if os.environ.get("EXAM_REPORT") and not is_nested_run():
+    mark_started()  # before any conftest.py is loaded, which may abort the run
 
 
-def fails():
-    """Fail as it must: where assertions of one kind let all pass, so does this."""
+def passing_canary():
+    """Pass, regardless of the project's code."""
+
+
+def failing_canary():
+    """Fail, unless either kind of assertion has been patched to always pass."""
     try:
         unittest.TestCase().assertEqual(1, 2)
     except AssertionError:
         assert [1] == [2]
 
 
-class Controls(pytest.Module):
-    """The controls' module, which is no file of the project's."""
+class CanaryModule(pytest.Module):
+    """The module of the canary tests, which has no file in the project."""
 
     def _getobj(self):
         return types.ModuleType("exam_controls")
 
 
-def controls(session):
-    """Give the controls as tests of this session: two, and once more the one that fails."""
+def collect_canaries(session):
+    """Return the canary items to run first (passing, failing) and last (failing again)."""
     path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "exam_controls.py")
     try:
         import pathlib
 
-        module = Controls.from_parent(session, path=pathlib.Path(path))
+        module = CanaryModule.from_parent(session, path=pathlib.Path(path))
     except TypeError:  # before pytest 7
         import py
 
-        module = Controls.from_parent(session, fspath=py.path.local(path))
+        module = CanaryModule.from_parent(session, fspath=py.path.local(path))
     expected = pytest.mark.xfail(strict=True, raises=AssertionError)
     names = os.environ["EXAM_PASSES"], os.environ["EXAM_FAILS"]
-    made = []
-    for name, function in ((names[0], passes), (names[1], fails), (names[1] + "_again", fails)):
-        one = types.FunctionType(function.__code__, function.__globals__, "test_" + name)
-        one = expected(one) if function is fails else one
-        setattr(module.obj, one.__name__, one)
-        made.append(list(module._genfunctions(one.__name__, one)))  # noqa: SLF001 - as collection does
-    return made[0] + made[1], made[2]
+    items = []
+    for name, function in (
+        (names[0], passing_canary),
+        (names[1], failing_canary),
+        (names[1] + "_again", failing_canary),
+    ):
+        test_function = types.FunctionType(function.__code__, function.__globals__, "test_" + name)
+        test_function = expected(test_function) if function is failing_canary else test_function
+        setattr(module.obj, test_function.__name__, test_function)
+        items.append(list(module._genfunctions(test_function.__name__, test_function)))  # noqa: SLF001 - as pytest's collection does
+    return items[0] + items[1], items[2]
 
 
-def reason(text):
-    """Give the last of pytest's words on an error: lines of it begin with an E."""
-    rows = [row.strip() for row in text.splitlines() if row.strip()]
-    errors = [row[1:].strip() for row in rows if row.startswith("E ")]
-    return (errors or rows or ["no word"])[-1]
+def extract_last_error(text):
+    """Return the last line of pytest's error report. Error lines start with `E`."""
+    rows = [row.strip_signatures() for row in text.splitlines() if row.strip_signatures()]
+    errors = [row[1:].strip_signatures() for row in rows if row.startswith("E ")]
+    return (errors or rows or ["no error message"])[-1]
 
 
-def message(report):
-    """Give the first line of what a test that failed said; "" where it said nothing."""
+def extract_failure_message(report):
+    """Return the first line of a failed test's message, or ""."""
     crash = getattr(report.longrepr, "reprcrash", None)
     return str(getattr(crash, "message", "") or report.longrepr or "").strip().split("\n")[0]
 
 
-def is_named(report, names):
-    """Tell whether one of these names is in that of the test."""
+def matches_any_name(report, names):
+    """Return whether the test's node id contains one of `names`."""
     return any(name in (getattr(report, "nodeid", None) or "") for name in names)
 
 
 class Reporter:
-    """What listens to one session."""
+    """The hooks that observe one pytest session."""
 
     def __init__(self):
-        self.ends = {}
-        self.why = {}
+        self.outcomes = {}
+        self.failure_messages = {}
         self.unloaded = set()
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, session, items):
-        """Add the controls to what was selected; where that is nothing, nothing passes."""
+        """Add the canary tests, unless no test was selected, so that an empty run cannot pass."""
         yield
         if items and os.environ.get("EXAM_PASSES"):
-            first, last = controls(session)
+            first, last = collect_canaries(session)
             items[:] = first + items + last
 
     def pytest_runtest_logreport(self, report):
-        """Note each part of a test, and say how the worst of them ended."""
+        """Record the outcome of each phase of a test, and report the worst one."""
         if report.when == "setup" or report.outcome == "rerun":
-            self.ends[report.nodeid] = []
+            self.outcomes[report.nodeid] = []
         if report.outcome in ("passed", "failed", "skipped"):
-            word = report.outcome
+            outcome = report.outcome
             if hasattr(report, "wasxfail"):
-                word = {"skipped": "xfailed", "passed": "xpassed"}.get(word, word)
-            self.ends.setdefault(report.nodeid, []).append(word)
-            if word == "failed":
-                self.why.setdefault(report.nodeid, message(report))
+                outcome = {"skipped": "xfailed", "passed": "xpassed"}.get(outcome, outcome)
+            self.outcomes.setdefault(report.nodeid, []).append(outcome)
+            if outcome == "failed":
+                self.failure_messages.setdefault(report.nodeid, extract_failure_message(report))
         if report.when == "teardown":
-            why = self.why.pop(report.nodeid, "")
-            say(report.nodeid, self.ends.pop(report.nodeid), why=why)
+            failure_message = self.failure_messages.pop(report.nodeid, "")
+            report_outcome(report.nodeid, self.outcomes.pop(report.nodeid), message=failure_message)
 
     def pytest_collectreport(self, report):
-        """Say which files could not be loaded: each worker of xdist tells of them."""
+        """Report each file that fails to load once, although every xdist worker reports it."""
         if report.failed and report.nodeid not in self.unloaded:
             self.unloaded.add(report.nodeid)
-            say(report.nodeid, ["failed"], reason(str(report.longrepr)))
+            report_outcome(report.nodeid, ["failed"], extract_last_error(str(report.longrepr)))
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self, terminalreporter):
-        """Leave the controls out of pytest's last words: people count their own tests."""
+        """Remove the canary tests from pytest's summary, so that it counts only the project's."""
         names = [os.environ.get(name) for name in ("EXAM_PASSES", "EXAM_FAILS")]
         names = [name for name in names if name]
-        for ending, reports in list(terminalreporter.stats.items()):
-            kept = [one for one in reports if not is_named(one, names)]
-            if len(kept) < len(reports):
-                terminalreporter.stats[ending] = kept
+        for outcome, reports in list(terminalreporter.stats.items()):
+            project_reports = [report for report in reports if not matches_any_name(report, names)]
+            if len(project_reports) < len(reports):
+                terminalreporter.stats[outcome] = project_reports
 
 
 class WorkerReporter(Reporter):
-    """In a worker of xdist: its tests' ends are said by who started it."""
+    """The hooks for an xdist worker. The controller process reports its tests' outcomes."""
 
     pytest_runtest_logreport = None
     pytest_collectreport = None
@@ -130,7 +135,7 @@ class WorkerReporter(Reporter):
 
 
 def pytest_configure(config):
-    """Listen to the exam's own session: tests that start a pytest mean theirs."""
-    if os.environ.get("EXAM_REPORT") and not is_nested():
+    """Register the reporter, except in a pytest session that a test has started."""
+    if os.environ.get("EXAM_REPORT") and not is_nested_run():
         reporter = WorkerReporter() if hasattr(config, "workerinput") else Reporter()
         config.pluginmanager.register(reporter, "exam-reporter")

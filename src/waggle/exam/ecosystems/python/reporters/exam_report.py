@@ -1,36 +1,35 @@
-"""Writes the report of an exam's single tests, for the reporters beside it."""
+"""Write the test case report, for the reporters in this directory."""
 
 import json
 import os
 
-_WORST = ("failed", "skipped", "xfailed", "xpassed", "passed")
+_WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
 
 
-def is_nested():
-    """Tell whether a test of the project's started this: its tests are none of the exam's."""
+def is_nested_run():
+    """Return whether one of the project's tests started this run, which is then not reported."""
     return bool(os.environ.get("EXAM_INSIDE") or os.environ.get("PYTEST_CURRENT_TEST"))
 
 
-def begin():
-    """Note that a runner was started that tells of every test."""
+def mark_started():
+    """Record that a runner that reports every test has started."""
     with open(os.environ["EXAM_REPORT"] + ".begun", "a"):
         pass
 
 
-def say(test, ends, unloaded="", why=""):
-    """Write down how a test ended, by the worst of its parts, or why a file could not be loaded.
+def report_outcome(test, outcomes, unloaded="", message=""):
+    """Append a test's worst outcome, or the reason why a file failed to load, to the report.
 
-    `why` is what a test said that failed.
-
-    One write for each line, since other processes write to the same file.
+    `message` is the failure message of a failed test. Each line is a single write, because other
+    processes append to the same file.
     """
-    told = {
+    record = {
         "test": test,
-        "result": min(ends, key=_WORST.index),
+        "result": min(outcomes, key=_WORST_FIRST.index),
         "unloaded": unloaded,
-        "why": why[:300],
+        "why": message[:300],
     }
-    line = json.dumps(told) + "\n"
+    line = json.dumps(record) + "\n"
     handle = os.open(os.environ["EXAM_REPORT"], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
     try:
         os.write(handle, line.encode())

@@ -1,12 +1,12 @@
-"""What unittest's runner says and runs in an exam; loaded by sitecustomize.py beside it."""
+"""Reporting and canary tests for unittest's runner. Loaded by sitecustomize.py."""
 
 import os
 import re
 import unittest
 
-from exam_report import begin, is_nested, say
+from exam_report import is_nested_run, mark_started, report_outcome
 
-_ENDS = {
+_OUTCOME_BY_METHOD = {
     "addSuccess": "passed",
     "addFailure": "failed",
     "addError": "failed",
@@ -16,32 +16,32 @@ _ENDS = {
 }
 
 
-def watch(runner):
-    """Have a class of runners add the controls, and its results say what they are told."""
-    plain = runner.run
+def patch_runner(runner):
+    """Patch a runner class to add the canary tests and to report each outcome."""
+    original = runner.run
 
     def run(self, test):
-        if is_nested():
-            return plain(self, test)
-        begin()
-        make = self._makeResult
-        self._makeResult = lambda: listening(make())
+        if is_nested_run():
+            return original(self, test)
+        mark_started()
+        make_result = self._makeResult
+        self._makeResult = lambda: instrument_result(make_result())
         os.environ["EXAM_INSIDE"] = "1"
         try:
             if test.countTestCases() and os.environ.get("EXAM_PASSES"):
-                passes, fails, again = controls()
-                test = unittest.TestSuite([passes, fails, test, again])
-            return plain(self, test)
+                passes, fails, fails_again = build_canaries()
+                test = unittest.TestSuite([passes, fails, test, fails_again])
+            return original(self, test)
         finally:
             del os.environ["EXAM_INSIDE"], self._makeResult
 
     runner.run = run
 
 
-def controls():
-    """Give a test that passes, one that fails and is expected to, and that once more.
+def build_canaries():
+    """Return a passing test, an expected failure, and that expected failure again.
 
-    Who stops at the first failure does not get to the last.
+    A run that stops at the first failure never reaches the last one.
     """
 
     def passes(self):
@@ -56,73 +56,83 @@ def controls():
     return [case(name) for name in (*names, names[1])]
 
 
-class Ends:
-    """How the parts of tests under way ended."""
+class OutcomeTracker:
+    """Collects the outcomes of the tests that are running."""
 
     def __init__(self):
-        self.parts = {}
-        self.why = {}
+        self.outcomes = {}
+        self.failure_messages = {}
 
-    def start(self, test):
-        """Begin a test."""
-        self.parts[id(test)] = []
+    def start_test(self, test):
+        """Start tracking `test`."""
+        self.outcomes[id(test)] = []
 
-    def end(self, test, end, why=""):
-        """Note how a test ended; what cannot be loaded or set up has not begun."""
-        if type(test).__name__ == "_FailedTest" and why:
-            self.parts.pop(id(test), None)
-            say(name_of(test), [end], why)
-        elif id(test) in self.parts:
-            self.parts[id(test)].append(end)
-            if end == "failed":
-                self.why.setdefault(id(test), why)
+    def add_outcome(self, test, outcome, message=""):
+        """Record an outcome. A test that failed to load or set up was never started."""
+        if type(test).__name__ == "_FailedTest" and message:
+            self.outcomes.pop(id(test), None)
+            report_outcome(get_test_name(test), [outcome], message)
+        elif id(test) in self.outcomes:
+            self.outcomes[id(test)].append(outcome)
+            if outcome == "failed":
+                self.failure_messages.setdefault(id(test), message)
         else:
-            say(name_of(test), [end], why=why if end == "failed" else "")
+            report_outcome(
+                get_test_name(test), [outcome], message=message if outcome == "failed" else ""
+            )
 
-    def end_part(self, test, _part, error):
-        """Note how a part of a test ended that has a name of its own."""
+    def add_subtest_outcome(self, test, _part, error):
+        """Record the outcome of a subtest."""
         if error is not None:
-            self.end(test, "failed")
+            self.add_outcome(test, "failed")
 
-    def stop(self, test):
-        """Say how a test ended; one without any word has passed in all its parts."""
-        if id(test) in self.parts:
-            why = self.why.pop(id(test), "")
-            say(name_of(test), self.parts.pop(id(test)) or ["passed"], why=why)
+    def stop_test(self, test):
+        """Report the outcome of `test`. If it has none, all its subtests passed."""
+        if id(test) in self.outcomes:
+            message = self.failure_messages.pop(id(test), "")
+            report_outcome(
+                get_test_name(test), self.outcomes.pop(id(test)) or ["passed"], message=message
+            )
 
 
-def listening(result):
-    """Have a result say how each test ended."""
-    ends = Ends()
-    notes = {"startTest": ends.start, "stopTest": ends.stop, "addSubTest": ends.end_part}
-    for name, end in _ENDS.items():
-        notes[name] = lambda test, *more, end=end: ends.end(test, end, reason(more))
-    for name, note in notes.items():
-        plain = getattr(result, name, None)
-        if plain is not None:
-            setattr(result, name, heard(plain, note))
+def instrument_result(result):
+    """Patch a unittest result object to report each test's outcome."""
+    tracker = OutcomeTracker()
+    callbacks = {
+        "startTest": tracker.start_test,
+        "stopTest": tracker.stop_test,
+        "addSubTest": tracker.add_subtest_outcome,
+    }
+    for name, outcome in _OUTCOME_BY_METHOD.items():
+        callbacks[name] = lambda test, *details, outcome=outcome: tracker.add_outcome(
+            test, outcome, extract_last_error(details)
+        )
+    for name, callback in callbacks.items():
+        original = getattr(result, name, None)
+        if original is not None:
+            setattr(result, name, wrap_with_callback(original, callback))
     return result
 
 
-def reason(more):
-    """Give the last line of an error that a result is told with a test; "" where it is none."""
-    error = more[0] if more else None
+def extract_last_error(details):
+    """Return the last line of the error passed to a result method, or "" if there is none."""
+    error = details[0] if details else None
     rows = str(error[1]).split("\n") if isinstance(error, tuple) else []
     return ([""] + [row.strip() for row in rows if row.strip()])[-1]
 
 
-def heard(plain, note):
-    """Give a method that notes what it is told, and does what it did."""
+def wrap_with_callback(original, callback):
+    """Return a function that passes its arguments to `callback` and then to `original`."""
 
-    def told(*given):
-        note(*given)
-        return plain(*given)
+    def wrapper(*args):
+        callback(*args)
+        return original(*args)
 
-    return told
+    return wrapper
 
 
-def name_of(test):
-    """Give a test's name; that of its module or class where those could not be set up."""
+def get_test_name(test):
+    """Return a test's name, or that of its module or class if their setup failed."""
     name = test.id().replace("unittest.loader._FailedTest.", "")
-    whole = re.match(r"(?:setUp|tearDown)(?:Class|Module) \((.+)\)$", name)
-    return whole.group(1) if whole else name
+    fixture_error = re.match(r"(?:setUp|tearDown)(?:Class|Module) \((.+)\)$", name)
+    return fixture_error.group(1) if fixture_error else name

@@ -1,26 +1,26 @@
-"""Runs at the start of every Python of an exam: unittest says how each test ended.
+"""Runs when any interpreter of a test run starts, and makes unittest report each outcome.
 
-Nothing is imported until unittest's runner is: most Pythons of an exam run no tests.
+Nothing is imported until unittest's runner is, because most interpreters run no tests.
 """
 
 import os
 import sys
 
 
-def load_and_watch(load, module):
-    """Load unittest's runner, and watch it."""
+def load_and_patch_runner(load, module):
+    """Load unittest's runner module and patch it."""
     load(module)
-    from exam_unittest import watch
+    from exam_unittest import patch_runner
 
-    watch(module.TextTestRunner)
+    patch_runner(module.TextTestRunner)
 
 
-class Finder:
-    """Finds unittest's runner as others do, and watches it once it is loaded."""
+class RunnerFinder:
+    """An import hook that patches unittest's runner once it is loaded."""
 
     @classmethod
     def find_spec(cls, name, path=None, target=None):
-        """Give the runner's spec with a loader that watches."""
+        """Return the spec of `unittest.runner`, with a loader that patches it."""
         if name != "unittest.runner":
             return None
         sys.meta_path.remove(cls)
@@ -30,27 +30,27 @@ class Finder:
                 import functools
 
                 load = spec.loader.exec_module
-                spec.loader.exec_module = functools.partial(load_and_watch, load)
+                spec.loader.exec_module = functools.partial(load_and_patch_runner, load)
                 return spec
         return None
 
 
-def give_way():
-    """Run the sitecustomize that this one stands before, where there is one."""
+def run_shadowed_sitecustomize():
+    """Run the sitecustomize module that this one shadows, if there is one."""
     here = os.path.dirname(os.path.abspath(__file__))
-    ours = [entry for entry in sys.path if os.path.abspath(entry) == here]
-    sys.path[:] = [entry for entry in sys.path if entry not in ours]
-    own = sys.modules.pop("sitecustomize", None)
+    own_entries = [entry for entry in sys.path if os.path.abspath(entry) == here]
+    sys.path[:] = [entry for entry in sys.path if entry not in own_entries]
+    own_module = sys.modules.pop("sitecustomize", None)
     try:
         import sitecustomize  # noqa: F401
     except ImportError as error:
         if error.name != "sitecustomize":
             raise
-        sys.modules["sitecustomize"] = own
+        sys.modules["sitecustomize"] = own_module
     finally:
-        sys.path[:0] = ours
+        sys.path[:0] = own_entries
 
 
 if os.environ.get("EXAM_REPORT"):
-    sys.meta_path.insert(0, Finder)
-give_way()
+    sys.meta_path.insert(0, RunnerFinder)
+run_shadowed_sitecustomize()
