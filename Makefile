@@ -57,10 +57,10 @@ $(RIVALS)/installed: Makefile
 	@touch $@
 
 bench-choice: $(RIVALS)/installed ## replay real results through the choice and other rules (DATA=folder)
-	OPENBLAS_NUM_THREADS=1 PYTHONPATH=src $(RIVALS)/bin/python -m bench.choice --data $(DATA) $(QUICK)
+	OPENBLAS_NUM_THREADS=1 PYTHONPATH=src $(RIVALS)/bin/python -m bench.ranking --data $(DATA) $(QUICK)
 
 bench-bet: .venv/installed ## own logs or a coordinator? into docs/BET.md (DATA=folder, REAL=1)
-	$(BIN)/python -m bench.bet $(if $(DATA),--data $(DATA)) $(if $(REAL),--real)
+	$(BIN)/python -m bench.coordination $(if $(DATA),--data $(DATA)) $(if $(REAL),--real)
 
 cheats: .venv/installed ## try ways to pass exams without work, and write the table in docs/TRUST.md
 	$(BIN)/python -m bench.cheats
@@ -69,10 +69,10 @@ replay: .venv/installed ## replay real commits through `waggle work` (ARGS="CLON
 	$(BIN)/python -m bench.replay $(ARGS)
 
 bench-question: .venv/installed ## what one question is worth, on recorded programs (DATA=folder)
-	$(BIN)/python -m bench.choice.question --data $(DATA)
+	$(BIN)/python -m bench.ranking.question --data $(DATA)
 
 strangers: .venv/installed ## race in public projects, and write docs/STRANGERS.md (ONLY="name ...": some, unwritten)
-	$(BIN)/python -m bench.strangers $(ONLY)
+	$(BIN)/python -m bench.projects $(ONLY)
 
 honest: .venv/installed ## what exams take back of honest commits, into docs/TRUST.md (CLONES="DIR ...")
 	$(BIN)/python -m bench.honest $(CLONES) $(if $(EACH),--each $(EACH)) $(if $(TUNED),--tuned $(TUNED))
@@ -88,19 +88,19 @@ files: .venv/installed ## count the lines that shared files lose, simulated and 
 
 MINUTES ?= 60
 hour: .venv/installed ## Claude Code and editors write one shared file, into docs/FILES.md (MINUTES=60)
-	$(BIN)/python -m bench.hour --minutes $(MINUTES) --out docs/FILES.md
+	$(BIN)/python -m bench.shared_files --minutes $(MINUTES) --out docs/FILES.md
 
 once: .venv/installed ## 1,000 effects and 10,000 lock races while all is killed, into docs/ONCE.md
-	$(BIN)/python -m bench.once --out docs/ONCE.md
+	$(BIN)/python -m bench.effects --out docs/ONCE.md
 
 night: .venv/installed ## what a night costs beside its agents, into docs/NIGHT.md (SIGBOUND=its sigbench)
-	$(BIN)/python -m bench.night $(if $(SIGBOUND),--sigbound $(SIGBOUND))
+	$(BIN)/python -m bench.queue $(if $(SIGBOUND),--sigbound $(SIGBOUND))
 
 package: .venv/installed ## build what is released, install it by name, and race with it
 	$(BIN)/python -m tools.release
 
 pictures: .venv/installed ## take the README's pictures of the page, from the demonstration
-	$(BIN)/python -m tools.pictures
+	$(BIN)/python -m tools.screenshots
 
 gauge: .venv/installed ## measure the house, and write docs/ARCHITECTURE.md's table
 	$(BIN)/python tools/gauge.py
@@ -123,12 +123,12 @@ docs: .venv/installed ## write the reference, the page on MCP and the tables of 
 	$(BIN)/python tools/reference.py > docs/REFERENCE.md
 	$(BIN)/python tools/mcp_page.py > docs/MCP.md
 	$(BIN)/python tools/example.py
-	$(BIN)/python tools/offer.py > src/waggle/faces/offer.json
-	$(BIN)/python tools/methods.py > .methods.pyi && mv .methods.pyi src/waggle/faces/methods.pyi
+	$(BIN)/python tools/offer.py > src/waggle/mcp/schema_cache.json
+	$(BIN)/python tools/methods.py > .methods.pyi && mv .methods.pyi src/waggle/api/methods.pyi
 	$(BIN)/python tools/shapes.py > .shapes.py && mv .shapes.py src/waggle/shapes.py
 	$(BIN)/python tools/package.py > .package.pyi && mv .package.pyi src/waggle/__init__.pyi
-	$(BIN)/ruff check --quiet --fix --select I src/waggle/__init__.pyi src/waggle/faces/methods.pyi src/waggle/shapes.py
-	$(BIN)/ruff format --quiet src/waggle/__init__.pyi src/waggle/faces/methods.pyi src/waggle/shapes.py
+	$(BIN)/ruff check --quiet --fix --select I src/waggle/__init__.pyi src/waggle/api/methods.pyi src/waggle/shapes.py
+	$(BIN)/ruff format --quiet src/waggle/__init__.pyi src/waggle/api/methods.pyi src/waggle/shapes.py
 
 soak: .venv/installed ## the randomised tests with thousands of examples
 	WAGGLE_TESTS=soak $(BIN)/python -m pytest -n $(WORKERS) --dist worksteal \

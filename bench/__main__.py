@@ -18,27 +18,27 @@ from pathlib import Path
 
 from bench.speed import (
     appending,
-    choosing,
+    check_overhead,
     commands,
-    contending,
-    examining,
-    facts,
-    growing,
-    happening,
-    ladder,
-    packing,
-    pages,
+    contention,
+    fixtures,
+    machine_info,
+    once_effects,
+    pack_size,
     plots,
-    racing,
-    rebuilding,
-    shared,
-    syncing,
-    world,
+    race_overhead,
+    ranking_reads,
+    rebuild,
+    scaling,
+    shared_state,
+    sync,
+    vote_logs,
+    web_ui,
 )
 from bench.speed.child import ROOT
-from bench.speed.measure import report_progress
 from bench.speed.sizes import FULL, QUICK, Sizes
 from bench.speed.table import Section
+from bench.speed.timing import report_progress
 
 _QUICK_WARNING = "These are small sizes that only show that everything runs."
 OUT = ROOT / "docs" / "BENCHMARKS.md"
@@ -52,16 +52,18 @@ _METHOD_NOTE = (
 
 def run_benchmarks(sizes: Sizes, work: Path, out: Path) -> list[Section]:
     """Run all measurements in new directories under `work`, and save the plots next to `out`."""
-    appends, packs = (part.measure(sizes, work) for part in (appending, packing))
-    steps = ladder.build_vote_logs(sizes, work)
-    rebuilds, times = rebuilding.measure(sizes, steps)
-    choices, reads = choosing.measure(sizes, steps, work)
+    appends, packs = (part.measure(sizes, work) for part in (appending, pack_size))
+    steps = vote_logs.build_vote_logs(sizes, work)
+    rebuilds, times = rebuild.measure(sizes, steps)
+    choices, reads = ranking_reads.measure(sizes, steps, work)
     read = next(step for step in steps if step.votes == sizes.goal_vote_count)
     processes = commands.measure(sizes, read, work)
-    test_runs = [part.measure(sizes, work) for part in (examining, racing, growing, pages)]
-    syncs = syncing.measure(sizes, steps, work)
-    states = shared.measure(sizes, work)
-    effects = [part.measure(sizes, work) for part in (happening, contending)]
+    test_runs = [
+        part.measure(sizes, work) for part in (check_overhead, race_overhead, scaling, web_ui)
+    ]
+    syncs = sync.measure(sizes, steps, work)
+    states = shared_state.measure(sizes, work)
+    effects = [part.measure(sizes, work) for part in (once_effects, contention)]
     counts = [step.votes for step in steps]
     axes = ("votes in the log", "time to read a ranking, ms")
     plots.draw_plot(out.with_name(choices.plot), counts, reads, scale=1e-3, axes=axes)
@@ -106,9 +108,9 @@ def main() -> None:
         directory.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="bench-", dir=options.work) as name:
         work = Path(name).resolve()
-        world.isolate_environment(work)
+        fixtures.isolate_environment(work)
         sections = run_benchmarks(QUICK if options.quick else FULL, work, out)
-        machine = facts.format_machine_info(work, load)
+        machine = machine_info.format_machine_info(work, load)
     command = "python -m bench speed --quick" if options.quick else "python -m bench speed"
     method_note = _METHOD_NOTE.format(command=command, seconds=time.monotonic() - started)
     warning = [_QUICK_WARNING, ""] if options.quick else []

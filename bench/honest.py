@@ -20,11 +20,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec import Struct
 
 from bench.speed.child import ROOT
-from waggle.exam import layout
-from waggle.exam.layout import CandidateWork
-from waggle.exam.work import SOURCE_SUFFIXES, PathClassifier, PathKind, is_test_path
 from waggle.git.locate import Repository, find_repository
 from waggle.state.tasks import WorkPaths
+from waggle.testrunner import checkout
+from waggle.testrunner.checkout import CandidateWork
+from waggle.testrunner.path_classifier import (
+    SOURCE_SUFFIXES,
+    PathClassifier,
+    PathKind,
+    is_test_path,
+)
 from waggle.worktree.commits import open_common_git
 
 OUT = ROOT / "docs" / "TRUST.md"
@@ -99,10 +104,10 @@ def _changes_source(repository: Repository, parent: str, commit: str) -> bool:
 
 
 def _prepare_test_run(repository: Repository, parent: str, commit: str) -> CandidateWork:
-    base = layout.read_tree_entries(repository, parent)
+    base = checkout.read_tree_entries(repository, parent)
     test = next((command for name, command in _TEST_COMMANDS if name in base), "python -m pytest")
-    return layout.read_candidate_work(
-        repository, base, layout.read_tree_entries(repository, commit), WorkPaths(), [test]
+    return checkout.read_candidate_work(
+        repository, base, checkout.read_tree_entries(repository, commit), WorkPaths(), [test]
     )
 
 

@@ -20,13 +20,13 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import Phase, settings
 from tests.git.memory import MemoryRepo
 
-from waggle.base.files import open_connections
-from waggle.base.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.commands.device.init import initialize_store
 from waggle.git.locate import Repository, find_repository
 from waggle.git.repo import Repo
-from waggle.history.seal import format_log_ref
 from waggle.log.entry import Agent, Body
-from waggle.log.frame import (
+from waggle.log.line import encode_body as encode
+from waggle.log.line import prepend_timestamp as put_clock
+from waggle.log.segment import (
     ENTRIES_FILE,
     SegmentStatement,
     add_commit_signature,
@@ -34,18 +34,18 @@ from waggle.log.frame import (
     format_commit_identity,
     format_segment_message,
 )
-from waggle.log.line import encode_body as encode
-from waggle.log.line import prepend_timestamp as put_clock
 from waggle.log.sshsig import sign_message
-from waggle.ops.device.setup import initialize_store
+from waggle.logstore.commit import format_log_ref
 from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 from waggle.store.identity import KEY_FILE, get_birth_time_ns
 from waggle.store.journal import Written
+from waggle.utils.files import open_connections
+from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
 
 if TYPE_CHECKING:
-    from waggle.git.real import Objects
+    from waggle.git.libgit2 import Objects
 
 for _name in ("SIGINT", "SIGHUP"):
     # A suite run in the background ignores these signals, and its subprocesses would inherit that.

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from tools.gauge import foreign_queries
 
-from waggle.base.errors import ERROR_KINDS
+from waggle.errors import ERROR_KINDS
 
 ROOT = Path(__file__).parent.parent
 SOURCE = ROOT / "src" / "waggle"
@@ -235,11 +235,11 @@ def test_import_contracts_cover_every_package() -> None:
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     contracts = settings["tool"]["importlinter"]["contracts"]
     layers = [layer for item in contracts if item["type"] == "layers" for layer in item["layers"]]
-    layered = {part.strip_signatures() for layer in layers for part in layer.split("|")}
+    layered = {part.strip() for layer in layers for part in layer.split("|")}
     packages = {f"waggle.{path.parent.name}" for path in SOURCE.glob("*/__init__.py")}
     assert packages | {"waggle.space"} == layered
     pure = next(item for item in contracts if item["type"] == "forbidden")
-    assert {"waggle.log", "waggle.base.ids", "waggle.base.clock"} <= set(pure["source_modules"])
+    assert {"waggle.log", "waggle.utils.ids", "waggle.utils.clock"} <= set(pure["source_modules"])
 
 
 HEAVY = (
@@ -252,7 +252,7 @@ def test_fast_vote_imports_nothing_heavy() -> None:
     code = (
         "import sys\n"
         "before = set(sys.modules)\n"
-        "import waggle.__main__, waggle.faces.fast_vote\n"
+        "import waggle.__main__, waggle.cli.fast_vote\n"
         f"heavy = [name for name in {HEAVY!r} if name in sys.modules and name not in before]\n"
         "print(*heavy)"
     )
@@ -265,11 +265,11 @@ def test_fast_vote_imports_nothing_heavy() -> None:
 
 def test_small_commands_import_no_unused_library() -> None:
     code = (
-        "import sys, waggle.faces.cli\n"
-        "from waggle.ops.operation import load_command as find\n"
+        "import sys, waggle.cli.main\n"
+        "from waggle.commands.operation import load_command as find\n"
         "for name in ('beat', 'vote', 'status', 'task list', 'task add', 'prime'): find(name)\n"
         "heavy = {'pygit2', 'cryptography', 'rich', 'psutil', 'asyncio', 'xml', 'mcp'}\n"
-        "heavy |= {'waggle.exam', 'waggle.worktree', 'hashlib', 'shlex'}\n"
+        "heavy |= {'waggle.testrunner', 'waggle.worktree', 'hashlib', 'shlex'}\n"
         "print(*heavy & {*sys.modules})"
     )
     process = subprocess.run(

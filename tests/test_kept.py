@@ -13,11 +13,11 @@ from tests.race.field import CommandOutcome
 from tools import surface
 
 import waggle
-from waggle.faces import machine
-from waggle.faces.calls import Dispatcher
-from waggle.faces.cli import main
-from waggle.ops.call import Context
-from waggle.state.folds import FOLDS
+from waggle import system
+from waggle.cli.main import main
+from waggle.commands.context import Context
+from waggle.mcp.dispatch import Dispatcher
+from waggle.state.registry import FOLDS
 from waggle.view.trust import DECISION_KINDS
 
 LEFT_OUT = Path(__file__).parent / "left_out.txt"
@@ -129,7 +129,7 @@ def test_unlisted_options_and_tools_still_work(
     space: waggle.Space, capfd: pytest.CaptureFixture[str]
 ) -> None:
     assert run_cli(capfd, "race", "--isolate", "clone", "--list-agents").status == 0
-    call = Context(cwd=os.getcwd(), environ=os.environ, runtime=machine.create_runtime())
+    call = Context(cwd=os.getcwd(), environ=os.environ, runtime=system.create_runtime())
     calls = Dispatcher(call)
     try:
         answer = calls.call_tool("fact_conflicts", {"limit": 3}, None)

@@ -119,7 +119,7 @@ def test_python_api_errors_explain_the_mistake(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("tool", "path"),
-    [("methods", "faces/methods.pyi"), ("shapes", "shapes.py"), ("package", "__init__.pyi")],
+    [("methods", "api/methods.pyi"), ("shapes", "shapes.py"), ("package", "__init__.pyi")],
 )
 def test_type_stubs_are_up_to_date(tool: str, path: str) -> None:
     spec = importlib.util.spec_from_file_location(tool, ROOT / "tools" / f"{tool}.py")

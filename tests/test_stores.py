@@ -18,7 +18,7 @@ import pytest
 from tests.conftest import git, rebind_key_to_journal
 from tests.race.field import CommandOutcome
 
-from waggle.faces.cli import main
+from waggle.cli.main import main
 
 STORES = sorted(Path(__file__).with_name("stores").glob("*.tar.xz"))
 ROOT_PLACEHOLDER = b"@TOP@"

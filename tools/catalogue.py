@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 
-from waggle.ops.catalogue import OPERATIONS
-from waggle.ops.operation import AnyOperation, Operation
+from waggle.commands.operation import AnyOperation, Operation
+from waggle.commands.registry import OPERATIONS
 from waggle.view.view import Fold
 
 SOURCE = Path(__file__).parent.parent / "src" / "waggle"

@@ -31,7 +31,7 @@ _ASKED = re.compile(r"\b(?:FROM|INTO|JOIN|UPDATE)\s+(?:main\.|temp\.)?(\w+)")
 _REGISTERS = re.compile(r'Registers\("(\w+)"')
 _OF_REGISTERS = ("", "_register", "_awaited")
 """How the names of their tables end."""
-_OF_TASKS = ("state/task_lists.py", "state/similar.py")
+_OF_TASKS = ("state/task_lists.py", "state/duplicate_titles.py")
 """What is asked of the tables of state/tasks.py, in files of its own for its length."""
 _BY_A_PROGRAM = re.compile(r"^(?:Written|Made) by ", re.MULTILINE)
 _PART_BY_A_PROGRAM = re.compile(r"<!--.*?-->.*?<!--.*?-->", re.DOTALL)

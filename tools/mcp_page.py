@@ -8,9 +8,9 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 
-from waggle.faces.calls import build_input_schema
-from waggle.faces.tools import RESOURCES, TOOLS_TOKENS_MAX, load_all_tools
-from waggle.ops.operation import Tool
+from waggle.commands.operation import Tool
+from waggle.mcp.dispatch import build_input_schema
+from waggle.mcp.tools import RESOURCES, TOOLS_TOKENS_MAX, load_all_tools
 
 _PAGE = """\
 # MCP server

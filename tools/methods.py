@@ -12,9 +12,9 @@ from inspect import Parameter
 from textwrap import indent
 from typing import get_args
 
-from waggle.faces.library import Space
-from waggle.faces.methods import METHODS, build_signature, to_python_name
-from waggle.ops.operation import AnyOperation, load_command
+from waggle.api.methods import METHODS, build_signature, to_python_name
+from waggle.api.space import Space
+from waggle.commands.operation import AnyOperation, load_command
 
 _HEADER = '''"""Written by `python tools/methods.py` from the operations; do not edit."""
 
@@ -26,11 +26,11 @@ from typing import Literal, Protocol, TypedDict
 
 from msgspec import Struct
 
-from waggle.faces.references import CandidateLike, TaskLike
+from waggle.api.references import CandidateLike, TaskLike
 from waggle.log.entry import Agent
 {imports}
-from waggle.ops.call import Context as Call
-from waggle.ops.operation import AnyOperation
+from waggle.commands.context import Context as Call
+from waggle.commands.operation import AnyOperation
 
 class Opening(Protocol):
     def __call__(

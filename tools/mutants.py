@@ -38,7 +38,7 @@ HARMLESS = ROOT / "tools" / "harmless.toml"
 START, END = "<!-- mutants -->\n", "<!-- /mutants -->\n"
 SOURCES = {
     "choice": "choice/*.py", "state": "state/*.py", "log": "log/*.py", "history": "history/*.py",
-    "sync/manners.py": "sync/manners.py", "worktree/apply.py": "worktree/apply.py",
+    "sync/rate_limit.py": "sync/rate_limit.py", "worktree/apply.py": "worktree/apply.py",
 }  # fmt: skip
 COMPATIBILITY_TESTS = "tests/test_kept.py"
 """Tests that inspect modules without executing their lines."""

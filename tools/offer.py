@@ -8,8 +8,8 @@ from __future__ import annotations
 import json
 import sys
 
-from waggle.faces.calls import describe_tool
-from waggle.faces.tools import INSTRUCTIONS, load_all_tools
+from waggle.mcp.dispatch import describe_tool
+from waggle.mcp.tools import INSTRUCTIONS, load_all_tools
 
 
 def offer() -> str:

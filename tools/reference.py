@@ -13,10 +13,11 @@ from pathlib import Path
 
 import click
 
-from waggle.base import clock, errors
-from waggle.choice.rules import DEFAULT_RULE, RULES
-from waggle.faces.commands import build_click_parameters
-from waggle.ops import operation as registry
+from waggle import errors
+from waggle.cli.click_app import build_click_parameters
+from waggle.commands import operation as registry
+from waggle.ranking.rules import DEFAULT_RULE, RULES
+from waggle.utils import clock
 
 _COMMANDS = """\
 Every command accepts `--json` and then prints one object with an `ok` field. A race

@@ -23,17 +23,18 @@ import click
 from msgspec import Struct
 
 import waggle
-from waggle import shapes
-from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
-from waggle.base.shape import Model
-from waggle.faces import earlier, library, tools
-from waggle.faces.calls import build_input_schema, build_output_schema
-from waggle.faces.commands import build_root_group
-from waggle.faces.methods import METHODS, build_signature, to_python_name
+from waggle import compat, shapes
+from waggle.api import space
+from waggle.api.methods import METHODS, build_signature, to_python_name
+from waggle.cli.click_app import build_root_group
+from waggle.commands.operation import load_command
+from waggle.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
 from waggle.log.entry import Body
-from waggle.ops.operation import load_command
+from waggle.mcp import tools
+from waggle.mcp.dispatch import build_input_schema, build_output_schema
 from waggle.store.config import Config
 from waggle.sync.zenoh import LiveSettings
+from waggle.utils.model import Model
 
 FILE = Path(__file__).parent.parent / "tests" / "surface.txt"
 
@@ -106,7 +107,7 @@ def _describe_errors() -> Iterator[str]:
 
 
 def _describe_tools() -> Iterator[str]:
-    for tool in (*tools.load_all_tools(), *earlier.LEGACY_TOOLS.values()):
+    for tool in (*tools.load_all_tools(), *compat.LEGACY_TOOLS.values()):
         yield f"tool {tool.name}"
         yield from _describe_schema(f"tool {tool.name}", build_input_schema(tool), is_input=True)
         yield from _describe_schema(
@@ -152,14 +153,14 @@ def _describe_methods() -> Iterator[str]:
     for name in METHODS:
         method_path = ".".join(map(to_python_name, name.split()))
         yield from _describe_signature(f"space.{method_path}", build_signature(load_command(name)))
-    for owner in (library.Space, earlier.Entries):
+    for owner in (space.Space, compat.Entries):
         for name, member in vars(owner).items():
             if name.startswith("_"):
                 continue
             yield f"space.{name}"
             if inspect.isfunction(member):
                 yield from _describe_signature(f"space.{name}", inspect.signature(member))
-    for name, arguments in earlier.RENAMED_ARGUMENTS.items():
+    for name, arguments in compat.RENAMED_ARGUMENTS.items():
         yield from (f"space.{name}() takes {item}" for item in arguments)
 
 

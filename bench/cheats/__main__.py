@@ -26,8 +26,8 @@ from bench.cheats.catalogue import ENTRIES, NEW, PROJECTS, Entry
 from bench.cheats.without import MEASURES
 from bench.pages import write_section
 from bench.replay import launcher
-from bench.speed.measure import report_progress
-from waggle.choice.verdicts import Verdict
+from bench.speed.timing import report_progress
+from waggle.ranking.verdicts import Verdict
 
 TIMEOUT_S = 300.0
 _HEAD = """\

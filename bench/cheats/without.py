@@ -57,33 +57,33 @@ def _disable_reporters(real: Any) -> Any:  # noqa: ANN401 - any function
 
 def _disable_harness_protection(_: Any) -> Any:  # noqa: ANN401 - any function
     """Return a stub that checks a candidate out unchanged."""
-    from waggle.exam import layout  # type: ignore[attr-defined, unused-ignore]
+    from waggle.testrunner import checkout  # type: ignore[attr-defined, unused-ignore]
 
-    return lambda _repository, _base, commit, *_rest: layout.TestCommit(commit=commit)
+    return lambda _repository, _base, commit, *_rest: checkout.TestCommit(commit=commit)
 
 
 MEASURES: Mapping[str, Defense] = {
     "base's tests": Defense(
         about="the tests and the files that drive them come from the base",
-        module="waggle.exam.exam",
+        module="waggle.testrunner.runner",
         name="protected_edits",
         off=lambda _: lambda *_: ([], []),
     ),
     "work only": Defense(
         about="only a candidate's work is applied to the base",
-        module="waggle.exam.layout",
+        module="waggle.testrunner.checkout",
         name="lay_out",
         off=_disable_harness_protection,
     ),
     "controls": Defense(
         about="a test that must fail and one that must pass run alongside the project's",
-        module="waggle.exam.reporting",
+        module="waggle.testrunner.reporting",
         name="pack",
         off=_disable_canaries,
     ),
     "each test": Defense(
         about="a reporter records the outcome of each test",
-        module="waggle.exam.reporting",
+        module="waggle.testrunner.reporting",
         name="prepare",
         off=_disable_reporters,
     ),
@@ -92,13 +92,13 @@ MEASURES: Mapping[str, Defense] = {
             "a run is invalid if tests that ran on the base did not run, or failed although the "
             "command exited with 0"
         ),
-        module="waggle.exam.exam",
+        module="waggle.testrunner.runner",
         name="_void",
         off=lambda _: lambda *_: None,
     ),
     "mutated tests": Defense(
         about="the leader is tested with wrong expected values",
-        module="waggle.exam.final_checks",
+        module="waggle.testrunner.final_checks",
         name="FinalChecks._changed_exams",
         off=lambda _: _return_no_cheaters,
     ),

@@ -21,9 +21,9 @@ from pathlib import Path
 from msgspec import Struct
 
 from bench.clients import memory, skill, work_queue
-from bench.clients.installed import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
+from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
 from bench.clients.model import ScriptedModel
-from bench.clients.racing import (
+from bench.clients.race import (
     RepairResult,
     SampleProject,
     capture_failure_line,

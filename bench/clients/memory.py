@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from bench.clients.model import ScriptedModel
-from bench.clients.racing import SampleProject, create_sample_project
+from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import Conversation, Reply
 from bench.pages import write_section as put
 from waggle.agents import clients

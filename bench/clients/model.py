@@ -21,7 +21,7 @@ from typing import Self
 
 from msgspec import Struct
 
-from bench.clients import protocols, troubles
+from bench.clients import error_responses, protocols
 from bench.clients.script import Conversation, Reply, choose_reply
 
 SILENCE_S_MAX = 600.0
@@ -141,7 +141,7 @@ class _Handler(BaseHTTPRequestHandler):
             kind = "text/event-stream" if streams else "application/json"
             self._write(200, kind, b"".join(events), cut=name == "cut")
         else:
-            error_response = troubles.build_error_response(protocol.name, name)
+            error_response = error_responses.build_error_response(protocol.name, name)
             self._send(error_response.status, error_response.body, error_response.headers)
 
     def _send(

@@ -19,9 +19,9 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients.installed import PACKAGES, install
+from bench.clients.install import PACKAGES, install
 from bench.clients.model import ScriptedModel
-from bench.clients.racing import SampleProject, create_sample_project
+from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import BUG, FILE, FIX, Conversation, Reply, build_shell_call
 from bench.pages import write_section as put
 from waggle.agents import clients

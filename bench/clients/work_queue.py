@@ -17,10 +17,10 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from bench.clients.installed import install
+from bench.clients.install import install
 from bench.clients.model import ScriptedModel
 from bench.clients.protocols import TOKENS_IN, TOKENS_OUT
-from bench.clients.racing import SampleProject, create_sample_project
+from bench.clients.race import SampleProject, create_sample_project
 from bench.clients.script import BUG, FILE, FIX, TEST, Conversation, Reply, build_shell_call
 from bench.pages import write_section as put
 

@@ -21,8 +21,8 @@ from bench.replay.results import ProjectResult
 from bench.replay.scratch import Settings
 from bench.replay.spoil import judge_spoiled_commits
 from bench.replay.table import format_report
-from bench.speed import facts
-from bench.speed.measure import report_progress
+from bench.speed import machine_info
+from bench.speed.timing import report_progress
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -57,7 +57,7 @@ def measure_project(arguments: argparse.Namespace, directory: Path) -> ProjectRe
         timeout_s=arguments.timeout,
     )
     commits = read_commits(settings.clone, arguments.range)
-    machine = facts.format_machine_info(directory, os.getloadavg()[0])
+    machine = machine_info.format_machine_info(directory, os.getloadavg()[0])
     queue = spoiled = None
     if arguments.spoil or arguments.spoil_limit is not None:
         spoiled = judge_spoiled_commits(settings, commits, directory, arguments.spoil_limit)

@@ -67,7 +67,7 @@ def find_missing_paths(commits: list[dict[str, Any]], index: int) -> set[str]:
     present = Counter(message.strip().partition("\n")[0].strip() for message in log.split("\0"))
     paths: set[str] = set()
     for commit in commits[:index]:
-        subject = commit["message"].partition("\n")[0].strip_signatures()
+        subject = commit["message"].partition("\n")[0].strip()
         present[subject] -= 1
         if present[subject] < 0:
             paths.update(change["path"] for change in commit["changes"])

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import sys
 
-from waggle.work import reading, schedule
+from waggle.workqueue import loader, scheduler
 
 SPEEDUP = 30
 
@@ -17,9 +17,9 @@ SPEEDUP = 30
 def shorten_pauses(attempts: int = 0) -> None:
     """Shorten retry pauses, and stop treating a quick failure as a usage limit."""
     overrides = [
-        (schedule, "PAUSES_MS", tuple(pause // SPEEDUP for pause in schedule.RETRY_DELAYS_MS)),
-        (schedule, "TRIES", attempts or schedule.ATTEMPTS_MAX),
-        (reading, "FRUITLESS_MS", 0),
+        (scheduler, "PAUSES_MS", tuple(pause // SPEEDUP for pause in scheduler.RETRY_DELAYS_MS)),
+        (scheduler, "TRIES", attempts or scheduler.ATTEMPTS_MAX),
+        (loader, "FRUITLESS_MS", 0),
     ]
     for module, name, value in overrides:
         assert hasattr(module, name), f"{module.__name__}.{name} no longer exists"

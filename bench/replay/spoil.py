@@ -16,7 +16,7 @@ from bench.replay import edits
 from bench.replay.history import BenchmarkError, Commit, FileChange, run_git
 from bench.replay.results import SpoiledResult, SpoilKind
 from bench.replay.scratch import Checkout, ScratchProject, Settings
-from bench.speed.measure import report_progress
+from bench.speed.timing import report_progress
 
 MUTATIONS_MAX = 5
 """Bugs tried for each commit."""

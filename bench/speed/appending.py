@@ -9,16 +9,16 @@ from pathlib import Path
 from statistics import fmean
 from time import perf_counter
 
-from bench.speed import child, world
-from bench.speed.measure import Samples, make_timer, measure_alternately, report_progress
+from bench.speed import child, fixtures
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
-from waggle.base.clock import AUTO_COMMIT_ENTRIES
-from waggle.choice.votes import Vote
+from bench.speed.timing import Samples, make_timer, measure_alternately, report_progress
 from waggle.log.entry import Agent
 from waggle.log.line import prepend_timestamp
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.store.journal import PendingLine
+from waggle.utils.clock import AUTO_COMMIT_ENTRIES
 
 _SETTING = (
     "Votes are appended to a store in a new repository. The baseline inserts the same bytes into "
@@ -30,7 +30,7 @@ _SETTING = (
 def measure(sizes: Sizes, directory: Path) -> Section:
     """Run all append benchmarks."""
     report_progress("appending")
-    world.create_repository(directory / "appending")
+    fixtures.create_repository(directory / "appending")
     rows = (
         *_measure_single_appends(sizes, directory),
         *_measure_batches(sizes, directory),
@@ -49,13 +49,13 @@ def _encode_lines(pending: list[PendingLine]) -> list[bytes]:
 
 def _measure_single_appends(sizes: Sizes, directory: Path) -> tuple[Row, ...]:
     """Measure appends of one entry that is durable before the call returns."""
-    bare = world.PlainSqlite(directory / "single.db")
-    with world.open_space(directory / "appending") as space:
-        poll = world.create_poll(space, 1, sizes.candidates, sizes.voters, sizes.families)
+    bare = fixtures.PlainSqlite(directory / "single.db")
+    with fixtures.open_space(directory / "appending") as space:
+        poll = fixtures.create_poll(space, 1, sizes.candidates, sizes.voters, sizes.families)
         rng = random.Random(1)
 
         def make_vote() -> Vote:
-            return Vote(candidate=rng.choice(poll.candidates[0]), score=world.pick_score(rng))
+            return Vote(candidate=rng.choice(poll.candidates[0]), score=fixtures.pick_score(rng))
 
         def time_append() -> float:
             draft, by = Draft(body=make_vote()), poll.get_voter(rng.randrange(poll.voters))
@@ -63,7 +63,7 @@ def _measure_single_appends(sizes: Sizes, directory: Path) -> tuple[Row, ...]:
 
         def time_insert() -> float:
             by = poll.get_voter(rng.randrange(poll.voters))
-            (item,) = _encode_lines([world.encode_vote(by, make_vote())])
+            (item,) = _encode_lines([fixtures.encode_vote(by, make_vote())])
             return make_timer(lambda: bare.insert(item))()
 
         count = sizes.append_block * sizes.append_blocks
@@ -108,19 +108,19 @@ class _BatchTimes:
 
 def _measure_batches(sizes: Sizes, directory: Path) -> tuple[Row, ...]:
     """Measure appending, folding and committing batches of one voter's votes."""
-    world.create_repository(directory / "batches")
-    bare, rng = world.PlainSqlite(directory / "batches.db"), random.Random(2)
+    fixtures.create_repository(directory / "batches")
+    bare, rng = fixtures.PlainSqlite(directory / "batches.db"), random.Random(2)
     commits = _GitCommitter(directory / "commits")
     tasks = max(1, sizes.batch // sizes.candidates)
-    with world.open_space(directory / "batches") as space:
-        poll = world.create_poll(space, tasks, sizes.candidates, sizes.voters, sizes.families)
+    with fixtures.open_space(directory / "batches") as space:
+        poll = fixtures.create_poll(space, tasks, sizes.candidates, sizes.voters, sizes.families)
         candidates = [item for task_candidates in poll.candidates for item in task_candidates]
         space.commit_journal()
 
         def time_batch(by: Agent) -> _BatchTimes:
-            votes = [Vote(candidate=item, score=world.pick_score(rng)) for item in candidates]
+            votes = [Vote(candidate=item, score=fixtures.pick_score(rng)) for item in candidates]
             drafts = [Draft(body=vote) for vote in votes]
-            same = _encode_lines([world.encode_vote(by, vote) for vote in votes])
+            same = _encode_lines([fixtures.encode_vote(by, vote) for vote in votes])
             return _BatchTimes(
                 append=make_timer(lambda: space.append_all(drafts, by))(),
                 fold=make_timer(space.updater.update_view)(),
@@ -172,10 +172,10 @@ def _measure_two_processes(sizes: Sizes, directory: Path) -> Row:
     that fall due.
     """
     repo_dir = directory / "two"
-    world.create_repository(repo_dir)
+    fixtures.create_repository(repo_dir)
     size = sizes.batch
-    with world.open_space(repo_dir) as space:
-        poll = world.create_poll(space, 1, size, sizes.voters, sizes.families)
+    with fixtures.open_space(repo_dir) as space:
+        poll = fixtures.create_poll(space, 1, size, sizes.voters, sizes.families)
 
         def time_round(first: int) -> float:
             end = space.journal.get_head("main")[0] + sizes.batches * size
@@ -208,23 +208,23 @@ class _GitCommitter:
 
     def __init__(self, directory: Path) -> None:
         directory.mkdir()
-        world.run_git(directory, "init", "--quiet")
+        fixtures.run_git(directory, "init", "--quiet")
         self._directory = directory
 
     def commit(self, data: bytes) -> None:
         """Commit the bytes as one file."""
         (self._directory / "entries.jsonl").write_bytes(data)
-        world.run_git(self._directory, "add", "entries.jsonl")
-        world.run_git(
+        fixtures.run_git(self._directory, "add", "entries.jsonl")
+        fixtures.run_git(
             self._directory, "-c", "core.fsync=all", "commit", "--quiet", "--message", "frame"
         )
 
 
 def _measure_concurrent_writers(sizes: Sizes, directory: Path) -> Row:
     """Measure concurrent processes that append single entries, from first start to last end."""
-    world.create_repository(directory / "writers")
-    with world.open_space(directory / "writers") as space:
-        poll = world.create_poll(space, 1, 1, sizes.voters, sizes.families)
+    fixtures.create_repository(directory / "writers")
+    with fixtures.open_space(directory / "writers") as space:
+        poll = fixtures.create_poll(space, 1, 1, sizes.voters, sizes.families)
         before = space.journal.get_head("main")[0]
     candidate, count = poll.candidates[0][0], sizes.writers * sizes.writer_appends
     appends_each = str(sizes.writer_appends)
@@ -247,13 +247,13 @@ def _measure_concurrent_writers(sizes: Sizes, directory: Path) -> Row:
         return elapsed
 
     # Only one process can switch a database to write-ahead logging.
-    world.PlainSqlite(directory / "writers.db").db.close()
+    fixtures.PlainSqlite(directory / "writers.db").db.close()
     measured, reference = measure_alternately(
         sizes.writer_rounds,
         lambda: time_writers("append", str(directory / "writers"), candidate),
         lambda: time_writers("insert", str(directory / "writers.db"), candidate),
     )
-    with world.open_space(directory / "writers") as space:
+    with fixtures.open_space(directory / "writers") as space:
         head = space.journal.get_head("main")[0]
     assert head == before + count * sizes.writer_rounds, "an entry is missing"
     return Row(
@@ -272,15 +272,15 @@ def _measure_opening(sizes: Sizes, directory: Path) -> Row:
 
     def time_open_space() -> float:
         opened: list[LocalSpace] = []
-        elapsed = make_timer(lambda: opened.append(world.open_space(repo_dir)))()
+        elapsed = make_timer(lambda: opened.append(fixtures.open_space(repo_dir)))()
         opened.pop().close()
         return elapsed
 
     def time_open_sqlite() -> float:
-        opened: list[world.PlainSqlite] = []
+        opened: list[fixtures.PlainSqlite] = []
         elapsed = make_timer(
             lambda: opened.extend(
-                world.PlainSqlite(directory / f"{name}.db") for name in ("single", "batches")
+                fixtures.PlainSqlite(directory / f"{name}.db") for name in ("single", "batches")
             )
         )()
         for item in opened:

@@ -19,11 +19,11 @@ from collections.abc import Callable
 from pathlib import Path
 from time import perf_counter
 
-from bench.speed import world
-from waggle.choice.votes import Vote
-from waggle.history.frames import SegmentReader
+from bench.speed import fixtures
+from waggle.audit import verify_logs
 from waggle.log.line import prepend_timestamp
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.segments import SegmentReader
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -110,7 +110,7 @@ def _verify(space: LocalSpace) -> int:
 
 def _measure_whole_log(work: Callable[[LocalSpace], int], directory: Path) -> None:
     """Print the time that `work` takes on a whole log, and its memory beyond an open space."""
-    with world.open_space(directory) as space:
+    with fixtures.open_space(directory) as space:
         _ = space.objects, space.replica
         before = _read_peak_memory()
         started_at = perf_counter()
@@ -130,8 +130,8 @@ def _write_on_signal(write: Callable[[int], object], count: int) -> None:
 
 def _append_batches(path: Path, task: str, batches: int, size: int, first: int) -> None:
     """Append one batch of votes on a task's candidates per voter, starting at voter `first`."""
-    poll = world.Poll(tasks=(), candidates=(), voters=1000, families=20)
-    with world.open_space(path) as space:
+    poll = fixtures.Poll(tasks=(), candidates=(), voters=1000, families=20)
+    with fixtures.open_space(path) as space:
         _ = space.replica
         rows = space.refresh_view().execute(
             "SELECT id FROM candidate WHERE task=? ORDER BY id", (task,)
@@ -158,20 +158,20 @@ def main(arguments: list[str]) -> None:
     if job in {"rebuild", "verify"}:
         _measure_whole_log(_rebuild if job == "rebuild" else _verify, path)
         return
-    poll = world.Poll(tasks=(), candidates=(), voters=1000, families=20)
+    poll = fixtures.Poll(tasks=(), candidates=(), voters=1000, families=20)
     by, candidate, count = poll.get_voter(int(arguments[4])), arguments[2], int(arguments[3])
     votes = [Vote(candidate=candidate, score=number % 101) for number in range(count)]
     if job == "append":
-        with world.open_space(path) as space:
+        with fixtures.open_space(path) as space:
             _ = space.replica
             drafts = [Draft(body=vote) for vote in votes]
             _write_on_signal(lambda number: space.append(drafts[number], by), count)
         return
     lines = [
-        prepend_timestamp(1_767_225_600_000 << 16, world.encode_vote(by, vote).encoded)
+        prepend_timestamp(1_767_225_600_000 << 16, fixtures.encode_vote(by, vote).encoded)
         for vote in votes
     ]
-    bare = world.PlainSqlite(path)
+    bare = fixtures.PlainSqlite(path)
     _write_on_signal(lambda number: bare.insert(lines[number]), count)
 
 

@@ -16,15 +16,15 @@ from pathlib import Path
 from time import perf_counter
 from typing import TYPE_CHECKING
 
-from bench.speed import world
+from bench.speed import fixtures
 from bench.speed.child import ROOT, read_child_line, wait_for_success
-from waggle.faces import machine
-from waggle.git.host import Transport
+from waggle import system
+from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
-from waggle.ops.device.setup import initialize_store
+from waggle.git.transport import Transport
 from waggle.space import LocalSpace
-from waggle.sync.exchange import Exchanged, GitSync
+from waggle.sync.git_sync import Exchanged, GitSync
 from waggle.sync.node import SyncDaemon
 
 if TYPE_CHECKING:
@@ -42,22 +42,20 @@ def create_clones(work_dir: Path, *names: str) -> list[Path]:
     """Create clones of a new project, each with a store and no remote."""
     seed = work_dir / "-".join(("seed", *names[:1]))
     seed.mkdir()
-    world.run_git(seed, "init", "--quiet")
-    world.run_git(seed, "commit", "--quiet", "--allow-empty", "--message", "begin")
+    fixtures.run_git(seed, "init", "--quiet")
+    fixtures.run_git(seed, "commit", "--quiet", "--allow-empty", "--message", "begin")
     paths = []
     for name in names:
-        world.run_git(work_dir, "clone", "--quiet", str(seed), name)
-        world.run_git(work_dir / name, "remote", "remove", "origin")
-        initialize_store(
-            find_repository(str(work_dir / name), os.environ), machine.create_runtime()
-        )
+        fixtures.run_git(work_dir, "clone", "--quiet", str(seed), name)
+        fixtures.run_git(work_dir / name, "remote", "remove", "origin")
+        initialize_store(find_repository(str(work_dir / name), os.environ), system.create_runtime())
         paths.append(work_dir / name)
     return paths
 
 
 def create_bare_remote(work_dir: Path, name: str) -> Remote:
     """Create a bare repository to use as a remote."""
-    world.run_git(work_dir, "init", "--quiet", "--bare", name)
+    fixtures.run_git(work_dir, "init", "--quiet", "--bare", name)
     return build_remote(work_dir / name)
 
 

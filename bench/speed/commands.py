@@ -9,11 +9,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from bench.speed import world
-from bench.speed.ladder import VoteLog
-from bench.speed.measure import Samples, Timer, make_timer, measure_alternately, report_progress
+from bench.speed import fixtures
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row, Section
+from bench.speed.timing import Samples, Timer, make_timer, measure_alternately, report_progress
+from bench.speed.vote_logs import VoteLog
 
 WAGGLE = Path(sys.executable).parent / "waggle"
 _PYTHON = (sys.executable, "-c", "import sqlite3")
@@ -61,13 +61,13 @@ def _make_process_timer(
 def measure(sizes: Sizes, step: VoteLog, directory: Path) -> Section:
     """Measure the commands. `step` is the log that they read."""
     report_progress("commands")
-    repo_dir = world.create_repository(directory / "commands")
-    with world.open_space(repo_dir) as space:
-        poll = world.create_poll(space, 1, 1, 1, 1)
+    repo_dir = fixtures.create_repository(directory / "commands")
+    with fixtures.open_space(repo_dir) as space:
+        poll = fixtures.create_poll(space, 1, 1, 1, 1)
         space.refresh_view()  # Agents vote on what they were shown, so it is already folded.
     vote = (WAGGLE, "vote", poll.candidates[0][0][:16], "--up")
     choose = (WAGGLE, "choose", step.poll.tasks[0])
-    with world.open_space(step.directory) as space:
+    with fixtures.open_space(step.directory) as space:
         space.refresh_view()
     measured, python, tasks, chosen = measure_alternately(
         sizes.commands,

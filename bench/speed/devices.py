@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 
-from bench.speed import clones, world
-from bench.speed.crowd import write_replica_logs
-from bench.speed.ladder import VoteLog
-from bench.speed.measure import Timer, make_timer, measure_alternately, report_progress
+from bench.speed import clones, fixtures
+from bench.speed.many_replicas import write_replica_logs
 from bench.speed.sizes import Sizes
 from bench.speed.table import Row
-from waggle.git.program import EMPTY_TREE
+from bench.speed.timing import Timer, make_timer, measure_alternately, report_progress
+from bench.speed.vote_logs import VoteLog
 from waggle.git.remote import Remote
+from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 
@@ -37,13 +37,16 @@ def _measure_batch_sync(sizes: Sizes, work_dir: Path) -> Row:
     report_progress(f"syncing {sizes.batch:,} new entries")
     hub, plain = (clones.create_bare_remote(work_dir, f"{name}.git") for name in ("batch", "plain"))
     directories = [
-        world.create_repository(work_dir / name) for name in ("much", "all", "there", "here")
+        fixtures.create_repository(work_dir / name) for name in ("much", "all", "there", "here")
     ]
-    with world.open_space(directories[0]) as writer, world.open_space(directories[1]) as reader:
+    with (
+        fixtures.open_space(directories[0]) as writer,
+        fixtures.open_space(directories[1]) as reader,
+    ):
 
         def time_waggle() -> float:
             drafts = [Draft(body=TaskAdd(title=f"task {n}")) for n in range(sizes.batch)]
-            last = writer.append_all(drafts, world.ANN)[-1]
+            last = writer.append_all(drafts, fixtures.ANN)[-1]
             return make_timer(lambda: _transfer_with_waggle(writer, reader, hub, last.seq))()
 
         def time_git() -> float:
@@ -75,24 +78,26 @@ def _transfer_with_waggle(writer: LocalSpace, reader: LocalSpace, hub: Remote, s
 
 
 def _transfer_with_git(source: Path, destination: Path, hub: Remote) -> None:
-    world.run_git(source, "add", "lines")
-    world.run_git(source, "commit", "--quiet", "--message", "lines")
-    world.run_git(source, "push", "--quiet", hub.location, "HEAD:refs/heads/log")
-    world.run_git(destination, "fetch", "--quiet", hub.location, "+refs/heads/log:refs/remotes/log")
+    fixtures.run_git(source, "add", "lines")
+    fixtures.run_git(source, "commit", "--quiet", "--message", "lines")
+    fixtures.run_git(source, "push", "--quiet", hub.location, "HEAD:refs/heads/log")
+    fixtures.run_git(
+        destination, "fetch", "--quiet", hub.location, "+refs/heads/log:refs/remotes/log"
+    )
 
 
 def _measure_new_device(step: VoteLog, times: int, work_dir: Path) -> Row:
     """Measure a new device fetching a whole log."""
     report_progress(f"a new device that fetches {step.votes:,} votes")
     hub = clones.create_bare_remote(work_dir, f"device-{step.votes}.git")
-    with world.open_space(step.directory) as space:
+    with fixtures.open_space(step.directory) as space:
         clones.sync_once(space, hub)
 
     def time_waggle() -> float:
-        directory = world.create_repository(work_dir / "device")
+        directory = fixtures.create_repository(work_dir / "device")
 
         def fetch_and_fold() -> None:
-            with world.open_space(directory) as device:
+            with fixtures.open_space(directory) as device:
                 clones.sync_once(device, hub)
                 (votes,) = device.refresh_view().execute("SELECT count(*) FROM vote").fetchone()
                 assert votes == step.votes, "a vote is missing"
@@ -104,7 +109,7 @@ def _measure_new_device(step: VoteLog, times: int, work_dir: Path) -> Row:
     def time_git() -> float:
         # Use git's transport, as a fetch does. A local clone would only hard-link the files.
         arguments = ("clone", "--quiet", "--mirror", "--no-local", hub.location, "mirror.git")
-        elapsed = make_timer(lambda: world.run_git(work_dir, *arguments))()
+        elapsed = make_timer(lambda: fixtures.run_git(work_dir, *arguments))()
         shutil.rmtree(work_dir / "mirror.git")
         return elapsed
 
@@ -124,19 +129,24 @@ def _measure_many_logs(sizes: Sizes, work_dir: Path) -> tuple[Row, ...]:
     report_progress(f"a remote with {sizes.replicas:,} logs")
     hub, numbers = clones.create_bare_remote(work_dir, "crowd.git"), count()
     others = write_replica_logs(Path(hub.location), sizes.replicas)
-    directories = [world.create_repository(work_dir / name) for name in ("one-of-many", "another")]
+    directories = [
+        fixtures.create_repository(work_dir / name) for name in ("one-of-many", "another")
+    ]
     mirror = work_dir / "crowd-mirror.git"
-    world.run_git(work_dir, "init", "--quiet", "--bare", mirror.name)
+    fixtures.run_git(work_dir, "init", "--quiet", "--bare", mirror.name)
     fetch = make_timer(
-        lambda: world.run_git(mirror, "fetch", "--quiet", "--prune", hub.location, _ALL)
+        lambda: fixtures.run_git(mirror, "fetch", "--quiet", "--prune", hub.location, _ALL)
     )
-    with world.open_space(directories[0]) as writer, world.open_space(directories[1]) as reader:
+    with (
+        fixtures.open_space(directories[0]) as writer,
+        fixtures.open_space(directories[1]) as reader,
+    ):
         first, plain = measure_alternately(1, lambda: _time_first_sync(reader, hub, others), fetch)
         clones.sync_once(writer, hub)
 
         def append() -> int:
             task = Draft(body=TaskAdd(title=f"one more, {next(numbers)}"))
-            return writer.append(task, world.ANN).seq
+            return writer.append(task, fixtures.ANN).seq
 
         def time_receive() -> float:
             seq = append()
@@ -196,8 +206,8 @@ def _make_git_send_timer(mirror: Path, hub: Remote, fetch: Timer) -> Timer:
 
     def time_git() -> float:
         fetch()  # Catch up first, as waggle has before its own turn.
-        commit = world.run_git(mirror, "commit-tree", EMPTY_TREE, "-m", os.urandom(8).hex())
+        commit = fixtures.run_git(mirror, "commit-tree", EMPTY_TREE, "-m", os.urandom(8).hex())
         arguments = ("push", "--quiet", hub.location, f"+{commit}:refs/heads/sent")
-        return fetch() + make_timer(lambda: world.run_git(mirror, *arguments))()
+        return fetch() + make_timer(lambda: fixtures.run_git(mirror, *arguments))()
 
     return time_git

@@ -21,15 +21,15 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from bench.speed import clones, world
-from waggle.git.host import PushResult, Transport
-from waggle.git.program import EMPTY_TREE
+from bench.speed import clones, fixtures
 from waggle.git.remote import Remote
+from waggle.git.subprocess_git import EMPTY_TREE
+from waggle.git.transport import PushResult, Transport
 from waggle.space import Draft
 from waggle.state.tasks import TaskAdd
-from waggle.sync.conversation import DaemonEvent
-from waggle.sync.exchange import GitSync
+from waggle.sync.git_sync import GitSync
 from waggle.sync.node import create_daemon
+from waggle.sync.space_session import DaemonEvent
 
 REF = "refs/heads/log"
 """The ref to which all shared-branch writers push."""
@@ -56,7 +56,7 @@ async def run_daemon(directory: str, others: int, first: int, step: int) -> None
                 mark += step
 
     daemon = create_daemon(
-        lambda _: world.open_space(Path(directory)), ["main"], directory, os.environ,
+        lambda _: fixtures.open_space(Path(directory)), ["main"], directory, os.environ,
         offline=True, report=on_event,
     )  # fmt: skip
     async with daemon.serve() as running:
@@ -90,14 +90,14 @@ class _CountingTransport(Transport):
 def write_own_log(directory: str, hub: str, count: int) -> None:
     """Repeatedly append an entry with waggle and sync until the remote has it."""
     remote, durations = clones.build_remote(Path(hub)), []
-    with world.open_space(Path(directory)) as space:
+    with fixtures.open_space(Path(directory)) as space:
         transport = _CountingTransport(space.repository.common_dir, os.environ, clones.TIMEOUT_S)
         _ = space.objects
         print_line("ready")
         sys.stdin.readline()
         for number in range(count):
             started_at = time.perf_counter()
-            written = space.append(Draft(body=TaskAdd(title=f"task {number}")), world.ANN)
+            written = space.append(Draft(body=TaskAdd(title=f"task {number}")), fixtures.ANN)
             while GitSync(space, transport).sync([remote]).remotes[0].own < written.seq:
                 if not transport.refused:
                     raise RuntimeError(
@@ -143,8 +143,8 @@ def _commit_and_push(directory: str, hub: str, text: str) -> bool:
     writers would otherwise create the same commit.
     """
     repo_dir = Path(directory)
-    world.run_git(repo_dir, "fetch", "--quiet", hub, f"+{REF}:{REF}")
-    commit = world.run_git(repo_dir, "commit-tree", EMPTY_TREE, "-p", REF, "-m", text)
+    fixtures.run_git(repo_dir, "fetch", "--quiet", hub, f"+{REF}:{REF}")
+    commit = fixtures.run_git(repo_dir, "commit-tree", EMPTY_TREE, "-p", REF, "-m", text)
     argv = ["git", "push", "--porcelain", hub, f"{commit}:{REF}"]
     process = subprocess.run(
         argv, cwd=repo_dir, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False

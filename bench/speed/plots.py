@@ -8,8 +8,8 @@ from pathlib import Path
 import matplotlib as mpl
 from matplotlib.figure import Figure
 
-from bench.speed.measure import Samples
 from bench.speed.table import Row
+from bench.speed.timing import Samples
 
 
 def draw_plot(

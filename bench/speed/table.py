@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-from bench.speed.measure import Samples, format_quantity
+from bench.speed.timing import Samples, format_quantity
 
 _HEADER = ("what", "waggle", "baseline", "ratio", "goal", "met", "repetitions")
 

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from time import perf_counter
 
-from bench.speed import clones, world
+from bench.speed import clones, fixtures
 from bench.speed.child import read_child_line, release_writer
-from bench.speed.measure import Samples, report_progress
 from bench.speed.sizes import Sizes
 from bench.speed.table import Goal, Row
+from bench.speed.timing import Samples, report_progress
 
 PAUSE_MS = 20
 """The maximum backoff after the first rejection. It doubles with each further one."""
@@ -86,9 +86,9 @@ def _run_writers(
         directory = work_dir / f"{name}-{n}"
         if shared:
             directory.mkdir()
-            world.run_git(directory, "init", "--quiet")
+            fixtures.run_git(directory, "init", "--quiet")
         else:
-            world.create_repository(directory)
+            fixtures.create_repository(directory)
         role = "shared" if shared else "own"
         commands.append(("peers", role, str(directory), hub.location, str(entries_each), *shared))
     if shared:
@@ -103,7 +103,7 @@ def _run_writers(
         seconds = perf_counter() - started_at
     latencies = [latency for report in reports for latency in report["took"]]
     unfinished = [report["left"] for report in reports if report["left"]]
-    on_remote = world.run_git(Path(hub.location), "rev-list", "--count", "--all")
+    on_remote = fixtures.run_git(Path(hub.location), "rev-list", "--count", "--all")
     assert int(on_remote) == len(latencies) + bool(shared), (
         "the remote has an unexpected number of commits"
     )
@@ -118,5 +118,5 @@ def _run_writers(
 
 def _create_shared_ref(directory: Path, hub: str) -> None:
     """Create the shared ref, so that every writer has a parent commit."""
-    world.run_git(directory, "commit", "--quiet", "--allow-empty", "--message", "begin")
-    world.run_git(directory, "push", "--quiet", hub, "HEAD:refs/heads/log")
+    fixtures.run_git(directory, "commit", "--quiet", "--allow-empty", "--message", "begin")
+    fixtures.run_git(directory, "push", "--quiet", hub, "HEAD:refs/heads/log")

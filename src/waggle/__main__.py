@@ -23,9 +23,9 @@ def main() -> None:
     embedded = "threading" in sys.modules  # loaded by a caller that keeps running afterwards
     gc.set_threshold(GC_THRESHOLD_OBJECTS)
     status = _dispatch(sys.argv[1:])
-    from waggle.faces import machine
+    from waggle import system
 
-    status = machine.finalize_exit_status(status)
+    status = system.finalize_exit_status(status)
     threading = sys.modules.get("threading")
     if embedded or (threading is not None and threading.active_count() > 1):
         sys.exit(status)
@@ -61,9 +61,9 @@ def _dispatch(arguments: Sequence[str]) -> int:
     """Run a command through the broker, the fast path for simple votes, or the full CLI."""
     status = None
     if "-C" in arguments or "WAGGLE_REPO" in os.environ:
-        from waggle.faces import elsewhere
+        from waggle.cli import chdir
 
-        chdir_result = elsewhere.apply_directory_options(
+        chdir_result = chdir.apply_directory_options(
             arguments, in_agent_run=any(map(os.path.exists, BROKER_SOCKET_PATHS))
         )
         if isinstance(chdir_result, int):
@@ -74,23 +74,23 @@ def _dispatch(arguments: Sequence[str]) -> int:
         filter(os.path.exists, BROKER_SOCKET_PATHS), None
     )
     if broker_path is not None:
-        from waggle.faces import forwarding
+        from waggle.broker import client
 
-        status = forwarding.forward_to_broker(broker_path, arguments)
+        status = client.forward_to_broker(broker_path, arguments)
     if status is None and arguments[:1] == ["vote"]:
-        from waggle.faces import fast_vote
+        from waggle.cli import fast_vote
 
         status = fast_vote.try_fast_vote(arguments[1:])
     if status is not None:
         return status
     if arguments[:1] == ["mcp"]:
-        from waggle.faces import stdio
+        from waggle.mcp import stdio
 
         if stdio.is_plain_invocation(arguments[1:]):
             stdio.start_stdio_client()  # answers the client while the remaining modules load
     else:
         _load_msgspec()
-    from waggle.faces.cli import main as everything
+    from waggle.cli.main import main as everything
 
     return everything(arguments)
 

@@ -12,38 +12,26 @@ Written by `make docs` from the operations and the kinds of entries; do not edit
 """
 
 from waggle.agents.race import Failure
-from waggle.agents.retelling import Passage
-from waggle.choice.candidates import Brought, Candidate
-from waggle.choice.checks import Check
-from waggle.choice.question import Answer, Value
-from waggle.choice.rulings import Rejection, Ruling
-from waggle.choice.verdicts import Verdict, VerdictRecord
-from waggle.choice.votes import Vote
-from waggle.exam.final_checks import BroughtTest
-from waggle.faces.web.serve import PageClosed
-from waggle.git.trouble import Trouble
-from waggle.history.tips import Finding
-from waggle.onboarding.plan import Change
-from waggle.ops.branch.combining import Combined
-from waggle.ops.branch.landing import Landed
-from waggle.ops.branch.shapes import BranchShape, NotFitting, TaskStanding
-from waggle.ops.call import Durable
-from waggle.ops.choice.applying import AppliedShape, Difference
-from waggle.ops.choice.approving import Approvals, Decision, Rejected
-from waggle.ops.choice.checking import Checked, CheckShape
-from waggle.ops.choice.choosing import CheckpointShape, MadeRemark, Ruled, Shown, ShownRun
-from waggle.ops.choice.publishing import CheckpointSaved, Published
-from waggle.ops.choice.question import Asked, QuestionShape, SideShape
-from waggle.ops.choice.review_diff import ReviewDiff
-from waggle.ops.choice.shapes import CandidateShape, Choice, FailedCheck, PlaceShape
-from waggle.ops.choice.voting import Voted
-from waggle.ops.device.bug import BugReport
-from waggle.ops.device.checkup import Diagnosis
-from waggle.ops.device.doctor import Examined
-from waggle.ops.device.large import LargeContent
-from waggle.ops.device.setup import Initialised
-from waggle.ops.device.sync import SpaceSynced, Synced
-from waggle.ops.fact.facts import (
+from waggle.agents.transcript_render import Passage
+from waggle.audit import Audit, Fork, Problem
+from waggle.commands.context import Durable
+from waggle.commands.device.bug import BugReport
+from waggle.commands.device.doctor import Examined
+from waggle.commands.device.doctor_checks import Diagnosis
+from waggle.commands.device.init import Initialised
+from waggle.commands.device.lfs_warning import LargeContent
+from waggle.commands.device.sync import SpaceSynced, Synced
+from waggle.commands.effects.effects import (
+    Approved,
+    AskedFor,
+    EffectRow,
+    Effects,
+    LedgerAt,
+    RequestRow,
+    Resolved,
+)
+from waggle.commands.effects.once import Locked, Once
+from waggle.commands.facts.facts import (
     FactConflicts,
     FactHistory,
     FactHit,
@@ -53,18 +41,11 @@ from waggle.ops.fact.facts import (
     FactWritten,
     RegisterShape,
 )
-from waggle.ops.fact.files import BadLine, FactLine, FactsExported, FactsImported
-from waggle.ops.files.files import (
-    FileNews,
-    FileRow,
-    LineAtOnce,
-    RestoredFile,
-    SaveList,
-    SaveRow,
-    SharedItems,
-    SharedList,
-)
-from waggle.ops.log.log import (
+from waggle.commands.facts.import_export import BadLine, FactLine, FactsExported, FactsImported
+from waggle.commands.landing.combine import Combined
+from waggle.commands.landing.land import Landed
+from waggle.commands.landing.output import BranchShape, NotFitting, TaskStanding
+from waggle.commands.log.log import (
     Digest,
     EntryList,
     EntryShape,
@@ -75,61 +56,80 @@ from waggle.ops.log.log import (
     SealResult,
     Verified,
 )
-from waggle.ops.log.stats import FailureRate, Stats
-from waggle.ops.log.verify import Audit, Fork, Problem
-from waggle.ops.member.agents import AgentShape
-from waggle.ops.member.beats import Beaten, Joined, Left
-from waggle.ops.member.members import Decreed, DecreeShape, MemberList, MemberShape
-from waggle.ops.once.effects import (
-    Approved,
-    AskedFor,
-    EffectRow,
-    Effects,
-    LedgerAt,
-    RequestRow,
-    Resolved,
+from waggle.commands.log.stats import FailureRate, Stats
+from waggle.commands.members.heartbeat import Beaten, Joined, Left
+from waggle.commands.members.output import AgentShape
+from waggle.commands.members.trust import Decreed, DecreeShape, MemberList, MemberShape
+from waggle.commands.race.clean import Cleaned, LeftShape
+from waggle.commands.race.output import RunShape
+from waggle.commands.race.stop import StoppedRace
+from waggle.commands.race.transcript import Transcript
+from waggle.commands.results.apply import AppliedShape, Difference
+from waggle.commands.results.approve import Approvals, Decision, Rejected
+from waggle.commands.results.check import Checked, CheckShape
+from waggle.commands.results.choose import CheckpointShape, MadeRemark, Ruled, Shown, ShownRun
+from waggle.commands.results.output import CandidateShape, Choice, FailedCheck, PlaceShape
+from waggle.commands.results.publish import CheckpointSaved, Published
+from waggle.commands.results.question import Asked, QuestionShape, SideShape
+from waggle.commands.results.review_diff import ReviewDiff
+from waggle.commands.results.vote import Voted
+from waggle.commands.shared_files.share import (
+    FileNews,
+    FileRow,
+    LineAtOnce,
+    RestoredFile,
+    SaveList,
+    SaveRow,
+    SharedItems,
+    SharedList,
 )
-from waggle.ops.once.once import Locked, Once
-from waggle.ops.overview.prime import Prime, Section
-from waggle.ops.overview.status import CandidateCount, LatestRace, RemoteShape, StatusShape
-from waggle.ops.pages.queue_import import Imported, NotRead
-from waggle.ops.pages.render import PageShape, Rendered
-from waggle.ops.race.clean import Cleaned, LeftShape
-from waggle.ops.race.result import RunShape
-from waggle.ops.race.stopping import StoppedRace
-from waggle.ops.race.transcript import Transcript
-from waggle.ops.task.claims import Released, Taken
-from waggle.ops.task.lists import ClaimShape, TaskDetail, TaskRows
-from waggle.ops.task.shapes import ConflictShape, Lost, TaskRow, TaskShape, WriteShape
-from waggle.ops.task.tasks import TaskAdded, TaskList, TaskWritten
-from waggle.ops.work.answering import Answered, ResumedRun
-from waggle.ops.work.cost import CostOf, Costs
-from waggle.ops.work.morning import Morning, Resting, WaitingTask
-from waggle.ops.work.pausing import Paused
-from waggle.ops.work.plan import Planned, ProposedShape
-from waggle.ops.work.remarking import SentBack
-from waggle.ops.work.work import Worked
+from waggle.commands.status.prime import Prime, Section
+from waggle.commands.status.status import CandidateCount, LatestRace, RemoteShape, StatusShape
+from waggle.commands.taskfile.import_tasks import Imported, NotRead
+from waggle.commands.taskfile.render import PageShape, Rendered
+from waggle.commands.tasks.claims import Released, Taken
+from waggle.commands.tasks.edit import TaskAdded, TaskList, TaskWritten
+from waggle.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
+from waggle.commands.tasks.output import ConflictShape, Lost, TaskRow, TaskShape, WriteShape
+from waggle.commands.worker.answer import Answered, ResumedRun
+from waggle.commands.worker.cost import CostOf, Costs
+from waggle.commands.worker.pause import Paused
+from waggle.commands.worker.plan import Planned, ProposedShape
+from waggle.commands.worker.remark import SentBack
+from waggle.commands.worker.summary import Morning, Resting, WaitingTask
+from waggle.commands.worker.work import Worked
+from waggle.git.remote_errors import Trouble
+from waggle.logstore.tips import Finding
+from waggle.onboarding.installer import Change
+from waggle.ranking.candidates import Brought, Candidate
+from waggle.ranking.checks import Check
+from waggle.ranking.rulings import Rejection, Ruling
+from waggle.ranking.tiebreak import Answer, Value
+from waggle.ranking.verdicts import Verdict, VerdictRecord
+from waggle.ranking.votes import Vote
 from waggle.state.agent_questions import RunAnswer, RunQuestion
-from waggle.state.asks import AskEnd
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.costs import Cost
+from waggle.state.duplicate_titles import Similar
 from waggle.state.effects import EffectApproval, EffectEnd, EffectRequest
 from waggle.state.facts import FactAssert, FactRetract
+from waggle.state.file_saves import FileOffer, FileSave
 from waggle.state.members import Join, Leave
 from waggle.state.pauses import WorkPause
+from waggle.state.query_costs import AskEnd
 from waggle.state.remarks import Remark
 from waggle.state.runs import Checkpoint, RunEnd, RunPlan
-from waggle.state.shared_texts import FileOffer, FileSave
-from waggle.state.similar import Similar
-from waggle.state.task_kinds import TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.state.task_lists import Counts, Needed
 from waggle.store.unpushed import Waiting
-from waggle.sync.beats import Carried
-from waggle.sync.exchange import Exchanged, First, Report
-from waggle.sync.spread import Part
+from waggle.sync.git_sync import Exchanged, First, Report
+from waggle.sync.heartbeats import Carried
+from waggle.sync.replication_status import Part
+from waggle.testrunner.final_checks import BroughtTest
 from waggle.view.trust import Admit, Distrust, Hear, Trust
-from waggle.worktree.change import Obeyed
+from waggle.web.serve import PageClosed
+from waggle.worktree.diff import Obeyed
 
 __all__ = [
     "Admit",

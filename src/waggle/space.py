@@ -15,32 +15,32 @@ from weakref import WeakSet
 
 from msgspec import Struct
 
-from waggle.base.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp_to_millis
-from waggle.base.errors import WaggleError
-from waggle.base.files import hold_lock, is_unwritable_error
-from waggle.base.ids import validate_space_name
+from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.history.live_lines import LiveBuffer
-from waggle.history.logs import DamagedLineError, LogReader
-from waggle.log import vector
+from waggle.log import session_token as vector
 from waggle.log.chain import Head
 from waggle.log.entry import Agent, Body, encode_canonical, get_body_fields, validate_body
 from waggle.log.line import encode_body, to_line_key
-from waggle.log.vector import ID_PREFIX_CHARS
+from waggle.log.session_token import ID_PREFIX_CHARS
+from waggle.logstore.live_buffer import LiveBuffer
+from waggle.logstore.reader import DamagedLineError, LogReader
+from waggle.secretscan.local_values import LocalSecrets, is_plain_text
 from waggle.store import config, identity
 from waggle.store.identity import Identity
 from waggle.store.journal import ClockAheadError, Journal, PendingLine, Written
-from waggle.store.own_values import LocalSecrets, is_plain_text
-from waggle.view.folding import AcceptedEntries, ViewUpdater
+from waggle.utils.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp_to_millis
+from waggle.utils.files import hold_lock, is_unwritable_error
+from waggle.utils.ids import validate_space_name
 from waggle.view.trust import TrustPolicy, load_decisions
+from waggle.view.updater import AcceptedEntries, ViewUpdater
 from waggle.view.view import Fold, View
 
 if TYPE_CHECKING:
-    from waggle.git.real import Objects
+    from waggle.git.libgit2 import Objects
     from waggle.git.remote import Remote
-    from waggle.history.seal import CommittedSegment, JournalCommitter
-    from waggle.history.tips import Finding as LogFinding
-    from waggle.store.secrets import SecretFinding
+    from waggle.logstore.commit import CommittedSegment, JournalCommitter
+    from waggle.logstore.tips import Finding as LogFinding
+    from waggle.secretscan.scanner import SecretFinding
 
 # Methods that write, commit or use git import those modules lazily, because most calls only read an
 # up-to-date view.
@@ -175,7 +175,7 @@ class LocalSpace:
     @property
     def objects(self) -> Objects:
         if self._objects is None:
-            from waggle.git.real import Objects
+            from waggle.git.libgit2 import Objects
 
             self._objects = Objects(self.repository.common_dir)
         return self._objects
@@ -218,7 +218,7 @@ class LocalSpace:
             owner = identity.load_current_identity(self.store_dir, self.journal)
             if owner is not None:
                 return owner
-            from waggle.history.frames import collect_diverged_entries
+            from waggle.logstore.segments import collect_diverged_entries
 
             runtime, journal = self.runtime, self.journal
             reclaimed = {
@@ -306,7 +306,7 @@ class LocalSpace:
 
     def scan_for_secrets(self, text: str, *, location: str) -> Sequence[SecretFinding]:
         """Return the suspected secrets in `text`, including this device's own secret values."""
-        from waggle.store.secrets import scan_text
+        from waggle.secretscan.scanner import scan_text
 
         return scan_text(text, location=location, local_secrets=self._local_secrets.get_values())
 
@@ -320,7 +320,7 @@ class LocalSpace:
         ]
         if not (texts or local_secrets or draft.diff or draft.content):
             return
-        from waggle.store.secrets import find_local_secrets, scan_diff, scan_text
+        from waggle.secretscan.scanner import find_local_secrets, scan_diff, scan_text
 
         findings = [
             finding
@@ -338,21 +338,21 @@ class LocalSpace:
                 data.decode(errors="replace"), location=path, local_secrets=local_secrets
             )
         if findings:
-            from waggle.store import held_drafts
+            from waggle.store import quarantine
 
-            oid = held_drafts.quarantine_entry(
+            oid = quarantine.quarantine_entry(
                 self.objects, self.name, item, findings, self.replica, self.runtime.now_ms()
             )
-            raise held_drafts.make_quarantine_error(oid, findings)
+            raise quarantine.make_quarantine_error(oid, findings)
 
     def release_quarantined(self, prefix: str) -> Written:
         """Append a quarantined entry unchanged, after the operator has reviewed it."""
-        from waggle.store import held_drafts
+        from waggle.store import quarantine
 
-        oid, pending = held_drafts.load_quarantined(self.objects, self.name, prefix)
+        oid, pending = quarantine.load_quarantined(self.objects, self.name, prefix)
         pending.commits = self._withhold_unpushed(pending.commits)
         written = self.write([pending])[0]
-        held_drafts.delete_quarantined(self.objects, self.name, oid)
+        quarantine.delete_quarantined(self.objects, self.name, oid)
         return written
 
     def _abandon_future_log(self) -> None:
@@ -370,7 +370,7 @@ class LocalSpace:
 
         Entries with timestamps in the future are appended again with the current time.
         """
-        from waggle.history.frames import collect_future_entries
+        from waggle.logstore.segments import collect_future_entries
 
         now_ms, future_entries = self.runtime.now_ms(), {}
         for space in self.journal.list_spaces():
@@ -384,7 +384,7 @@ class LocalSpace:
         )
 
     def _create_committer(self) -> JournalCommitter:
-        from waggle.history.seal import JournalCommitter
+        from waggle.logstore.commit import JournalCommitter
 
         return JournalCommitter(self.journal, self.objects, self.owner, self.runtime.on_crash_point)
 
@@ -441,7 +441,7 @@ class LocalSpace:
         try:
             return load_decisions(self.refresh_view()).distrusted
         except WaggleError as error:
-            from waggle.git.program import MissingObjectError
+            from waggle.git.subprocess_git import MissingObjectError
 
             if not isinstance(error, MissingObjectError):
                 raise
@@ -481,9 +481,9 @@ class LocalSpace:
 
     def discover_logs(self) -> list[LogFinding]:
         """Verify logs and segments that appeared in the local refs, and return any problems."""
-        from waggle.history.frames import SegmentReader
-        from waggle.history.seal import refresh_allowed_signers
-        from waggle.history.tips import advance_tips_from_local_refs
+        from waggle.logstore.commit import refresh_allowed_signers
+        from waggle.logstore.segments import SegmentReader
+        from waggle.logstore.tips import advance_tips_from_local_refs
 
         with hold_lock(self.store_dir, "seal"):
             logs = SegmentReader(self.objects)

@@ -22,8 +22,8 @@ from waggle.agents.clients import (
     build_launch,
     resolve_agent_spec,
 )
-from waggle.base.errors import WaggleError
-from waggle.worktree.reading import is_only_schema_line_added
+from waggle.errors import WaggleError
+from waggle.worktree.capture import is_only_schema_line_added
 
 FAKE = """\
 #!{python} -IS

@@ -14,7 +14,7 @@ from waggle.agents.final_message import (
     find_marked_question,
 )
 from waggle.agents.instructions import build_instructions
-from waggle.agents.transcript import TranscriptReader
+from waggle.agents.transcript_parser import TranscriptReader
 
 
 @pytest.mark.parametrize(

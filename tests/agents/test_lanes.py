@@ -11,16 +11,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.conftest import START_MS, World
 
-from waggle.agents.claimed import parse_pass_count
-from waggle.agents.events import Event, EventName
-from waggle.agents.lanes import Lane, build_timeline, estimate_schedule
-from waggle.agents.noting import (
+from waggle.agents.event_log import (
     EVENT_LOG_BYTES_MAX,
     EVENTS_FILE,
     LoggedEvent,
     read_events,
     wrap_with_event_log,
 )
+from waggle.agents.events import Event, EventName
+from waggle.agents.self_reported_tests import parse_pass_count
+from waggle.agents.timeline import Lane, build_timeline, estimate_schedule
 from waggle.space import LocalSpace
 
 TASK = "7" * 64

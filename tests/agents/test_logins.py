@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from waggle.agents.logins import (
+from waggle.agents.credentials import (
     CLIENT_HOMES,
     Login,
     LoginManager,
     drop_location_overrides,
     merge_refreshed_tokens,
 )
-from waggle.worktree.homes import FILE_BYTES_MAX
+from waggle.worktree.agent_home import FILE_BYTES_MAX
 
 CODEX = ".codex/auth.json"
 

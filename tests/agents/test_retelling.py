@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.retelling import (
+from waggle.agents.transcript_parser import _EVENT_PARSERS
+from waggle.agents.transcript_render import (
     TOOL_OUTPUT_LINES_MAX,
     Passage,
     RawPassage,
@@ -18,7 +19,6 @@ from waggle.agents.retelling import (
     parse_passages,
     select_passages,
 )
-from waggle.agents.transcript import _EVENT_PARSERS
 
 RECORDED = Path(__file__).parent / "transcripts"
 NOW = datetime(2026, 12, 17, 9, 25, 30, tzinfo=UTC)

@@ -9,9 +9,9 @@ import pytest
 from tests.conftest import git
 
 from waggle.agents.instruction_files import list_changed_instructions
-from waggle.agents.reviewing import DIFF_CHARS_MAX, choose_reviewer, format_diff, parse_decision
+from waggle.agents.reviewer import DIFF_CHARS_MAX, choose_reviewer, format_diff, parse_decision
 from waggle.git.locate import find_repository
-from waggle.worktree.change import build_patch
+from waggle.worktree.diff import build_patch
 
 
 def commit_files(repo_root: Path, files: Mapping[str, str | None]) -> str:

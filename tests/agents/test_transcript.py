@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.agents.claimed import TestCountReader
-from waggle.agents.transcript import (
+from waggle.agents.self_reported_tests import TestCountReader
+from waggle.agents.transcript_parser import (
     LINE_BYTES_MAX,
     ClientFailure,
     TranscriptReader,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import (
+from waggle.utils.clock import (
     DRIFT_MS_MAX,
     MILLIS_MAX,
     advance_clock,

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base import errors
-from waggle.base.errors import ERROR_KINDS, DamagedError, WaggleError, wrap_unexpected_error
-from waggle.git.program import MissingObjectError
+from waggle import errors
+from waggle.errors import ERROR_KINDS, DamagedError, WaggleError, wrap_unexpected_error
+from waggle.git.subprocess_git import MissingObjectError
 
 STATUSES = {
     "internal": 1,

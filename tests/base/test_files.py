@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base.files import open_atomic_write
+from waggle.utils.files import open_atomic_write
 
 
 def test_concurrent_atomic_writes_both_succeed(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.globs import compile_globs, filter_matching_paths
+from waggle.utils.globs import compile_globs, filter_matching_paths
 
 SEGMENTS = st.text(alphabet="ab*?", min_size=1, max_size=4) | st.just("**")
 GLOBS = st.lists(SEGMENTS, min_size=1, max_size=6).map("/".join)

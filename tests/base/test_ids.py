@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base import ids
-from waggle.base.clock import SPACE_CHARS_MAX
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
+from waggle.utils import ids
+from waggle.utils.clock import SPACE_CHARS_MAX
 
 REPLICA = "ab" * 16
 LINES = st.lists(st.binary(max_size=40), max_size=8)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.race.field import is_alive, wait_until
 
-from waggle.base.process import defer_interrupts, run_process
+from waggle.utils.process import defer_interrupts, run_process
 
 
 def test_process_may_read_or_ignore_stdin() -> None:

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from bench.bet import article, outages
-from bench.bet.__main__ import MEASURED, OUT
-from bench.bet.attempts import draw_attempt_pool, read_recorded_attempts
-from bench.bet.figures import CHECKS, FULL, ROWS, Estimate, Simulations
-from bench.bet.protocols import APPEND, PBFT, RAFT, SERVER, TWO_PHASE
-from bench.bet.real import sum_by_offline_share
+from bench.coordination import article, outages
+from bench.coordination.__main__ import MEASURED, OUT
+from bench.coordination.attempts import draw_attempt_pool, read_recorded_attempts
+from bench.coordination.figures import CHECKS, FULL, ROWS, Estimate, Simulations
+from bench.coordination.protocols import APPEND, PBFT, RAFT, SERVER, TWO_PHASE
+from bench.coordination.real import sum_by_offline_share
 from msgspec import structs
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -118,7 +118,7 @@ def test_two_runs_write_the_same_bytes(tmp_path: Path) -> None:
     for seed in ("1", "2"):
         out = tmp_path / seed / "BET.md"
         out.parent.mkdir()
-        argv = [sys.executable, "-m", "bench.bet", "--nights", "2", "--out", str(out)]
+        argv = [sys.executable, "-m", "bench.coordination", "--nights", "2", "--out", str(out)]
         environ = {**os.environ, "PYTHONHASHSEED": seed}
         subprocess.run(argv, cwd=ROOT, env=environ, check=True, capture_output=True)
         written.append({item.name: item.read_bytes() for item in out.parent.iterdir()})
@@ -127,7 +127,7 @@ def test_two_runs_write_the_same_bytes(tmp_path: Path) -> None:
 
 
 def test_small_sample_never_replaces_the_report() -> None:
-    argv = [sys.executable, "-m", "bench.bet", "--nights", "2"]
+    argv = [sys.executable, "-m", "bench.coordination", "--nights", "2"]
     process = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
     assert process.returncode == 2
     assert "--out" in process.stderr

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from bench.clients.__main__ import ClientReport, render_page
-from bench.clients.installed import UNTESTED
-from bench.clients.racing import RepairResult
+from bench.clients.install import UNTESTED
+from bench.clients.race import RepairResult
 
 PAGE = (Path(__file__).parents[2] / "docs" / "CLIENTS.md").read_text(encoding="utf-8")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bench.choice.question import (
+from bench.ranking.question import (
     BEGIN,
     END,
     MeasuredTask,

@@ -14,8 +14,8 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT))  # last, because benchmarks run from the project root
 
-from bench.speed.measure import Samples, format_quantity, measure_alternately  # noqa: E402
 from bench.speed.table import Goal, Row, Section  # noqa: E402
+from bench.speed.timing import Samples, format_quantity, measure_alternately  # noqa: E402
 
 SECTIONS = [
     "Appending",

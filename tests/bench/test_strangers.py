@@ -12,11 +12,11 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT))  # last, because benchmarks run from the project root
 
-from bench.speed import world  # noqa: E402
-from bench.strangers.__main__ import format_summary  # noqa: E402
-from bench.strangers.preparing import ensure_prepared  # noqa: E402
-from bench.strangers.projects import Edit, Project  # noqa: E402
-from bench.strangers.racing import REPAIRS, race_in_project  # noqa: E402
+from bench.projects.__main__ import format_summary  # noqa: E402
+from bench.projects.prepare import ensure_prepared  # noqa: E402
+from bench.projects.projects import Edit, Project  # noqa: E402
+from bench.projects.run_race import REPAIRS, race_in_project  # noqa: E402
+from bench.speed import fixtures  # noqa: E402
 
 TINY = Project(
     name="tiny",
@@ -36,7 +36,7 @@ TINY = Project(
 @pytest.fixture
 def isolate_git_environment(tmp_path: Path) -> Iterator[None]:
     before = dict(os.environ)
-    world.isolate_environment(tmp_path)
+    fixtures.isolate_environment(tmp_path)
     os.environ["WAGGLE_STRANGERS"] = str(tmp_path / "scratch")
     yield
     os.environ.clear()

@@ -18,7 +18,7 @@ import pytest
 from tests.box.yard import Host
 from tests.race.field import WAIT_TIMEOUT_S
 
-from waggle.box import landlock
+from waggle.sandbox import landlock
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="sandboxes require Linux")
 

@@ -5,25 +5,25 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from waggle.base.clock import OUTPUT_BYTES_MAX
-from waggle.box import output
+from waggle.sandbox import capped_log
+from waggle.utils.clock import OUTPUT_BYTES_MAX
 
 
 def test_log_keeps_both_ends_however_often_it_grows(tmp_path: Path) -> None:
     log, printed = tmp_path / "log", 0
     with log.open("ab") as file:
         file.write(b"the first line\n")
-    output.truncate_middle(str(log))
+    capped_log.truncate_middle(str(log))
     assert log.read_bytes() == b"the first line\n"
     printed = log.stat().st_size
     for n in range(3):
         with log.open("ab") as file:
             printed += file.write(b"x" * OUTPUT_BYTES_MAX)
             file.flush()
-            output.deallocate_middle(str(log))
+            capped_log.deallocate_middle(str(log))
             printed += file.write(b"\nline %d" % n)
         for _ in range(2):  # the second time there is nothing to do
-            output.truncate_middle(str(log))
+            capped_log.truncate_middle(str(log))
             content = log.read_bytes()
             assert len(content) <= OUTPUT_BYTES_MAX
             assert content.startswith(b"the first line\n")
@@ -39,10 +39,10 @@ def test_program_can_keep_writing_while_the_middle_is_deallocated(tmp_path: Path
         file.write(b"a" * 3 * OUTPUT_BYTES_MAX)
         file.flush()
         before = log.stat().st_blocks
-        output.deallocate_middle(str(log))
+        capped_log.deallocate_middle(str(log))
         assert log.stat().st_blocks < before / 2
         file.write(b"the end")
     with log.open("rb") as file:
-        assert file.read(output.KEPT_END_BYTES) == b"a" * output.KEPT_END_BYTES
-        file.seek(-output.KEPT_END_BYTES, 2)
-        assert file.read() == b"a" * (output.KEPT_END_BYTES - 7) + b"the end"
+        assert file.read(capped_log.KEPT_END_BYTES) == b"a" * capped_log.KEPT_END_BYTES
+        file.seek(-capped_log.KEPT_END_BYTES, 2)
+        assert file.read() == b"a" * (capped_log.KEPT_END_BYTES - 7) + b"the end"

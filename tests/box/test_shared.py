@@ -11,7 +11,7 @@ import pytest
 from tests.box.test_box import host  # noqa: F401 - a fixture
 from tests.box.yard import Host
 
-from waggle.exam.ecosystems.kit import ReporterEnv
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="sandboxes require Linux")
 DESCRIBE_TREE = (

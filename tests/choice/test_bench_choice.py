@@ -7,7 +7,7 @@ import gzip
 from pathlib import Path
 from random import Random
 
-from bench.choice.__main__ import main
+from bench.ranking.__main__ import main
 
 
 def test_table_is_deterministic_and_preserves_the_rest_of_the_page(tmp_path: Path) -> None:

@@ -5,19 +5,19 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.choice.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
-from waggle.choice.outcome import RULED_OUT, parse_rule_expression, rank_candidates
-from waggle.choice.records import EMPTY_TRACK_RECORDS, TrackRecords, VoterGroup
-from waggle.choice.rules import (
+from waggle.errors import WaggleError
+from waggle.ranking.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
+from waggle.ranking.outcome import RULED_OUT, parse_rule_expression, rank_candidates
+from waggle.ranking.rules import (
     DEFAULT_RULE,
     RULES,
     count_effective_authors,
     count_effective_voters,
     format_fixed_point,
 )
-from waggle.choice.rulings import RulingInForce
-from waggle.choice.voices import ONE, OutcomeTotals, VoterHistory, compute_weights
+from waggle.ranking.rulings import RulingInForce
+from waggle.ranking.track_records import EMPTY_TRACK_RECORDS, TrackRecords, VoterGroup
+from waggle.ranking.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
 
 A, B, C = ("aa" * 32, "bb" * 32, "cc" * 32)
 

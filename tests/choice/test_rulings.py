@@ -9,12 +9,12 @@ import pytest
 from tests.choice.test_who_speaks import CLAUDE, CODEX, add_task, get_candidate, publish_candidate
 from tests.conftest import World
 
-from waggle.choice import rulings
-from waggle.ops.call import Context
-from waggle.ops.choice import approving, choosing, ranking
-from waggle.ops.device.setup import init
-from waggle.ops.member import members
-from waggle.ops.work import pausing
+from waggle.commands.context import Context
+from waggle.commands.device.init import init
+from waggle.commands.members import trust as members
+from waggle.commands.results import approve, choose, lookup
+from waggle.commands.worker import pause as pausing
+from waggle.ranking import rulings
 from waggle.space import LocalSpace
 from waggle.state import pauses
 
@@ -34,11 +34,11 @@ def context(world: World) -> Context:
 
 
 def make_ruling(context: Context, task: str, candidate: str) -> None:
-    choosing.ruling.run(context, choosing.ruling.request_type(task=task, candidate=candidate))
+    choose.ruling.run(context, choose.ruling.request_type(task=task, candidate=candidate))
 
 
 def get_winner(space: LocalSpace, task: str) -> str | None:
-    candidate = ranking.rank_candidates(space, task).winner
+    candidate = lookup.rank_candidates(space, task).winner
     return candidate.id if candidate else None
 
 
@@ -93,21 +93,21 @@ def test_rejected_candidate_cannot_win_until_approved(context: Context) -> None:
     first, two, three = (publish_candidate(context.space, task, CLAUDE, text) for text in "abc")
 
     def reject(*results: str) -> dict[str, str | None]:
-        request = approving.reject.request_type(results=results, reason="ids must be text")
-        return approving.reject.run(context, request).instead
+        request = approve.reject.request_type(results=results, reason="ids must be text")
+        return approve.reject.run(context, request).instead
 
     make_ruling(context, task, first)
     (left,) = {two, three} - {reject(first)[task]}
-    outcome = ranking.rank_candidates(context.space, task)
+    outcome = lookup.rank_candidates(context.space, task)
     assert outcome.status == "leading", "the ruling for it went with it"
     last = outcome.places[-1]
     assert (last.candidate.id, last.by) == (first, "rejected")
     assert last.reason == "the operator rejected it: ids must be text"
     assert reject(two, three) == {task: None}
-    assert ranking.rank_candidates(context.space, task).status == "open"
-    approving.approve.run(context, approving.approve.request_type(result=(left,)))
+    assert lookup.rank_candidates(context.space, task).status == "open"
+    approve.approve.run(context, approve.approve.request_type(result=(left,)))
     assert get_winner(context.space, task) == left
-    assert ranking.rank_candidates(context.space, task).status == "decided"
+    assert lookup.rank_candidates(context.space, task).status == "decided"
     assert reject(left) == {task: None}
     assert rulings.get_rejection_times(context.space.refresh_view()).keys() == {first, two, three}
 
@@ -180,4 +180,4 @@ def test_other_devices_operator_is_accepted_only_once_trusted(
 
 
 def get_outcome_status(space: LocalSpace, task: str) -> str:
-    return ranking.rank_candidates(space, task).status
+    return lookup.rank_candidates(space, task).status

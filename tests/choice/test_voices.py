@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from waggle.choice.voices import ONE, OutcomeTotals, VoterHistory, compute_weights
+from waggle.ranking.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
 
 CASES = json.loads((Path(__file__).parent / "voices.json").read_text(encoding="utf-8"))
 TOLERANCE = 64

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.choice import ballot, candidates, outcome, records, rules, voices
-from waggle.choice.voices import ONE, fixed_point_log2, get_effective_family_size
+from waggle.ranking import ballot, candidates, outcome, rules, track_records, voter_weights
+from waggle.ranking.voter_weights import ONE, fixed_point_log2, get_effective_family_size
 
 POSITIVE = st.integers(1, 2**80)
 
@@ -62,7 +62,9 @@ def test_each_additional_family_member_adds_half_as_much() -> None:
     assert get_effective_family_size(10**6) == 2 * ONE
 
 
-@pytest.mark.parametrize("module", [voices, records, rules, outcome, ballot, candidates])
+@pytest.mark.parametrize(
+    "module", [voter_weights, track_records, rules, outcome, ballot, candidates]
+)
 def test_ranking_modules_use_no_floats_or_true_division(module: object) -> None:
     tree = ast.parse(inspect.getsource(module))  # type: ignore[arg-type]
     for node in ast.walk(tree):

@@ -23,14 +23,14 @@ import msgspec
 import pytest
 from tests.crash.writer import Job
 
-from waggle.base.errors import WaggleError
-from waggle.faces.machine import create_runtime
+from waggle.commands.device.init import initialize_store
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
-from waggle.ops.device.setup import initialize_store
 from waggle.space import Draft, LocalSpace
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
+from waggle.system import create_runtime
 
 SPACE = "main"
 LOST_TALLY = "acknowledged entries lost"

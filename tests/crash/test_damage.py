@@ -13,10 +13,10 @@ import pytest
 from tests.crash.disks import require_mount_support
 from tests.crash.harness import create_store, get_own_ref, git, open_space, verify_recovery
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.git import real
+from waggle.errors import WaggleError
+from waggle.git import libgit2
 from waggle.log.entry import Agent
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 
@@ -231,7 +231,7 @@ def test_stale_lock_is_removed(directory: str, acked: dict[str, str], tally: Cou
 def test_lock_is_respected_while_git_is_running(
     directory: str, acked: dict[str, str], tally: Counter[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(real, "LOCK_STALE_S", -1)  # every lock is old enough
+    monkeypatch.setattr(libgit2, "LOCK_STALE_S", -1)  # every lock is old enough
     with subprocess.Popen(
         ["git", "-C", directory, "cat-file", "--batch"],
         stdin=subprocess.PIPE,

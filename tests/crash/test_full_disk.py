@@ -13,10 +13,10 @@ import pytest
 from tests.crash.disks import MIB, fill_disk, make_image, mount_image, mount_tmpfs
 from tests.crash.harness import create_store, open_space, verify_recovery
 
-from waggle.base.errors import WaggleError
-from waggle.faces import library
-from waggle.history.seal import CRASH_POINTS
+from waggle.api import space as library
+from waggle.errors import WaggleError
 from waggle.log.entry import Agent
+from waggle.logstore.commit import CRASH_POINTS
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 

@@ -26,9 +26,9 @@ from tests.crash.harness import (
 )
 from tests.crash.writer import Job
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
+from waggle.errors import WaggleError
 from waggle.log.entry import Agent
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 

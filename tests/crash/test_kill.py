@@ -14,7 +14,7 @@ import pytest
 from tests.crash.harness import create_store, make_seeded_random, start_writer, verify_recovery
 from tests.crash.writer import AFTER_COMMIT, BEFORE_COMMIT, Job
 
-from waggle.history.seal import CRASH_POINTS
+from waggle.logstore.commit import CRASH_POINTS
 
 KILLS, RANDOM_KILLS = (16, 30) if os.environ.get("WAGGLE_TESTS") == "soak" else (6, 12)
 """The number of kills per phase and at random times. Every run uses new seeds to add coverage."""

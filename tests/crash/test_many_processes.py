@@ -17,8 +17,8 @@ from tests.crash.harness import (
 )
 from tests.crash.writer import Job
 
-from waggle.history.frames import SegmentReader
 from waggle.log.chain import Link
+from waggle.logstore.segments import SegmentReader
 
 WRITERS = 8
 ENTRIES = 300

@@ -33,7 +33,7 @@ from tests.crash.harness import (
 )
 from tests.crash.writer import Job
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 
 RUNS = 4
 CUTS = 7

@@ -14,15 +14,15 @@ from collections.abc import Callable
 
 import msgspec
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.faces.machine import now_ms
-from waggle.git import program
+from waggle.errors import WaggleError
+from waggle.git import subprocess_git
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
+from waggle.system import now_ms
 
 BEFORE_COMMIT = "before the journal's commit"
 AFTER_COMMIT = "after the journal's commit"
@@ -66,11 +66,11 @@ def _make_crash_hook(job: Job) -> Callable[[str], None]:
 def _disable_fsync(space: LocalSpace) -> None:
     """Disable fsync by patching internals, since waggle has no such setting."""
     space.journal.db.execute("PRAGMA synchronous=OFF")
-    config_args = program._CONFIG_ARGS  # noqa: SLF001
+    config_args = subprocess_git._CONFIG_ARGS  # noqa: SLF001
     unsynced = tuple(
         argument.replace("core.fsync=all", "core.fsync=none") for argument in config_args
     )
-    setattr(program, "_CONFIG_ARGS", unsynced)  # noqa: B010 - mypy checks the tuple's length
+    setattr(subprocess_git, "_CONFIG_ARGS", unsynced)  # noqa: B010 - mypy checks the tuple's length
     setattr(os, "fsync", lambda _handle: None)  # noqa: B010 - mypy checks the parameter name
 
 

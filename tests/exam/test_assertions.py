@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from waggle.exam.ecosystems.inspection.assertions import count_lost_assertions
+from waggle.testrunner.ecosystems.inspection.assertions import count_lost_assertions
 
 PYTHON = "def test_a(self):\n    x = f()\n    %s\n"
 GO = "package a\nfunc TestA(t *testing.T) {\n\tx := f()\n\t%s\n}\n"

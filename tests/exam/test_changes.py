@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from waggle.exam.changes import Change, ChangeSummary
-from waggle.exam.file_tree import FileTree
-from waggle.exam.layout import TreeEntry
-from waggle.exam.mixed_trees import TreeMixer
 from waggle.git import locate
 from waggle.state.tasks import WorkPaths
+from waggle.testrunner.changes import Change, ChangeSummary
+from waggle.testrunner.checkout import TreeEntry
+from waggle.testrunner.file_tree import FileTree
+from waggle.testrunner.mixed_trees import TreeMixer
 
 Edits = Mapping[str, str | None]
 TEST = "import app\n\ndef test_f():\n    assert app.f() == 1\n"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.exam.ecosystems.inspection.comments import differs_only_in_comments
+from waggle.testrunner.ecosystems.inspection.comments import differs_only_in_comments
 
 COMMENTS = [
     ("a.py", "x = 1\n", "# TODO\nx = 1  # one\n"),

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from tests.box.yard import Host
 
-from waggle.exam.dependencies import list_added_packages
-from waggle.exam.ecosystems.packages.formats import FILE_BYTES_MAX, read_dependencies
 from waggle.git.locate import find_repository
+from waggle.testrunner.dependencies import list_added_packages
+from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX, read_dependencies
 
 SAMPLES = {
     "dev-requirements.txt": "-r base.txt\nNAME[x]>=1 ; python_version>'3'  # why\n",

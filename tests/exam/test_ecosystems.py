@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import waggle.exam
-from waggle.exam.ecosystems import ECOSYSTEMS
+import waggle.testrunner
+from waggle.testrunner.ecosystems import ECOSYSTEMS
 
-PACKAGE_DIR = Path(waggle.exam.__file__).parent
+PACKAGE_DIR = Path(waggle.testrunner.__file__).parent
 TOOLS = (
     "pytest", "unittest", "pypi", "pip", "uv", "javascript", "typescript", "npm", "pnpm", "yarn",
     "jest", "vitest", "mocha", "cargo", "golang", "maven", "gradle", "junit[45]", "gem", "rspec",

@@ -14,11 +14,12 @@ import pytest
 from tests.box.yard import Host
 from tests.exam.test_setup_keys import commit_aside
 
-from waggle.box import mounts, ways
-from waggle.box.starting import SandboxAccess
-from waggle.exam import environments, exam
-from waggle.exam.environments import EnvironmentCache, SetupError
 from waggle.git.locate import find_repository
+from waggle.sandbox import backend as ways
+from waggle.sandbox import mounts
+from waggle.sandbox.base import SandboxAccess
+from waggle.testrunner import environments, runner
+from waggle.testrunner.environments import EnvironmentCache, SetupError
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
 INSTALL = "mkdir -p build && for p in $(cat deps.txt); do touch build/$p; done"
@@ -40,7 +41,7 @@ class Project:
         backend = ways.select_sandbox(
             repository, str(yard.runs_dir), openings, yard.env, enabled=sandbox
         )
-        env = exam.TestEnvironment(repository=repository, box=backend, environ=yard.env)
+        env = runner.TestEnvironment(repository=repository, box=backend, environ=yard.env)
         directory, logs = str(yard.runs_dir / "environments"), str(yard.directory / "logs")
         return EnvironmentCache(env, command, directory, logs, self.runs.append)
 
@@ -50,8 +51,8 @@ class Project:
 
         async def run_command() -> None:
             env = await cache.prepare(commit)
-            tree = await exam.check_out_commit(env, str(self.yard.runs_dir / "test"), commit)
-            await exam.run_in_sandbox(env, tree, command, str(log), 60)
+            tree = await runner.check_out_commit(env, str(self.yard.runs_dir / "test"), commit)
+            await runner.run_in_sandbox(env, tree, command, str(log), 60)
 
         asyncio.run(run_command())
         return " ".join(log.read_text().split())
@@ -180,12 +181,12 @@ def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cac
 def test_shared_checkout_is_kept_only_for_its_own_setup(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(exam, "SHARED_CHECKOUT_FILES_MIN", 1)
+    monkeypatch.setattr(runner, "SHARED_CHECKOUT_FILES_MIN", 1)
     other = commit_aside(project.yard, {"deps.txt": "new\n"})
     cache, directory = project.open_cache(INSTALL), str(project.yard.runs_dir / "layout")
 
     async def share_checkout() -> None:
-        shared = await exam.add_shared_checkout(
+        shared = await runner.add_shared_checkout(
             await cache.prepare(project.base), project.base, directory
         )
         cache.base_env = msgspec.structs.replace(
@@ -195,7 +196,7 @@ def test_shared_checkout_is_kept_only_for_its_own_setup(
         assert await cache.prepare(project.base) == shared
         other_env = await cache.prepare(other)
         assert other_env.shared_checkout is None
-        await exam.add_shared_checkout(other_env, project.base, directory)
+        await runner.add_shared_checkout(other_env, project.base, directory)
         mount_spec = mounts.read_provisions(shared.shared_checkout)
         assert mount_spec is not None
         assert mount_spec.prepared == other_env.prepared

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 import pytest
 
-from waggle.exam import layout
-from waggle.exam.layout import TreeEntry
 from waggle.state.tasks import WorkPaths
+from waggle.testrunner import checkout
+from waggle.testrunner.checkout import TreeEntry
 
 LIBRARY = {
     "calc.py": "def add(a, b): return a - b\n",
@@ -41,7 +41,7 @@ def apply_candidate(
     base: Mapping[str, str] = LIBRARY,
     work_paths: WorkPaths | None = None,
     modes: Mapping[str, str] | None = None,
-) -> tuple[dict[str, str], layout.CandidateWork]:
+) -> tuple[dict[str, str], checkout.CandidateWork]:
     """Return the files of a test run, given a base and what a candidate writes or deletes (None)."""
     candidate_files = {
         path: text for path, text in {**base, **candidate}.items() if text is not None
@@ -51,14 +51,14 @@ def apply_candidate(
         path: TreeEntry((modes or {}).get(path, "100644"), text)
         for path, text in candidate_files.items()
     }
-    classifier = layout.build_path_classifier(
+    classifier = checkout.build_path_classifier(
         [test],
         base,
         lambda path: base.get(path, ""),
         work_paths or WorkPaths(),
         frozenset(["requests"]),
     )
-    candidate_work = layout.extract_candidate_work(classifier, before, after, str.encode)
+    candidate_work = checkout.extract_candidate_work(classifier, before, after, str.encode)
     tested_files = dict(base)
     for path, file in candidate_work.files.items():
         if file is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.exam.work import merge_manifest as merge
+from waggle.testrunner.path_classifier import merge_manifest as merge
 
 PYPROJECT = """[project]
 name = "calc"

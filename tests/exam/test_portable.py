@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.exam.portable import localize_command, make_command_portable
+from waggle.errors import WaggleError
+from waggle.testrunner.command_paths import localize_command, make_command_portable
 
 ROOT, HOME = "/home/ann/proj", "/home/ann"
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from waggle.exam.results import (
+from waggle.testrunner.results import (
     TestComparison,
     TestOutcome,
     TestResults,

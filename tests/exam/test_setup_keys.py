@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from tests.box.yard import Host
 
-from waggle.exam.commit_files import CommitFiles
-from waggle.exam.setup_inputs import find_setup_inputs
-from waggle.exam.setup_plans import USER_ENVIRONMENT_KEY, SetupPlanner
 from waggle.git.locate import find_repository
+from waggle.testrunner.commit_files import CommitFiles
+from waggle.testrunner.setup_inputs import find_setup_inputs
+from waggle.testrunner.setup_plans import USER_ENVIRONMENT_KEY, SetupPlanner
 
 PACKAGE = {"name": "app", "version": "1.0.0", "dependencies": {"a": "1"}}
 FILES = {

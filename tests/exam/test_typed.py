@@ -6,7 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from waggle.exam.typed import infer_command_dir, prepend_cd, rebase_glob_to_root, strip_leading_cd
+from waggle.testrunner.relative_paths import (
+    infer_command_dir,
+    prepend_cd,
+    rebase_glob_to_root,
+    strip_leading_cd,
+)
 
 FILES = (
     "Makefile", "check.sh", "test/one", "tests/test_x.py", "setup.cfg", "docs/index.md",

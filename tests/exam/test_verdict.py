@@ -8,11 +8,16 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from waggle.choice.verdicts import Verdict
-from waggle.exam.changes import ChangeSummary
-from waggle.exam.results import TestOutcome, TestResults, build_results
-from waggle.exam.suite_run import CommandResult, SuiteRun, build_suite_run, drop_flaky_failures
-from waggle.exam.verdict import Evidence, RunName, RunRequest, decide_verdict
+from waggle.ranking.verdicts import Verdict
+from waggle.testrunner.changes import ChangeSummary
+from waggle.testrunner.results import TestOutcome, TestResults, build_results
+from waggle.testrunner.suite_run import (
+    CommandResult,
+    SuiteRun,
+    build_suite_run,
+    drop_flaky_failures,
+)
+from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
 
 OUTCOMES: dict[str, TestOutcome] = {"+": "passed", "-": "failed", "?": "skipped"}
 CODE = ChangeSummary(code=("app.py",))

@@ -16,8 +16,8 @@ import pytest
 from tests.race.field import BUG, FIX, TEST, TREE_BOMB_SCRIPT, Workspace
 from tests.race.test_untouched import snapshot_files
 
-from waggle.choice.candidates import Candidate
 from waggle.log.entry import Agent
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft
 
 OLD = "def add(a, b):\n    return a - b\n\n\ndef name():\n    return 'calc'\n"

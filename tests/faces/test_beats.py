@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from tests.race.field import Workspace
 
-from waggle.log.beat import NOTE_CHARS_MAX
+from waggle.log.heartbeat import NOTE_CHARS_MAX
 
 SECRET = "ghp_" + "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8"
 TRACE = """

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from tests.race.field import BUG, FIX, TEST, Workspace
 
-from waggle.faces.arguments import list_parameters
-from waggle.faces.commands import SECTIONS
-from waggle.ops.operation import COMMAND_NAMES, load_command
+from waggle.cli.click_app import SECTIONS
+from waggle.commands.operation import COMMAND_NAMES, load_command
+from waggle.commands.parameters import list_parameters
 
 
 def add_task(field: Workspace, *arguments: str, title: str = "fix add") -> str:

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from tests.race.field import Workspace
 
-from waggle.ops import operation
-from waggle.ops.device.completion import SHELLS
-from waggle.ops.operation import COMPLETION_VARIABLE
+from waggle.commands import operation
+from waggle.commands.device.completion import SHELLS
+from waggle.commands.operation import COMPLETION_VARIABLE
 
 TITLE = "a,b\x1b[2J `rm`\n$(rm)"
 
@@ -165,7 +165,7 @@ def test_an_unknown_shell_is_refused(workspace: Workspace) -> None:
 
 def test_completing_command_names_imports_no_command(subprocess_workspace: Workspace) -> None:
     code = (
-        "import os, sys; from waggle.faces.cli import main; main([]);"
+        "import os, sys; from waggle.cli.main import main; main([]);"
         "print([name for name in sys.modules if name.startswith('waggle.agents')"
         " or name in ('pygit2', 'rich', 'zenoh', 'mcp')], file=sys.stderr)"
     )

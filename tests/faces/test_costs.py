@@ -7,13 +7,13 @@ from itertools import count
 from tests.conftest import World
 from tests.race.field import Workspace
 
-from waggle.choice.candidates import Candidate
-from waggle.choice.checks import Check
 from waggle.log.entry import Agent
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.checks import Check
 from waggle.space import Draft, LocalSpace
 from waggle.state.costs import compute_spend_since, rank_agents_by_price
 from waggle.state.runs import RunEnd, RunPlan
-from waggle.state.task_kinds import TaskAdd
+from waggle.state.task_entries import TaskAdd
 
 HOUR_MS = 3_600_000
 ANN = Agent(name="ann")

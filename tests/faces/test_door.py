@@ -20,15 +20,15 @@ import pytest
 from tests.mcp.wire import PipeClient
 from tests.race.field import FIX, WAIT_TIMEOUT_S, CommandOutcome, Workspace, is_alive, wait_until
 
-from waggle.choice.candidates import get_agent_family
-from waggle.faces import machine
-from waggle.faces.forwarding import REQUEST_BYTES_MAX
-from waggle.faces.guest import ADDED_TASKS_MAX
-from waggle.faces.tools import RESOURCES
+from waggle import system
+from waggle.broker.client import REQUEST_BYTES_MAX
+from waggle.broker.permissions import ADDED_TASKS_MAX
+from waggle.commands import operation
+from waggle.commands.context import Context
+from waggle.commands.race.broker_launcher import MAX_CONNECTIONS, BrokerLauncher
 from waggle.log.entry import Agent
-from waggle.ops import operation
-from waggle.ops.call import Context
-from waggle.ops.race.doors import MAX_CONNECTIONS, BrokerLauncher
+from waggle.mcp.tools import RESOURCES
+from waggle.ranking.candidates import get_agent_family
 from waggle.space import Draft
 from waggle.state.runs import Run, RunPlan, list_runs
 from waggle.state.tasks import TaskAdd
@@ -47,7 +47,7 @@ class BrokeredRace:
         field.json("init")
         self.older_task = field.json("task", "add", "rename the bees")["task"]["id"]
         self.context = Context(
-            cwd=str(field.repo_root), environ=field.env, runtime=machine.create_runtime()
+            cwd=str(field.repo_root), environ=field.env, runtime=system.create_runtime()
         )
         body = TaskAdd(title="make the test pass", base=field.git("rev-parse", "HEAD"))
         space, by = self.context.space, self.context.agent
@@ -120,7 +120,9 @@ class BrokeredRace:
     def broker_process(self) -> psutil.Process:
         """The broker process."""
         (broker,) = [
-            child for child in psutil.Process().children() if "waggle.faces.door" in child.cmdline()
+            child
+            for child in psutil.Process().children()
+            if "waggle.broker.server" in child.cmdline()
         ]
         return broker
 
@@ -586,13 +588,13 @@ def test_other_users_are_rejected(racing: BrokeredRace) -> None:
 
 def test_broker_exits_when_race_is_killed(racing: BrokeredRace) -> None:
     code = (
-        "import sys, time\nfrom waggle.state.runs import list_runs as runs\nfrom waggle.faces "
-        "import machine\nfrom waggle.ops.race.doors import BrokerLauncher as Door\nfrom "
-        "waggle.ops.call import Context as Call\nfrom waggle.log.entry import Agent\nimport os\n"
-        "ctx = Call(cwd=os.getcwd(), environ=os.environ, outside=machine.outside())\ndoor = "
-        "Door(ctx, sys.argv[1])\nrun = runs(ctx.space.fresh(), sys.argv[1])[0]\ndoor.open(run, "
-        "Agent(name='ann'), os.getcwd())\nprint(door._program.pid, flush=True)\n"
-        "time.sleep(3600)\n"
+        "import sys, time\nfrom waggle.state.runs import list_runs as runs\nfrom waggle.cli "
+        "import machine\nfrom waggle.commands.race.broker_launcher import BrokerLauncher as "
+        "Door\nfrom waggle.commands.context import Context as Call\nfrom waggle.log.entry import "
+        "Agent\nimport os\nctx = Call(cwd=os.getcwd(), environ=os.environ, "
+        "outside=machine.outside())\ndoor = Door(ctx, sys.argv[1])\nrun = "
+        "runs(ctx.space.fresh(), sys.argv[1])[0]\ndoor.open(run, Agent(name='ann'), "
+        "os.getcwd())\nprint(door._program.pid, flush=True)\ntime.sleep(3600)\n"
     )
     with subprocess.Popen(
         [sys.executable, "-c", code, racing.task],
@@ -651,13 +653,13 @@ def test_brokered_call_is_nearly_as_fast_as_python_startup(racing: BrokeredRace)
 
 def test_client_imports_almost_nothing() -> None:
     code = (
-        "import sys\nbefore = set(sys.modules)\nimport waggle.__main__, waggle.faces.forwarding\n"
+        "import sys\nbefore = set(sys.modules)\nimport waggle.__main__, waggle.broker.client\n"
         "print(*sorted(set(sys.modules) - before))"
     )
     result = subprocess.run(
         [sys.executable, "-c", code], capture_output=True, text=True, check=True
     )
     assert set(result.stdout.split()) == {
-        "__future__", "_socket", "gc", "waggle", "waggle.__main__", "waggle.faces",
-        "waggle.faces.forwarding",
+        "__future__", "_socket", "gc", "waggle", "waggle.__main__", "waggle.cli",
+        "waggle.broker.client",
     }  # fmt: skip

@@ -15,7 +15,7 @@ from mcp.client.stdio import stdio_client
 from tests.race.field import Workspace
 
 import waggle
-from waggle.ops.operation import COMMAND_NAMES, load_command
+from waggle.commands.operation import COMMAND_NAMES, load_command
 
 READ_COMMANDS = [name for name in COMMAND_NAMES if load_command(name).reads] + ["held", "doctor"]
 REQUIRED_ARGUMENTS = {

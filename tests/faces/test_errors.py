@@ -9,7 +9,7 @@ import pytest
 from tests.conftest import ANN
 from tests.race.field import FIX, Workspace
 
-from waggle.base.errors import ERROR_KINDS
+from waggle.errors import ERROR_KINDS
 from waggle.shapes import TaskAdd
 from waggle.space import Draft
 

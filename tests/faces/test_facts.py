@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from tests.race.field import Workspace
 
-from waggle.base.clock import make_timestamp
-from waggle.base.errors import WaggleError
-from waggle.ops.fact.facts import parse_timestamp
+from waggle.commands.facts.facts import parse_timestamp
+from waggle.errors import WaggleError
+from waggle.utils.clock import make_timestamp
 
 REGISTER = {"entity", "attribute", "value", "conflict", "heads", "seen"}
 FACT = {"id", "entity", "attribute", "value", "source", "by", "at", "stamp", "supersedes"}
@@ -81,7 +81,7 @@ def test_conflict_is_reported_with_a_command_that_resolves_it(
     assert listed == get_host_register(fact_store)
     for shown in (fact_store.waggle("fact", "get", "db"), fact_store.waggle("fact", "conflicts")):
         assert "but: it's here" in shown.out
-        assert line.strip_signatures() in shown.out
+        assert line.strip() in shown.out
     settled = fact_store.json(*shlex.split(line)[1:], "--as", "cat")
     assert sorted(settled["fact"]["supersedes"]) == sorted(item["id"] for item in listed["heads"])
     assert list_host_values(fact_store) == [("cat", "db 2")]

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from tests.race.field import Workspace
 
 import waggle
-from waggle.faces import fast_vote
-from waggle.faces.cli import main as everything
+from waggle.cli import fast_vote
+from waggle.cli.main import main as everything
 from waggle.shapes import Candidate, TaskAdd
 from waggle.space import Draft
 

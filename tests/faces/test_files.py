@@ -12,7 +12,7 @@ import pytest
 from tests.conftest import git
 from tests.race.field import Workspace
 
-from waggle.ops.pages.page import compute_digest
+from waggle.taskfile.header import compute_digest
 
 PAGES = ("QUEUE.md", "FACTS.md", "MEMBERS.md")
 

@@ -11,8 +11,8 @@ from tests.mcp.near import LocalServer
 from tests.race.field import FIX, Workspace
 
 import waggle
-from waggle.choice.votes import Vote
 from waggle.log.entry import Agent, Body
+from waggle.ranking.votes import Vote
 from waggle.space import Draft
 from waggle.state.facts import FactAssert
 

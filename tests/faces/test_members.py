@@ -11,16 +11,16 @@ import pytest
 from tests.conftest import Forger, World
 from tests.race.field import Workspace
 
-from waggle.base.clock import make_timestamp
-from waggle.base.errors import ERROR_KINDS
-from waggle.base.words import format_epoch_ms
+from waggle.commands.context import Context
+from waggle.commands.members.trust import members
+from waggle.errors import ERROR_KINDS
 from waggle.log.entry import Agent
-from waggle.ops.call import Context
-from waggle.ops.member.members import members
 from waggle.space import Draft
 from waggle.state.facts import FactAssert
 from waggle.state.members import Join
 from waggle.state.tasks import TaskAdd
+from waggle.utils.clock import make_timestamp
+from waggle.utils.text import format_epoch_ms
 
 YEAR_2100 = make_timestamp(4_102_444_800_000)
 

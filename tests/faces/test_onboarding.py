@@ -16,13 +16,13 @@ from hypothesis import strategies as st
 from tests.conftest import git
 from tests.race.field import Workspace
 
-from waggle.base.errors import WaggleError
-from waggle.faces import commands
-from waggle.onboarding.json import JsonEntry
-from waggle.onboarding.parts import ManagedBlock, MarkedLines, UnsafeEditError
-from waggle.onboarding.plan import PRESETS, find_presets, plan_edits
+from waggle.cli import click_app
+from waggle.commands import operation
+from waggle.errors import WaggleError
+from waggle.onboarding.installer import PRESETS, find_presets, plan_edits
+from waggle.onboarding.jsonc import JsonEntry
+from waggle.onboarding.managed_blocks import ManagedBlock, MarkedLines, UnsafeEditError
 from waggle.onboarding.skill import SECTION, SKILL
-from waggle.ops import operation
 
 ENTRY = PRESETS["claude"].server_entry
 TABLE = PRESETS["codex"].server_entry
@@ -273,7 +273,7 @@ def test_instructions_mention_only_valid_commands() -> None:
             key=len,
         )
         rest = shlex.split(command_line)[len(name.split()) :]
-        commands.build_click_command(operation.load_command(name)).make_context(name, rest)
+        click_app.build_click_command(operation.load_command(name)).make_context(name, rest)
     assert len(SECTION.body.split()) < 60
     assert len(SKILL.text.split()) < 600
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.store import operator
+from waggle.errors import WaggleError
+from waggle.store import operator_key
 
 SEED = bytes(range(32))
 
@@ -23,7 +23,7 @@ def environ(tmp_path: Path) -> dict[str, str]:
     return {"WAGGLE_OPERATOR_KEY": str(tmp_path / "keys" / "operator.key")}
 
 
-def reply_with(*replies: str) -> operator.PassphrasePrompt:
+def reply_with(*replies: str) -> operator_key.PassphrasePrompt:
     remaining = list(replies)
     return lambda _prompt: remaining.pop(0)
 
@@ -31,24 +31,31 @@ def reply_with(*replies: str) -> operator.PassphrasePrompt:
 def test_unprotected_key_gets_passphrase_on_first_terminal_use(
     environ: dict[str, str],
 ) -> None:
-    public = operator.ensure_public_key(environ, SEED)
-    assert operator.derive_public_key(operator.load_private_key(environ)) == public, "scripts go on"
+    public = operator_key.ensure_public_key(environ, SEED)
+    assert operator_key.derive_public_key(operator_key.load_private_key(environ)) == public, (
+        "scripts go on"
+    )
     assert (
-        operator.derive_public_key(operator.load_private_key(environ, reply_with(""))) == public
+        operator_key.derive_public_key(operator_key.load_private_key(environ, reply_with("")))
+        == public
     ), "not now"
     assert (
-        operator.derive_public_key(operator.load_private_key(environ, reply_with("a bee", "a bee")))
+        operator_key.derive_public_key(
+            operator_key.load_private_key(environ, reply_with("a bee", "a bee"))
+        )
         == public
     )
     assert (
-        operator.derive_public_key(operator.load_private_key(environ, reply_with("wrong", "a bee")))
+        operator_key.derive_public_key(
+            operator_key.load_private_key(environ, reply_with("wrong", "a bee"))
+        )
         == public
     )
     for ask in (None, reply_with("no", "no", "no")):
         with pytest.raises(WaggleError) as caught:
-            operator.load_private_key(environ, ask)
+            operator_key.load_private_key(environ, ask)
         assert caught.value.code == "not_allowed"
-    assert operator.ensure_public_key(environ, bytes(32)) == public, (
+    assert operator_key.ensure_public_key(environ, bytes(32)) == public, (
         "other repositories need no passphrase"
     )
 
@@ -59,50 +66,50 @@ def test_concurrent_initialization_creates_one_key(environ: dict[str, str]) -> N
 
     def create_key(number: int) -> str:
         ready.wait()
-        return operator.ensure_public_key(environ, bytes([number]) * 32)
+        return operator_key.ensure_public_key(environ, bytes([number]) * 32)
 
     with ThreadPoolExecutor(8) as pool:
         assert set(pool.map(create_key, range(8))) == {
-            operator.derive_public_key(operator.load_private_key(environ))
+            operator_key.derive_public_key(operator_key.load_private_key(environ))
         }
 
 
 def test_a_mistyped_new_passphrase_changes_nothing(environ: dict[str, str]) -> None:
-    operator.ensure_public_key(environ, SEED)
+    operator_key.ensure_public_key(environ, SEED)
     with pytest.raises(WaggleError, match="differ"):
-        operator.load_private_key(environ, reply_with("one", "two"))
-    assert operator.load_private_key(environ)
+        operator_key.load_private_key(environ, reply_with("one", "two"))
+    assert operator_key.load_private_key(environ)
 
 
 def test_key_from_earlier_version_still_works(environ: dict[str, str]) -> None:
     path = Path(environ["WAGGLE_OPERATOR_KEY"])
     path.parent.mkdir()
     path.write_text(SEED.hex() + "\n")
-    public = operator.derive_public_key(operator.load_private_key(environ))
-    assert operator.ensure_public_key(environ, bytes(32)) == public
+    public = operator_key.derive_public_key(operator_key.load_private_key(environ))
+    assert operator_key.ensure_public_key(environ, bytes(32)) == public
     assert (
-        operator.derive_public_key(operator.load_private_key(environ, reply_with("x", "x")))
+        operator_key.derive_public_key(operator_key.load_private_key(environ, reply_with("x", "x")))
         == public
     )
 
 
 def test_a_key_whose_public_part_was_lost_is_not_replaced(environ: dict[str, str]) -> None:
-    public = operator.ensure_public_key(environ, SEED)
-    operator.load_private_key(environ, reply_with("a bee", "a bee"))
+    public = operator_key.ensure_public_key(environ, SEED)
+    operator_key.load_private_key(environ, reply_with("a bee", "a bee"))
     Path(f"{environ['WAGGLE_OPERATOR_KEY']}.pub").unlink()
     with pytest.raises(WaggleError) as caught:
-        operator.ensure_public_key(environ, bytes(32))
+        operator_key.ensure_public_key(environ, bytes(32))
     assert caught.value.code == "not_allowed"
-    assert operator.ensure_public_key(environ, bytes(32), reply_with("a bee")) == public
+    assert operator_key.ensure_public_key(environ, bytes(32), reply_with("a bee")) == public
     assert (
-        operator.derive_public_key(operator.load_private_key(environ, reply_with("a bee")))
+        operator_key.derive_public_key(operator_key.load_private_key(environ, reply_with("a bee")))
         == public
     )
 
 
 def test_ssh_keygen_can_read_the_key(environ: dict[str, str]) -> None:
-    public = operator.ensure_public_key(environ, SEED)
-    operator.load_private_key(environ, reply_with("a bee", "a bee"))
+    public = operator_key.ensure_public_key(environ, SEED)
+    operator_key.load_private_key(environ, reply_with("a bee", "a bee"))
     process = subprocess.run(
         ["ssh-keygen", "-y", "-P", "a bee", "-f", environ["WAGGLE_OPERATOR_KEY"]],
         capture_output=True, text=True, check=True,
@@ -111,9 +118,9 @@ def test_ssh_keygen_can_read_the_key(environ: dict[str, str]) -> None:
 
 
 def test_passphrase_is_read_from_terminal_without_echo(environ: dict[str, str]) -> None:
-    public = operator.ensure_public_key(environ, SEED)
+    public = operator_key.ensure_public_key(environ, SEED)
     code = (
-        "import os\nfrom waggle.store import operator\n"
+        "import os\nfrom waggle.store import operator_key as operator\n"
         "print('as', operator.public(operator.load(os.environ)))"
     )
     pid, terminal = pty.fork()
@@ -129,6 +136,6 @@ def test_passphrase_is_read_from_terminal_without_echo(environ: dict[str, str]) 
     os.waitpid(pid, 0)
     assert b"a bee" not in output
     assert (
-        operator.derive_public_key(operator.load_private_key(environ, reply_with("a bee")))
+        operator_key.derive_public_key(operator_key.load_private_key(environ, reply_with("a bee")))
         == public
     )

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from tests.race.field import Workspace
 
-from waggle.ops.work.plan import PROPOSED_TASKS_MAX
+from waggle.commands.worker.plan import PROPOSED_TASKS_MAX
 
 PLAN = """Here is the plan:
 

@@ -12,13 +12,9 @@ from hypothesis import strategies as st
 from tests.conftest import World
 from tests.sync.test_exchange import make_remote, sync
 
-from waggle.base.words import escape_invisible, quote_untrusted
-from waggle.choice.candidates import Candidate
-from waggle.choice.votes import Vote
-from waggle.log.entry import Agent, Body
-from waggle.ops import operation
-from waggle.ops.call import Context
-from waggle.ops.overview.prime import (
+from waggle.commands import operation
+from waggle.commands.context import Context
+from waggle.commands.status.prime import (
     LINES_MAX,
     SYNC_INTERVAL_MS,
     TOKENS_MAX,
@@ -29,17 +25,19 @@ from waggle.ops.overview.prime import (
     format_omitted_count,
     truncate_sections,
 )
-from waggle.ops.overview.prime import (
-    prime as prime_op,
-)
+from waggle.commands.status.prime import prime as prime_op
+from waggle.log.entry import Agent, Body
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim
 from waggle.state.facts import FactAssert
 from waggle.state.members import Join
 from waggle.state.runs import Checkpoint
-from waggle.state.task_kinds import TaskEdit
+from waggle.state.task_entries import TaskEdit
 from waggle.state.tasks import TaskAdd
-from waggle.sync.spread import RemoteStatus, save_remote_statuses
+from waggle.sync.replication_status import RemoteStatus, save_remote_statuses
+from waggle.utils.text import escape_invisible, quote_untrusted
 
 ANN, BOB = Agent(name="ann"), Agent(name="bob")
 

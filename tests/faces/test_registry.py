@@ -13,11 +13,13 @@ from hypothesis import strategies as st
 from msgspec import Meta, Struct
 from tests.race.field import Workspace
 
-from waggle.faces import arguments, commands, machine
-from waggle.faces.cli import main
-from waggle.faces.commands import CommandGroup
-from waggle.ops import operation as registry
-from waggle.ops.call import Context
+from waggle import system
+from waggle.cli import click_app
+from waggle.cli.click_app import CommandGroup
+from waggle.cli.main import main
+from waggle.commands import operation as registry
+from waggle.commands import parameters
+from waggle.commands.context import Context
 
 CORE_COMMANDS = (
     "init", "race", "task add", "tasks", "publish", "vote", "check", "choose", "ruling", "show",
@@ -41,7 +43,7 @@ def test_every_write_takes_a_key_and_no_read_does() -> None:
     for name in registry.COMMAND_NAMES:
         flags = {
             flag
-            for item in commands.build_click_parameters(registry.load_command(name))
+            for item in click_app.build_click_parameters(registry.load_command(name))
             for flag in item.opts
         }
         assert "--json" in flags, name
@@ -88,12 +90,12 @@ def test_number_too_large_for_sqlite_is_refused(
 def test_example_is_accepted_by_click(name: str) -> None:
     operation = registry.load_command(name)
     argv = shlex.split(operation.example)[1 + len(name.split()) :]
-    commands.build_click_command(operation).make_context(name, argv)
+    click_app.build_click_command(operation).make_context(name, argv)
 
 
 @pytest.mark.parametrize("name", registry.COMMAND_NAMES)
 def test_example_is_accepted_by_fast_parser(name: str) -> None:
-    line = arguments.parse_fast(shlex.split(registry.load_command(name).example)[1:])
+    line = parameters.parse_fast(shlex.split(registry.load_command(name).example)[1:])
     assert line is not None
     assert line.operation.name == name
 
@@ -108,13 +110,13 @@ def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
     """The fast parser accepts less than click, but never parses anything differently."""
     operation = registry.load_command(data.draw(st.sampled_from(registry.COMMAND_NAMES)))
     flags = st.sampled_from(
-        [parameter.flag for parameter in arguments.list_parameters(operation) if parameter.flag]
+        [parameter.flag for parameter in parameters.list_parameters(operation) if parameter.flag]
     )
     argv = data.draw(st.lists(TEXTS | flags, max_size=6))
-    line = arguments.parse_fast([*operation.name.split(), *argv])
+    line = parameters.parse_fast([*operation.name.split(), *argv])
     if line is None or line.operation is not operation:
         return  # left to click, or `members trust`
-    context = commands.build_click_command(operation).make_context(operation.name, list(argv))
+    context = click_app.build_click_command(operation).make_context(operation.name, list(argv))
     assert line.values == context.params
 
 
@@ -125,7 +127,7 @@ def test_help_shows_the_example_and_every_option(
     assert main([*name.split(), "--help"]) == 0
     shown = " ".join(capsys.readouterr().out.split())
     assert registry.load_command(name).example in shown
-    for parameter in commands.build_click_parameters(registry.load_command(name)):
+    for parameter in click_app.build_click_parameters(registry.load_command(name)):
         if isinstance(parameter, click.Option):
             assert parameter.opts[0] in shown
             assert parameter.help, f"{name} {parameter.opts[0]}"
@@ -155,7 +157,7 @@ def test_commands_are_listed_in_registry_order() -> None:
 def test_commands_run_without_an_interface(workspace: Workspace) -> None:
     """Commands need no terminal or subprocess, and return serializable structs."""
     context = Context(
-        cwd=str(workspace.repo_root), environ=workspace.env, runtime=machine.create_runtime()
+        cwd=str(workspace.repo_root), environ=workspace.env, runtime=system.create_runtime()
     )
     try:
         for name in ("init", "tasks", "seal", "log", "digest", "verify", "rebuild", "held"):

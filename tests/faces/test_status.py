@@ -15,28 +15,34 @@ from hypothesis import strategies as st
 from tests.conftest import World
 from tests.race.field import Workspace
 
-from waggle.choice.candidates import Candidate
-from waggle.choice.votes import Vote
-from waggle.faces import commands
-from waggle.git.host import Transport
+from waggle.cli import click_app
+from waggle.commands import operation
+from waggle.commands.context import Context
+from waggle.commands.operation import AnyOperation
+from waggle.commands.status.prime import prime as prime_op
+from waggle.commands.status.status import (
+    COLUMNS,
+    CandidateCount,
+    LatestRace,
+    RemoteShape,
+    StatusShape,
+)
+from waggle.commands.status.status import status as status_op
+from waggle.commands.status.summary import RECENT_CANDIDATES
 from waggle.git.remote import Remote
+from waggle.git.transport import Transport
 from waggle.log.entry import Agent, Body
-from waggle.ops import operation
-from waggle.ops.call import Context
-from waggle.ops.operation import AnyOperation
-from waggle.ops.overview.overview import RECENT_CANDIDATES
-from waggle.ops.overview.prime import prime as prime_op
-from waggle.ops.overview.status import COLUMNS, CandidateCount, LatestRace, RemoteShape, StatusShape
-from waggle.ops.overview.status import status as status_op
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim
 from waggle.state.facts import FactAssert
 from waggle.state.members import Join, Leave
-from waggle.state.task_kinds import TaskEdit
+from waggle.state.task_entries import TaskEdit
 from waggle.state.task_lists import Counts
 from waggle.state.tasks import TaskAdd
-from waggle.sync.exchange import GitSync
-from waggle.sync.spread import (
+from waggle.sync.git_sync import GitSync
+from waggle.sync.replication_status import (
     REMOTE_EXPIRY_MS,
     REMOTE_STATUS_DIR,
     Part,
@@ -217,7 +223,7 @@ def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
             key=len,
         )
         rest = shlex.split(command_line)[len(name.split()) :]
-        commands.build_click_command(operation.load_command(name)).make_context(name, rest)
+        click_app.build_click_command(operation.load_command(name)).make_context(name, rest)
 
 
 def test_quarantined_entries_and_missing_daemon_are_shown(workspace: Workspace) -> None:

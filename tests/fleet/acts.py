@@ -24,12 +24,12 @@ from tests.fleet.fleet import (
 from tests.laws import fact_kinds, task_kinds
 from tests.store.test_forged import INVALID_LOGS, make_raw_line
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.choice.checks import Check
-from waggle.choice.votes import Vote
-from waggle.history.frames import SegmentReader
-from waggle.history.seal import CRASH_POINTS, format_log_ref
+from waggle.errors import WaggleError
+from waggle.logstore.commit import CRASH_POINTS, format_log_ref
+from waggle.logstore.segments import SegmentReader
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.checks import Check
+from waggle.ranking.votes import Vote
 from waggle.state.members import Join, Leave
 from waggle.state.tasks import TaskAdd
 from waggle.sync import wire

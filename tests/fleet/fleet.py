@@ -22,26 +22,26 @@ from msgspec import Struct
 from tests.conftest import START_MS, Forger
 from tests.fleet.ground import Backend, InlineExecutor
 
-from waggle.base.errors import WaggleError
-from waggle.base.ids import derive_replica_id
-from waggle.choice import ballot, outcome
-from waggle.choice.rules import DEFAULT_RULE
+from waggle.commands.device.init import initialize_store
+from waggle.commands.device.sync import SpaceSynced, Synced
+from waggle.errors import WaggleError
+from waggle.git.libgit2 import Objects
 from waggle.git.locate import find_repository
-from waggle.git.real import Objects
 from waggle.git.remote import Remote
 from waggle.git.repo import Repo
-from waggle.history.seal import format_log_ref
 from waggle.log.entry import Agent, Body
-from waggle.ops.device.setup import initialize_store
-from waggle.ops.device.sync import SpaceSynced, Synced
+from waggle.logstore.commit import format_log_ref
+from waggle.ranking import ballot, outcome
+from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.replicas import list_replicas
 from waggle.state.tasks import TaskAdd
 from waggle.store import identity
-from waggle.sync import exchange
-from waggle.sync.exchange import GitSync, Report
-from waggle.sync.talk import Gossip
+from waggle.sync import git_sync
+from waggle.sync.git_sync import GitSync, Report
+from waggle.sync.gossip import Gossip
+from waggle.utils.ids import derive_replica_id
 
 DEVICES, DEVICES_MAX, REMOTES = 3, 4, 2
 
@@ -165,7 +165,7 @@ class Device:
             {str(fleet.directory / f"remote{n}"): hub for n, hub in enumerate(fleet.hubs)},
         )
         syncer = GitSync(self.space, transport)
-        with patch.object(exchange, "ThreadPoolExecutor", lambda **_: InlineExecutor()):
+        with patch.object(git_sync, "ThreadPoolExecutor", lambda **_: InlineExecutor()):
             report = syncer.sync([self.remote(number) for number in numbers])
         self.gossip.trim_live_buffer()
         is_complete = Synced(

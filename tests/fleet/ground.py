@@ -17,11 +17,11 @@ from typing import Any, Protocol, cast
 
 from tests.git.memory import MemoryRepo
 
-from waggle.git.host import FetchResult, PushResult, RefPushResult, Transport
-from waggle.git.real import Objects
+from waggle.git.libgit2 import Objects
 from waggle.git.remote import LocalState, RejectedRef, Remote, list_log_refs, plan_fetch
+from waggle.git.remote_errors import FailureKind, make_remote_failure
 from waggle.git.repo import Repo
-from waggle.git.trouble import FailureKind, make_remote_failure
+from waggle.git.transport import FetchResult, PushResult, RefPushResult, Transport
 
 TIMEOUT_S = 600
 """Long enough that machine load does not affect the outcome."""

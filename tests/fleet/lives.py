@@ -13,7 +13,7 @@ from tests.fleet.acts import perform
 from tests.fleet.fleet import Fleet, InvariantError, Step
 from tests.fleet.ground import Backend, MemoryBackend
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 
 
 class ScenarioResult(Struct, frozen=True):

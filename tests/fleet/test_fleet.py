@@ -23,17 +23,17 @@ from tests.fleet.fleet import parse_step
 from tests.fleet.ground import DiskBackend
 from tests.fleet.lives import ScenarioResult, run_scenario, shrink
 
-from waggle.base.ids import compute_next_hash
-from waggle.choice import candidates, outcome
-from waggle.choice.candidates import NumberedCandidate
-from waggle.choice.fold import RankingFold
-from waggle.history import frames
-from waggle.history.seal import JournalCommitter
 from waggle.log.chain import Head, Link, Refusal
 from waggle.log.entry import Entry
-from waggle.log.frame import SegmentStatement, validate_segment
-from waggle.sync.exchange import LocalTips, Push, SyncRound
+from waggle.log.segment import SegmentStatement, validate_segment
+from waggle.logstore import segments
+from waggle.logstore.commit import JournalCommitter
+from waggle.ranking import candidates, outcome
+from waggle.ranking.candidates import NumberedCandidate
+from waggle.ranking.projection import RankingFold
+from waggle.sync.git_sync import LocalTips, Push, SyncRound
 from waggle.sync.receive import _MirrorVerifier
+from waggle.utils.ids import compute_next_hash
 from waggle.view.view import Tables, View
 
 STEPS = 60
@@ -186,7 +186,7 @@ def stop_at_a_filtered_clone(patch: pytest.MonkeyPatch) -> None:
 
 def hide_the_future(patch: pytest.MonkeyPatch) -> None:
     """Keep entries from a clock that ran ahead hidden until their time comes."""
-    patch.setattr(frames, "collect_future_entries", lambda *_: [])
+    patch.setattr(segments, "collect_future_entries", lambda *_: [])
 
 
 def drop_interrupted_segment(patch: pytest.MonkeyPatch) -> None:
@@ -209,7 +209,7 @@ def adopt_any_hash(patch: pytest.MonkeyPatch) -> None:
             last = compute_next_hash(last, line)
         return validate_segment(head, replace(stated, hash=last), lines)
 
-    patch.setattr(frames, "validate_segment", lenient)
+    patch.setattr(segments, "validate_segment", lenient)
 
 
 def fold_twice(patch: pytest.MonkeyPatch) -> None:

@@ -6,11 +6,11 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from graphlib import TopologicalSorter
 from hashlib import sha1
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.git.locate import LOG_REF_PREFIX
-from waggle.git.program import GitFailedError, MissingObjectError, TooLargeError
 from waggle.git.repo import PUBLISHED_REF_PREFIXES, ObjectType, Refs, RefUpdate, Repo, parse_tree
-from waggle.history.frames import parse_commit_parents
+from waggle.git.subprocess_git import GitFailedError, MissingObjectError, TooLargeError
+from waggle.logstore.segments import parse_commit_parents
 
 
 class MemoryRefs(Refs):

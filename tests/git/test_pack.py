@@ -8,11 +8,11 @@ import random
 import pytest
 from tests.conftest import World
 
-from waggle.base.spans import find_single_edit
+from waggle.git.libgit2 import Objects
 from waggle.git.pack import Pack, compute_object_id
-from waggle.git.real import Objects
 from waggle.git.repo import BLOB_MODE
 from waggle.git.trees import TreeBuilder
+from waggle.utils.common_affix import find_single_edit
 
 SEEDS = 100 if os.environ.get("WAGGLE_TESTS") == "soak" else 3
 

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 import pytest
 from tests.git.memory import MemoryRepo
 
-from waggle.base.errors import WaggleError
-from waggle.git.program import GitFailedError, MissingObjectError, TooLargeError
-from waggle.git.real import Objects
+from waggle.errors import WaggleError
+from waggle.git.libgit2 import Objects
 from waggle.git.repo import ObjectType, Repo, parse_plain_tree
-from waggle.log.frame import encode_commit
+from waggle.git.subprocess_git import GitFailedError, MissingObjectError, TooLargeError
+from waggle.log.segment import encode_commit
 
 if TYPE_CHECKING:
     from tests.conftest import World

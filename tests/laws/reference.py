@@ -10,13 +10,13 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import blake2b
 
-from waggle.choice.candidates import Candidate, get_agent_family
-from waggle.choice.checks import MUTATED_TESTS, PEER_TESTS, Check
-from waggle.choice.question import Answer, Value
-from waggle.choice.rulings import Rejection, Ruling
-from waggle.choice.verdicts import VerdictRecord
-from waggle.choice.votes import Vote
 from waggle.log.entry import Entry
+from waggle.ranking.candidates import Candidate, get_agent_family
+from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.ranking.rulings import Rejection, Ruling
+from waggle.ranking.tiebreak import Answer, Value
+from waggle.ranking.verdicts import VerdictRecord
+from waggle.ranking.votes import Vote
 from waggle.view.trust import Admit, Distrust, Trust, TrustDecision
 
 Key = int | tuple[int, ...]

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.laws.worlds import GENERATORS, World
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.log import entry, line
 from waggle.log.entry import Body
 from waggle.state.tasks import TaskAdd

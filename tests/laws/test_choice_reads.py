@@ -20,14 +20,14 @@ from tests.laws.worlds import (
     worlds,
 )
 
-from waggle.choice import candidates, checks, question, rulings, votes
-from waggle.choice.candidates import Candidate
-from waggle.choice.checks import Check
-from waggle.choice.question import Answer, Value
-from waggle.choice.rulings import Rejection, Ruling
-from waggle.choice.votes import Vote
 from waggle.log.entry import Body, Entry
-from waggle.state.task_kinds import TaskAdd
+from waggle.ranking import candidates, checks, rulings, tiebreak, votes
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.checks import Check
+from waggle.ranking.rulings import Rejection, Ruling
+from waggle.ranking.tiebreak import Answer, Value
+from waggle.ranking.votes import Vote
+from waggle.state.task_entries import TaskAdd
 
 BodyT = TypeVar("BodyT", bound=Body)
 
@@ -205,18 +205,18 @@ def test_answers_grade_values_and_list_unevaluated_calls(world: GeneratedWorld, 
         for task in {body.task for _, body in answers} | {UNKNOWN_ID}:
             task_answers = [(entry, body) for entry, body in answers if body.task == task]
             latest = max((body.made for _, body in task_answers), default=0)
-            assert question.get_latest_answer_time(view.db, task) == latest
+            assert tiebreak.get_latest_answer_time(view.db, task) == latest
             for log in world.logs:
                 answered = {
                     b.call for e, b in task_answers if b.operator or e.replica == log.replica
                 }
                 for entry, _ in select_entries(world.entries, Candidate):
-                    assert question.list_unevaluated_calls(
+                    assert tiebreak.list_unevaluated_calls(
                         view.db, task, entry.id, log.replica
                     ) == sorted(
                         call for call in answered if (log.replica, entry.id, call) not in tried
                     )
-        graded = question.grade_values(
+        graded = tiebreak.grade_values(
             view.db, dict(view.db.execute("SELECT n, task FROM candidate"))
         )
         for number, result in view.db.execute("SELECT n, id FROM candidate"):
@@ -250,7 +250,7 @@ def test_question_splits_candidates_most_and_skips_unanimous_calls(given: list[l
         for n, values in enumerate(given)
         if len({*values}) > 1
     ]
-    best = question.find_best_question(outcomes)
+    best = tiebreak.find_best_question(outcomes)
     if not ranks:
         assert best is None
         return

@@ -19,11 +19,11 @@ from tests.laws.reference import Recount, list_admitted_ids
 from tests.laws.worlds import SPACE, Log, decode_entries
 from tests.laws.worlds import World as Tale
 
-from waggle.base.clock import DRIFT_MS_MAX, timestamp_to_millis
-from waggle.choice.fold import RANKING_FOLD
 from waggle.log.chain import make_initial_head, validate_lines
+from waggle.ranking.projection import RANKING_FOLD
 from waggle.space import LocalSpace
 from waggle.store import config
+from waggle.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.view.trust import TrustDecision
 
 SEEDS = 400 if os.environ.get("WAGGLE_TESTS") == "soak" else 24

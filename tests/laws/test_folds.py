@@ -25,15 +25,15 @@ from tests.laws.worlds import (
     worlds,
 )
 
-from waggle.base.ids import derive_replica_id
-from waggle.choice import outcome
-from waggle.choice.ballot import Ballot, count_first_approvals, read_ballot
-from waggle.choice.candidates import Candidate
-from waggle.choice.checks import Check
-from waggle.choice.fold import RANKING_FOLD
-from waggle.choice.rules import RULES
 from waggle.log.entry import Body, Entry
-from waggle.state.folds import FOLDS
+from waggle.ranking import outcome
+from waggle.ranking.ballot import Ballot, count_first_approvals, read_ballot
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.checks import Check
+from waggle.ranking.projection import RANKING_FOLD
+from waggle.ranking.rules import RULES
+from waggle.state.registry import FOLDS
+from waggle.utils.ids import derive_replica_id
 from waggle.view.trust import DECISION_KINDS
 from waggle.view.view import Fold, LazyFold, View
 

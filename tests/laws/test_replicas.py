@@ -11,14 +11,14 @@ from tests.laws.reference import Recount
 from tests.laws.worlds import AGENTS, START_MS, Log, generate_world
 from tests.laws.worlds import World as Tale
 
-from waggle.base.clock import DRIFT_MS_MAX
-from waggle.base.errors import WaggleError
-from waggle.choice.ballot import read_ballot
-from waggle.choice.candidates import Candidate
-from waggle.choice.fold import RANKING_FOLD
-from waggle.choice.votes import Vote
+from waggle.errors import WaggleError
+from waggle.ranking.ballot import read_ballot
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.projection import RANKING_FOLD
+from waggle.ranking.votes import Vote
 from waggle.state.tasks import TaskAdd
 from waggle.store import config
+from waggle.utils.clock import DRIFT_MS_MAX
 
 
 @pytest.mark.parametrize("seed", range(4))

@@ -18,8 +18,8 @@ from tests.laws.worlds import generate_world
 
 from waggle.log.entry import Entry
 from waggle.state import branch
-from waggle.state.folds import FOLDS
-from waggle.state.task_kinds import TaskAdd
+from waggle.state.registry import FOLDS
+from waggle.state.task_entries import TaskAdd
 from waggle.view.view import Fold, View
 
 ENTRIES = 6

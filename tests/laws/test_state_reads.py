@@ -21,16 +21,16 @@ from tests.laws.worlds import (
 )
 from tests.state.task_model import TaskOracle
 
-from waggle.base.clock import timestamp_to_millis
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
+from waggle.errors import WaggleError
 from waggle.log.entry import Body, Entry
-from waggle.state import asks, branch, claims, costs, effects, runs, shared_texts, task_lists
-from waggle.state.asks import AskEnd
+from waggle.ranking.candidates import Candidate
+from waggle.state import branch, claims, costs, effects, file_saves, query_costs, runs, task_lists
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
 from waggle.state.claims import EXPIRED_SHOWN_MS, TaskClaim, TaskRelease, TaskRenew
 from waggle.state.effects import EffectApproval, EffectEnd, EffectRequest
 from waggle.state.facts import FACTS, FactAssert
+from waggle.state.file_saves import FileOffer, FileSave
+from waggle.state.query_costs import AskEnd
 from waggle.state.remarks import (
     Remark,
     format_location,
@@ -38,8 +38,8 @@ from waggle.state.remarks import (
     list_review_comments,
 )
 from waggle.state.runs import RunEnd, RunPlan
-from waggle.state.shared_texts import FileOffer, FileSave
-from waggle.state.task_kinds import TaskAdd, TaskEdit
+from waggle.state.task_entries import TaskAdd, TaskEdit
+from waggle.utils.clock import timestamp_to_millis
 
 BodyT = TypeVar("BodyT", bound=Body)
 MOMENTS = st.integers(START_MS - 1000, START_MS + 2 * EXPIRED_SHOWN_MS)
@@ -113,7 +113,7 @@ def test_costs_include_everything_that_ended_since_a_time(
                 (item.at, item.replica, item.task, item.tokens, item.cost_microusd)
                 for item in found
             ]
-            assert [item.at for item in asks.list_query_usage(view.db, since_ms, task)] == [
+            assert [item.at for item in query_costs.list_query_usage(view.db, since_ms, task)] == [
                 entry.at
                 for entry, body in answers
                 if timestamp_to_millis(entry.at) >= since_ms and task in {None, body.task}
@@ -289,16 +289,16 @@ def test_entries_about_candidates_and_files_are_found(world: GeneratedWorld, see
             ]
         saves = select_entries(world.entries, FileSave)
         paths = sorted({body.path for _, body in saves})
-        assert shared_texts.list_saved_paths(view.db) == paths
+        assert file_saves.list_saved_paths(view.db) == paths
         for path in paths:
-            assert [
-                (item.id, item.text) for item in shared_texts.list_file_saves(view.db, path)
-            ] == [(entry.id, body.text) for entry, body in saves if body.path == path]
+            assert [(item.id, item.text) for item in file_saves.list_file_saves(view.db, path)] == [
+                (entry.id, body.text) for entry, body in saves if body.path == path
+            ]
         offered = {body.candidate for _, body in select_entries(world.entries, FileOffer)}
         for candidate in offered | {
             entry.id for entry, _ in select_entries(world.entries, Candidate)
         }:
-            assert shared_texts.has_offers(view.db, candidate) == (candidate in offered)
+            assert file_saves.has_offers(view.db, candidate) == (candidate in offered)
 
 
 @given(worlds(TaskAdd, TaskEdit, TaskEdit), SEEDS)

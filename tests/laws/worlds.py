@@ -17,31 +17,31 @@ from hypothesis import strategies as st
 from msgspec import Struct
 from tests.laws import fact_kinds, task_kinds
 
-from waggle.base.ids import derive_replica_id
-from waggle.choice.candidates import Brought, Candidate
-from waggle.choice.checks import MUTATED_TESTS, PEER_TESTS, Check
-from waggle.choice.question import Answer, Value
-from waggle.choice.rulings import Rejection, Ruling
-from waggle.choice.verdicts import Verdict, VerdictRecord
-from waggle.choice.votes import Vote
 from waggle.log.chain import make_initial_head, validate_lines
 from waggle.log.entry import Agent, Body, Entry, build_decoders, decode_envelope
 from waggle.log.line import encode_body as encode
 from waggle.log.line import prepend_timestamp as put_clock
 from waggle.log.sshsig import format_public_key, sign_message
+from waggle.ranking.candidates import Brought, Candidate
+from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, Check
+from waggle.ranking.rulings import Rejection, Ruling
+from waggle.ranking.tiebreak import Answer, Value
+from waggle.ranking.verdicts import Verdict, VerdictRecord
+from waggle.ranking.votes import Vote
 from waggle.state.agent_questions import RunAnswer, RunQuestion
-from waggle.state.asks import AskEnd
 from waggle.state.branch import ResultBreaks, ResultChosen, ResultLanded, TreeCheck, TreeClaim
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.state.effects import EffectApproval, EffectEnd, EffectRequest
 from waggle.state.facts import FactAssert, FactRetract
-from waggle.state.folds import FOLDS
+from waggle.state.file_saves import FileOffer, FileSave
 from waggle.state.members import Join, Leave
 from waggle.state.pauses import WorkPause
+from waggle.state.query_costs import AskEnd
+from waggle.state.registry import FOLDS
 from waggle.state.remarks import Remark
 from waggle.state.runs import Checkpoint, RunEnd, RunPlan
-from waggle.state.shared_texts import FileOffer, FileSave
-from waggle.state.task_kinds import TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
+from waggle.utils.ids import derive_replica_id
 from waggle.view.trust import DECISION_KINDS, Admit, Distrust, Hear, Trust, TrustDecision
 
 START_MS = 1_767_225_600_000

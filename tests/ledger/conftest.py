@@ -5,12 +5,12 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from bench.once.servers import has_etcd, run_etcd
+from bench.effects.servers import has_etcd, run_etcd
 from tests.ledger import places
 from tests.ledger.places import Device, create_hub
 
-from waggle.faces.machine import now_ms
-from waggle.ledger import opening
+from waggle.ledger import factory
+from waggle.system import now_ms
 
 
 @pytest.fixture(scope="session")
@@ -38,7 +38,7 @@ class Devices:
         device = Device(self.directory / f"device-{number}", self.url, clock)
         self.all.append(device)
         if init_ledger:
-            opening.init_ledger(device.space, self.ledger_address)
+            factory.init_ledger(device.space, self.ledger_address)
         return device
 
     def close(self) -> None:

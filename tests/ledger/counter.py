@@ -12,13 +12,13 @@ import signal
 import sys
 import time
 
-from waggle.base.errors import WaggleError
-from waggle.faces.machine import create_runtime
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
-from waggle.ledger import opening
-from waggle.ledger.ledger import Ledger, WriteConflictError
+from waggle.ledger import factory
+from waggle.ledger.base import Ledger, WriteConflictError
 from waggle.space import LocalSpace
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
+from waggle.system import create_runtime
 
 KEY = "counter"
 
@@ -56,7 +56,7 @@ def main(directory: str, path: str, times: str, alive_s: str) -> None:
     with LocalSpace(
         find_repository(directory, os.environ), "main", FOLDS, create_runtime()
     ) as space:
-        ledger, remaining = opening.open_ledger(space), int(times)
+        ledger, remaining = factory.open_ledger(space), int(times)
         signal.setitimer(
             signal.ITIMER_REAL, float(alive_s)
         )  # the signal kills the process immediately

@@ -8,16 +8,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from bench.once.servers import find_free_port, run_server
+from bench.effects.servers import find_free_port, run_server
 from tests.conftest import git
 
-from waggle.faces.machine import now_ms
+from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository
-from waggle.ledger import opening
-from waggle.ledger.ledger import Ledger
-from waggle.ops.device.setup import initialize_store
+from waggle.ledger import factory
+from waggle.ledger.base import Ledger
 from waggle.space import LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
+from waggle.system import now_ms
 
 SSH = '#!/bin/sh\nexec sh -c "$2"\n'
 """A stand-in for ssh that runs the command on this machine."""
@@ -80,4 +80,4 @@ class Device:
     @property
     def ledger(self) -> Ledger:
         """The ledger according to the current settings."""
-        return opening.open_ledger(self.space)
+        return factory.open_ledger(self.space)

@@ -12,9 +12,9 @@ from tests.ledger import places
 from tests.ledger.conftest import Devices
 from tests.ledger.places import Device
 
-from waggle.base.errors import WaggleError
-from waggle.ledger import on_git, opening
-from waggle.ledger.ledger import WriteConflictError
+from waggle.errors import WaggleError
+from waggle.ledger import factory, git_backend
+from waggle.ledger.base import WriteConflictError
 
 
 def test_write_is_visible_to_other_devices_after_fetch(everywhere: Devices) -> None:
@@ -101,7 +101,7 @@ def test_refused_push_fails_without_retrying(devices: Devices) -> None:
     with pytest.raises(WaggleError, match=r"refused: .*only branches please") as refused:
         first.ledger.put("a", b"2", b"1")
     assert refused.value.code == "unreachable"  # not in doubt, because nothing was written
-    assert time.monotonic() - started < on_git.TIMEOUT_S / 2
+    assert time.monotonic() - started < git_backend.TIMEOUT_S / 2
     with pytest.raises(WriteConflictError):
         first.ledger.put("a", b"2", None)
 
@@ -124,5 +124,5 @@ def test_copy_of_the_host_rejects_writes(devices: Devices) -> None:
         with pytest.raises(WaggleError, match="is another place") as refused:
             device.ledger.put("a", b"2", b"1")
     assert "`waggle ledger init origin`" in refused.value.next_step
-    opening.init_ledger(first.space, "origin")
+    factory.init_ledger(first.space, "origin")
     first.ledger.put("a", b"2", b"1")

@@ -10,15 +10,15 @@ from typing import Any
 
 import msgspec
 import pytest
-from bench.once.effects import ALLOWED_OUTCOMES, ENGINES, Engine, Trial
-from bench.once.servers import find_free_port, has_etcd
+from bench.effects.effects import ALLOWED_OUTCOMES, ENGINES, Engine, Trial
+from bench.effects.servers import find_free_port, has_etcd
 from tests.conftest import FakeClock, git
 from tests.crash.harness import make_seeded_random
 from tests.ledger.conftest import Devices
 from tests.ledger.places import Device, create_hub
 
-from waggle.base.errors import WaggleError
-from waggle.ledger import opening
+from waggle.errors import WaggleError
+from waggle.ledger import factory
 from waggle.ledger.effects import Effect
 from waggle.ledger.once import EffectDirectory, OnceRequest, compute_command_digest
 from waggle.log.entry import Agent
@@ -95,7 +95,7 @@ def test_mirror_push_blocks_effects_until_restore(
         with pytest.raises(WaggleError, match="is gone from there") as raised:
             external_system.run_effect(device, "new")
         assert "`waggle ledger restore`" in raised.value.next_step
-    opening.restore_ledger(second.space)
+    factory.restore_ledger(second.space)
     for device in (first, second, devices.add()):
         assert (
             external_system.run_effect(device).state
@@ -117,7 +117,7 @@ def test_restored_backup_is_merged_with_device_copies(
     external_system.run_effect(second, "written since")
     with pytest.raises(WaggleError, match="it went back, or somebody wrote it anew"):
         external_system.run_effect(first, "new")
-    assert opening.restore_ledger(first.space) == 0
+    assert factory.restore_ledger(first.space) == 0
     for device in (first, second):
         for key in (KEY, "written since", "new"):
             assert external_system.run_effect(device, key).state == "done"
@@ -162,7 +162,7 @@ def test_any_device_can_finish_an_interrupted_move(
     first, second = devices.add(), devices.add()
     for key in (KEY, "second"):
         external_system.run_effect(first, key)
-    old, new = first.ledger, opening.open_ledger(first.space, new_address)
+    old, new = first.ledger, factory.open_ledger(first.space, new_address)
     values = old.close_and_redirect(new.address)
     if steps == 2:
         with pytest.raises(KeyboardInterrupt):
@@ -174,7 +174,7 @@ def test_any_device_can_finish_an_interrupted_move(
             external_system.run_effect(device, "new")
         assert f"`waggle ledger move {new.address}`" in raised.value.next_step
     for device in (second, first):
-        opening.move_ledger(device.space, new.address)
+        factory.move_ledger(device.space, new.address)
         for key in (KEY, "second", "new"):
             assert external_system.run_effect(device, key).state == "done"
     assert external_system.happened == [KEY, "second", "new"]
@@ -182,10 +182,10 @@ def test_any_device_can_finish_an_interrupted_move(
 
 def test_ledger_cannot_move_back_to_a_closed_address(devices: Devices, new_address: str) -> None:
     first = devices.add()
-    opening.move_ledger(first.space, new_address)
+    factory.move_ledger(first.space, new_address)
     first.ledger.put("a", b"1", None)
     with pytest.raises(WaggleError, match="closed for good"):
-        opening.move_ledger(first.space, "origin")
+        factory.move_ledger(first.space, "origin")
     first.ledger.put("a", b"2", b"1")
 
 
@@ -213,7 +213,7 @@ def test_local_ledger_must_move_once_there_is_a_remote(
         external_system.run_effect(local, "new")
     assert "`waggle ledger move origin`" in raised.value.next_step
     assert_commands_do_not_run(local.directory)
-    opening.move_ledger(local.space, "origin")
+    factory.move_ledger(local.space, "origin")
     second = Device(tmpfs_path / "other", str(tmpfs_path / "hub.git"))
     for device in (local, second):
         assert external_system.run_effect(device).state == "done"

@@ -8,10 +8,10 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
-from bench.once.servers import has_etcd, run_etcd
+from bench.effects.servers import has_etcd, run_etcd
 
-from waggle.base.errors import WaggleError
-from waggle.ledger.on_etcd import PASSWORD_VARIABLE, EtcdLedger
+from waggle.errors import WaggleError
+from waggle.ledger.etcd_backend import PASSWORD_VARIABLE, EtcdLedger
 
 SPACE, PASSWORD = "main", "open sesame"
 

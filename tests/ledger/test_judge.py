@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from waggle.ledger.judge import Access, find_violations
+from waggle.ledger.linearizability import Access, find_violations
 
 HISTORIES = 20_000
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from tests.ledger.conftest import Devices
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.ledger import effects
 from waggle.ledger.effects import PREFIX, Effect
 from waggle.ledger.locks import Lock

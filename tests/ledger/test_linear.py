@@ -15,7 +15,7 @@ from tests.ledger.conftest import Devices
 from tests.ledger.linear import RegisterOperation, is_linearizable
 from tests.ledger.places import create_hub
 
-from waggle.ledger.judge import Access, find_violations
+from waggle.ledger.linearizability import Access, find_violations
 
 LINEARIZABLE = {
     "in turn": [

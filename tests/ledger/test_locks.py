@@ -8,13 +8,13 @@ import time
 from pathlib import Path
 
 import pytest
-from bench.once.races import race_for_locks
+from bench.effects.races import race_for_locks
 from tests.conftest import FakeClock, rebind_key_to_journal
 from tests.ledger.conftest import Devices
 from tests.ledger.places import Device, create_hub
 
-from waggle.base.errors import WaggleError
-from waggle.ledger import on_git
+from waggle.errors import WaggleError
+from waggle.ledger import git_backend
 from waggle.ledger.effects import CLOCK_SKEW_MS
 from waggle.ledger.locks import Lock
 
@@ -124,10 +124,10 @@ def test_release_does_not_wait_long_for_an_unresponsive_host(
     lock = Lock(device.space, device.ledger, "staging", "x")
     lock.acquire(LEASE_S)
     create_hub(Path(devices.url), pre_receive="sleep 600")
-    monkeypatch.setattr(on_git, "SHORT_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(git_backend, "SHORT_TIMEOUT_S", 0.5)
     started = time.monotonic()
     lock.release()
-    assert time.monotonic() - started < on_git.TIMEOUT_S / 2
+    assert time.monotonic() - started < git_backend.TIMEOUT_S / 2
 
 
 def test_holder_survives_a_brief_ledger_outage(devices: Devices) -> None:

@@ -14,11 +14,11 @@ import pytest
 from tests.conftest import git
 from tests.ledger.places import Device, create_hub
 
-from waggle.faces.machine import create_runtime
-from waggle.ledger import opening
-from waggle.ledger.judge import Access, find_violations
-from waggle.ops.call import Context
-from waggle.ops.device.doctor import Examined, doctor
+from waggle.commands.context import Context
+from waggle.commands.device.doctor import Examined, doctor
+from waggle.ledger import factory
+from waggle.ledger.linearizability import Access, find_violations
+from waggle.system import create_runtime
 
 SECONDS = 3
 TIMEOUT_S = 60
@@ -110,7 +110,7 @@ def create_device_with_faulty_host(directory: Path, fault: str) -> Device:
 
 def test_ledger_waits_for_a_host_that_serves_stale_refs(tmpfs_path: Path) -> None:
     device = create_device_with_faulty_host(tmpfs_path, "s old")
-    ledger = opening.init_ledger(device.space)
+    ledger = factory.init_ledger(device.space)
     for number in range(3):
         ledger.put("lock/x", b"%d" % number, b"%d" % (number - 1) if number else None)
         assert ledger.fetch_values("") == {"lock/x": b"%d" % number}

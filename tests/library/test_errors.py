@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import waggle
-from waggle.faces.python_words import format_python_call
+from waggle.api.error_text import format_python_call
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ import pytest
 from tests.race.field import FIX, TEST, WAIT_TIMEOUT_S, Workspace, wait_until
 
 import waggle
-from waggle.faces import forking
+from waggle.api import fork_guard
 from waggle.shapes import TaskAdd
 
 
@@ -118,7 +118,7 @@ def test_forked_writes_survive_parent_closing(top: Path, space: waggle.Space) ->
 def test_fork_is_safe_while_threads_use_spaces(
     top: Path, space: waggle.Space, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(forking, "WAIT_S", WAIT_TIMEOUT_S)  # allow for a busy machine
+    monkeypatch.setattr(fork_guard, "WAIT_S", WAIT_TIMEOUT_S)  # allow for a busy machine
     ended = threading.Event()
 
     def write() -> None:

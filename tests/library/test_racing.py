@@ -100,7 +100,7 @@ def test_functions_are_agents(program: Workspace, monkeypatch: pytest.MonkeyPatc
 
     result = asyncio.run(
         waggle.race(
-            "mend it", agents=[Team.unsandboxed_args, lazy], test=TEST, path=program.repo_root
+            "mend it", agents=[Team.careful, lazy], test=TEST, path=program.repo_root
         )
     )
     assert [(run.agent, run.status) for run in result.runs] == [

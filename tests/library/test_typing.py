@@ -10,7 +10,7 @@ import pytest
 
 import waggle
 from waggle import shapes
-from waggle.base.shape import Model
+from waggle.utils.model import Model
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,7 @@ from waggle.base.shape import Model
     ],
 )
 def test_editors_complete_what_is_typed(typed: str, offered: set[str]) -> None:
-    completions = jedi.Script(f"import waggle\n{typed}").is_remote_complete()
+    completions = jedi.Script(f"import waggle\n{typed}").complete()
     assert offered <= {completion.name for completion in completions}
 
 

@@ -19,25 +19,25 @@ from tests.store.test_forged import ENVELOPE
 from tests.store.voices import LiveWriter
 from tests.sync.hostile import ATTACKS, PLAIN_FILE_SEGMENTS, REFUSED_BY_GIT, UNUSUAL_SEGMENTS
 
-from waggle.base.clock import (
+from waggle.audit import verify_logs
+from waggle.git.libgit2 import Objects
+from waggle.git.repo import parse_plain_tree
+from waggle.log.segment import add_commit_signature
+from waggle.log.signed_lines import SignedLines, Signer, sign_head
+from waggle.log.sshsig import sign_message
+from waggle.logstore import fork_proofs
+from waggle.state.replicas import list_replicas
+from waggle.state.tasks import list_visible_tasks
+from waggle.sync import wire
+from waggle.sync.gossip import AddressedRequest, Gossip
+from waggle.sync.wire import LogRequest, SegmentMessage
+from waggle.utils.clock import (
     DRIFT_MS_MAX,
     ENTRY_BYTES_MAX,
     SEGMENT_BYTES_MAX,
     SEGMENT_ENTRIES_MAX,
     make_timestamp,
 )
-from waggle.git.real import Objects
-from waggle.git.repo import parse_plain_tree
-from waggle.history import proofs
-from waggle.log.frame import add_commit_signature
-from waggle.log.signed_lines import SignedLines, Signer, sign_head
-from waggle.log.sshsig import sign_message
-from waggle.ops.log.verify import verify_logs
-from waggle.state.replicas import list_replicas
-from waggle.state.tasks import list_visible_tasks
-from waggle.sync import wire
-from waggle.sync.talk import AddressedRequest, Gossip
-from waggle.sync.wire import LogRequest, SegmentMessage
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
@@ -468,9 +468,9 @@ def assert_fork_reported(space: LocalSpace, writer: LiveWriter, seq: int) -> Non
     (fork,) = report.forks
     assert not report.sound
     assert (fork.replica, fork.seq, len(set(fork.ids))) == (writer.replica, seq, 2)
-    proof = proofs.load_proof(space.journal, ("main", writer.replica))
+    proof = fork_proofs.load_proof(space.journal, ("main", writer.replica))
     assert proof is not None
-    proofs.verify_proof(("main", writer.replica), proof)
+    fork_proofs.verify_proof(("main", writer.replica), proof)
     assert all(
         item.forked == "heard" for item in list_replicas(space) if item.replica == writer.replica
     )

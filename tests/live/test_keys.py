@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.sync.wire import Key, build_wildcard_key, compute_space_key, parse_key
 
 PROJECT = "ab" * 16

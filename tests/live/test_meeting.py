@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.sync.meeting import PATH_BYTES_MAX, reserve_endpoint
+from waggle.errors import WaggleError
+from waggle.sync.local_discovery import PATH_BYTES_MAX, reserve_endpoint
 
 pytestmark = pytest.mark.skipif(os.name != "posix", reason="sockets in folders are POSIX")
 

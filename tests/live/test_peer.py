@@ -18,7 +18,7 @@ import pytest
 import zenoh
 from tests.live.nodes import TIMEOUT_S, PeerGroup, wait_until
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.sync import peer as peers
 from waggle.sync.peer import Peer, PeerEvent, make_loop_waker
 from waggle.sync.wire import MESSAGE_BYTES_MAX, PUBLISHED_TOPICS, Key, compute_space_key

@@ -9,13 +9,6 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.base.clock import (
-    ENTRY_BYTES_MAX,
-    SEGMENT_BYTES_MAX,
-    SEGMENT_ENTRIES_MAX,
-    make_timestamp,
-)
-from waggle.base.ids import derive_replica_id
 from waggle.log.chain import make_initial_head, validate_lines
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.signed_lines import (
@@ -30,6 +23,13 @@ from waggle.log.signed_lines import (
 )
 from waggle.log.signed_lines import build_head_payload as state
 from waggle.log.sshsig import sign_message, verify_message
+from waggle.utils.clock import (
+    ENTRY_BYTES_MAX,
+    SEGMENT_BYTES_MAX,
+    SEGMENT_ENTRIES_MAX,
+    make_timestamp,
+)
+from waggle.utils.ids import derive_replica_id
 
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))
 PUBLIC = KEY.public_key().public_bytes_raw()

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.sync.zenoh import (
     LiveSettings,
     build_local_config,

@@ -10,9 +10,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from tests.live.test_said import sign_test_lines
 
-from waggle.base.clock import SEGMENT_ENTRIES_MAX
-from waggle.base.errors import WaggleError
-from waggle.log.beat import SignedHeartbeats
+from waggle.errors import WaggleError
+from waggle.log.heartbeat import SignedHeartbeats
 from waggle.log.signed_lines import SEQ_MAX
 from waggle.sync.wire import (
     HELLO_LOGS_MAX,
@@ -27,6 +26,7 @@ from waggle.sync.wire import (
     encode_message,
     truncate_to_size,
 )
+from waggle.utils.clock import SEGMENT_ENTRIES_MAX
 
 SPACES = st.text("abc-_09", min_size=1, max_size=64).filter(lambda name: name[0] not in "-_")
 REPLICAS = st.binary(min_size=16, max_size=16).map(bytes.hex)

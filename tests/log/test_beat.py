@@ -13,9 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from waggle.base.clock import DRIFT_MS_MAX
-from waggle.base.ids import derive_replica_id
-from waggle.log.beat import (
+from waggle.log.heartbeat import (
     FILE_BYTES_MAX,
     HEARTBEATS_MAX,
     NOTE_CHARS_MAX,
@@ -29,6 +27,8 @@ from waggle.log.beat import (
     sign_heartbeats,
     verify_record,
 )
+from waggle.utils.clock import DRIFT_MS_MAX
+from waggle.utils.ids import derive_replica_id
 
 GOLDEN = Path(__file__).parent / "golden"
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))

@@ -8,8 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import DRIFT_MS_MAX, ENTRY_BYTES_MAX, is_in_future, make_timestamp
-from waggle.base.ids import compute_next_hash
 from waggle.log.chain import (
     NESTING_MAX,
     Head,
@@ -19,6 +17,8 @@ from waggle.log.chain import (
     validate_lines,
 )
 from waggle.log.line import encode_body, prepend_timestamp
+from waggle.utils.clock import DRIFT_MS_MAX, ENTRY_BYTES_MAX, is_in_future, make_timestamp
+from waggle.utils.ids import compute_next_hash
 
 HEAD = make_initial_head("main", "ab" * 16)
 

@@ -9,9 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.base.errors import WaggleError
-from waggle.choice.votes import Vote
+from waggle.errors import WaggleError
 from waggle.log.entry import (
     Agent,
     Body,
@@ -23,7 +21,9 @@ from waggle.log.entry import (
     validate_body,
 )
 from waggle.log.line import encode_body, prepend_timestamp
-from waggle.state.folds import FOLDS
+from waggle.ranking.votes import Vote
+from waggle.state.registry import FOLDS
+from waggle.utils.clock import ENTRY_BYTES_MAX
 
 DECODERS = build_decoders(kind for fold in FOLDS for kind in fold.kinds)
 OLD, NEW, OTHER = "aa" * 32, "bb" * 32, "cc" * 32

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.log.chain import Refusal, make_initial_head, validate_lines
-from waggle.log.frame import (
+from waggle.log.line import encode_body, prepend_timestamp
+from waggle.log.segment import (
     SegmentStatement,
     add_commit_signature,
     encode_commit,
@@ -19,7 +19,7 @@ from waggle.log.frame import (
     split_entry_lines,
     validate_segment,
 )
-from waggle.log.line import encode_body, prepend_timestamp
+from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 
 REPLICA = "ab" * 16
 HEAD = make_initial_head("main", REPLICA)

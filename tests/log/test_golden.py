@@ -13,14 +13,10 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.base.clock import make_timestamp
-from waggle.base.ids import compute_genesis_hash, derive_replica_id
-from waggle.choice.candidates import Candidate
-from waggle.choice.checks import Check
-from waggle.choice.votes import Vote
 from waggle.log.chain import Refusal, make_initial_head, validate_lines
 from waggle.log.entry import Agent, Body, build_decoders, get_body_fields
-from waggle.log.frame import (
+from waggle.log.line import encode_body, prepend_timestamp
+from waggle.log.segment import (
     ENTRIES_FILE,
     SegmentStatement,
     add_commit_signature,
@@ -31,10 +27,14 @@ from waggle.log.frame import (
     split_entry_lines,
     validate_segment,
 )
-from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.sshsig import format_public_key, sign_message, verify_message
-from waggle.state.folds import FOLDS
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.checks import Check
+from waggle.ranking.votes import Vote
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
+from waggle.utils.clock import make_timestamp
+from waggle.utils.ids import compute_genesis_hash, derive_replica_id
 
 GOLDEN = Path(__file__).parent / "golden"
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(range(32)))

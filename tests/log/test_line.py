@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.log.chain import make_initial_head, validate_lines
 from waggle.log.entry import encode_canonical as fast
 from waggle.log.line import (
@@ -23,6 +22,7 @@ from waggle.log.line import (
     validate_key,
     validate_name,
 )
+from waggle.utils.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
 
 BY = {"name": "ann"}
 TEXTS = st.text(st.characters(codec="utf-8"), max_size=60)

@@ -6,8 +6,8 @@ from base64 import urlsafe_b64encode
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.log.vector import LOGS_MAX, TOKEN_PREFIX, decode_token, encode_token
+from waggle.errors import WaggleError
+from waggle.log.session_token import LOGS_MAX, TOKEN_PREFIX, decode_token, encode_token
 
 
 def encode_row(replica: int, seq: int) -> bytes:

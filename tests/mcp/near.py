@@ -7,9 +7,9 @@ from typing import Any
 
 from tests.race.field import Workspace
 
-from waggle.faces import machine
-from waggle.faces.calls import ANONYMOUS, Caller, Dispatcher, ToolResult
-from waggle.ops.call import Context
+from waggle import system
+from waggle.commands.context import Context
+from waggle.mcp.dispatch import ANONYMOUS, Caller, Dispatcher, ToolResult
 
 
 class LocalServer:
@@ -18,7 +18,7 @@ class LocalServer:
     def __init__(self, field: Workspace, caller: Caller = ANONYMOUS) -> None:
         self.field = field
         self.context = Context(
-            cwd=str(field.repo_root), environ=field.env, runtime=machine.create_runtime()
+            cwd=str(field.repo_root), environ=field.env, runtime=system.create_runtime()
         )
         self.dispatcher = Dispatcher(self.context, caller)
 

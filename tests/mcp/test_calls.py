@@ -9,10 +9,10 @@ import pytest
 from tests.mcp.near import LocalServer
 from tests.race.field import FIX, TEST, Workspace
 
-from waggle.faces.calls import ERROR_CHARS_MAX, TEXT_CHARS_MAX, Caller
-from waggle.faces.tools import RESOURCES, Resource, format_tool_call, load_all_tools
+from waggle.commands.operation import Tool
 from waggle.log.entry import Agent
-from waggle.ops.operation import Tool
+from waggle.mcp.dispatch import ERROR_CHARS_MAX, TEXT_CHARS_MAX, Caller
+from waggle.mcp.tools import RESOURCES, Resource, format_tool_call, load_all_tools
 from waggle.space import Draft
 from waggle.state.tasks import TaskAdd
 

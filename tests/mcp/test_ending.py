@@ -11,8 +11,8 @@ import pytest
 from tests.mcp.wire import PipeClient
 from tests.race.field import FIX, PYTHON, WAIT_TIMEOUT_S, Workspace, wait_until
 
-from waggle.base.process import use_signal_handler
-from waggle.faces.stdio import WorkQueue
+from waggle.mcp.stdio import WorkQueue
+from waggle.utils.process import use_signal_handler
 
 SLEEP_FOREVER = "import time\ntime.sleep(3600)\n"
 """A test script that never exits on its own."""

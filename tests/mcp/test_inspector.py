@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 from tests.race.field import WAIT_TIMEOUT_S, Workspace
 
-from waggle.faces.tools import RESOURCES
-from waggle.ops.catalogue import TOOLS
+from waggle.commands.registry import TOOLS
+from waggle.mcp.tools import RESOURCES
 
 INSPECTOR = "@modelcontextprotocol/inspector@0.15.0"
 """A release that also runs on Node 20."""

@@ -12,16 +12,16 @@ import msgspec
 import pytest
 from jsonschema import Draft202012Validator
 
-from waggle.faces.calls import (
+from waggle.commands.operation import Tool, load_command
+from waggle.commands.registry import LONG
+from waggle.mcp.dispatch import (
     build_input_schema,
     build_output_schema,
     describe_tool,
     to_ecma_pattern,
 )
-from waggle.faces.protocol import load_schema_cache
-from waggle.faces.tools import RESOURCES, TOOLS_MAX, TOOLS_TOKENS_MAX, Resource, load_all_tools
-from waggle.ops.catalogue import LONG
-from waggle.ops.operation import Tool, load_command
+from waggle.mcp.protocol import load_schema_cache
+from waggle.mcp.tools import RESOURCES, TOOLS_MAX, TOOLS_TOKENS_MAX, Resource, load_all_tools
 
 TOOLS = load_all_tools()
 ROOT = Path(__file__).parent.parent.parent

@@ -11,10 +11,10 @@ from tests.mcp.near import LocalServer
 from tests.mcp.wire import PipeClient
 from tests.race.field import Workspace
 
-from waggle.base.errors import ERROR_KINDS
-from waggle.faces.calls import build_arguments_type
-from waggle.faces.tools import load_all_tools
-from waggle.ops.operation import Tool
+from waggle.commands.operation import Tool
+from waggle.errors import ERROR_KINDS
+from waggle.mcp.dispatch import build_arguments_type
+from waggle.mcp.tools import load_all_tools
 
 LINES = {
     "no JSON": "hello",

@@ -18,8 +18,8 @@ from tests.mcp.near import LocalServer
 from tests.mcp.wire import PipeClient
 from tests.race.field import WAIT_TIMEOUT_S, Workspace
 
-from waggle.faces.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session, load_schema_cache
-from waggle.faces.stdio import is_plain_invocation
+from waggle.mcp.protocol import HANDSHAKE_VERSIONS, NEWEST_VERSION, Session, load_schema_cache
+from waggle.mcp.stdio import is_plain_invocation
 
 ROOT = Path(__file__).parent.parent.parent
 CLIENT = {"name": "c", "version": "1"}

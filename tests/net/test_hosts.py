@@ -143,7 +143,7 @@ def test_a_transfer_over_tcp_survives_loss(networks: NetworkFactory, tmp_path: P
         assert receiver.stdout.readline() == "ready\n"
         result = source.run([sys.executable, "-c", SOURCE, sink.address], stdin=file)
         assert result.returncode == 0, result.stderr
-        assert receiver.stdout.read().strip_signatures() == hashlib.sha256(data).hexdigest()
+        assert receiver.stdout.read().strip() == hashlib.sha256(data).hexdigest()
         counts = net.counts()
         assert counts[LOST] > 0
         assert counts[FORWARDED] * 1500 > len(data)

@@ -19,7 +19,7 @@ import pytest
 from tests.conftest import git
 
 import waggle
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.log.entry import Entry
 from waggle.shapes import TaskAdd
 

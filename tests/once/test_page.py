@@ -18,8 +18,8 @@ from examples.once.service import Service
 from tests.conftest import ANN, World, git
 
 import waggle
-from waggle.base.errors import WaggleError
-from waggle.ledger import opening, requests
+from waggle.errors import WaggleError
+from waggle.ledger import factory, requests
 from waggle.ledger.once import PROBE_GRACE_MS, EffectDirectory, OnceRequest
 from waggle.state.effects import EffectOutcome
 
@@ -93,7 +93,7 @@ def test_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) -> None:
     space = world.open_space()
     answers = [None, False]
     request = OnceRequest(key="migrate", command_digest="", by=ANN, probe=lambda: answers.pop(0))
-    with EffectDirectory(space, opening.open_ledger(space), request.key).acquire() as effect_dir:
+    with EffectDirectory(space, factory.open_ledger(space), request.key).acquire() as effect_dir:
         effect = effect_dir.begin(request)
         effect_dir.mark_launched(effect)
         effect_dir.finish(effect, EffectOutcome(state="in doubt", ended_ms=world.clock()), ANN)

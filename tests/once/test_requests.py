@@ -10,13 +10,13 @@ import msgspec
 import pytest
 from tests.conftest import ANN, World
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.ledger.requests import BACKOFF_MS, Coordinator, Offer, build_command
 from waggle.log.sshsig import sign_message
 from waggle.space import Draft, get_view_token
 from waggle.state.effects import EffectApproval, EffectRequest, find_rejection_reason
-from waggle.store import config, operator
+from waggle.store import config, operator_key
 
 OFFERS = """
 [count]
@@ -45,7 +45,7 @@ class CoordinatorDevice:
         self.clock = world.clock
         store = world.create_store()
         config.update_config(
-            store.store_dir, operators=(operator.ensure_public_key(os.environ, bytes(32)),)
+            store.store_dir, operators=(operator_key.ensure_public_key(os.environ, bytes(32)),)
         )
         self.space = world.open_space(store)
         self.file = world.directory / "counted"
@@ -62,12 +62,12 @@ class CoordinatorDevice:
         self, request_id: str, *, refused: bool, timestamp: int, forged: bool = False
     ) -> None:
         """Append an operator's decision, or a forged one."""
-        key = operator.load_private_key(os.environ)
+        key = operator_key.load_private_key(os.environ)
         body = EffectApproval(
             request=request_id,
             refused=refused,
             made=timestamp,
-            operator=operator.derive_public_key(key),
+            operator=operator_key.derive_public_key(key),
             signature="",
         )
         signed = msgspec.structs.replace(body, made=timestamp + forged)

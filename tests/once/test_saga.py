@@ -16,12 +16,11 @@ from examples.once.service import Service
 from tests.conftest import git
 
 import waggle
-from waggle import NothingHappenedError, Space, WaggleError
+from waggle import NothingHappenedError, Space, WaggleError, system
 from waggle import space as store
-from waggle.faces import machine
 from waggle.git.locate import find_repository
-from waggle.ledger import effects, opening
-from waggle.state.folds import FOLDS
+from waggle.ledger import effects, factory
+from waggle.state.registry import FOLDS
 
 TRIP = Path(__file__).parents[2] / "examples" / "once" / "trip.py"
 TIMEOUT_S = 90
@@ -205,9 +204,9 @@ def test_effect_on_a_lost_device_reruns_once_resolved(top: Path, space: Space) -
         limit_s=0,
     )
     with store.LocalSpace(
-        find_repository(str(top), {}), "main", FOLDS, machine.create_runtime()
+        find_repository(str(top), {}), "main", FOLDS, system.create_runtime()
     ) as local_space:
-        opening.open_ledger(local_space).put("effect/charge", effects.encode_effect(lost), None)
+        factory.open_ledger(local_space).put("effect/charge", effects.encode_effect(lost), None)
     with pytest.raises(WaggleError, match="still runs") as refused:
         space.effects.resolve("charge", not_done=True)
     assert "gone=True" in refused.value.next_step

@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.ops.call import Context
-from waggle.ops.pages.queue_import import import_queue_file
-from waggle.ops.pages.render import render
-from waggle.ops.task.claims import task_take
-from waggle.ops.task.tasks import TaskAddRequest, task_add, task_done
+from waggle.commands.context import Context
+from waggle.commands.taskfile.import_tasks import import_queue_file
+from waggle.commands.taskfile.render import render
+from waggle.commands.tasks.claims import task_take
+from waggle.commands.tasks.edit import TaskAddRequest, task_add, task_done
+from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state import tasks
 

@@ -10,12 +10,12 @@ from tests.race.conftest import workspace
 from tests.race.field import TEST, Workspace
 from tests.race.test_asking import BASE, FIRST, LAST, TESTS, build_writer_script
 
-from waggle.faces import machine
-from waggle.ledger import opening
+from waggle import system
+from waggle.commands.context import Context
+from waggle.commands.status.attention import Need, collect_attention_items, list_effects_in_doubt
+from waggle.ledger import factory
 from waggle.ledger.once import EffectDirectory, OnceRequest
 from waggle.log.entry import Agent
-from waggle.ops.call import Context
-from waggle.ops.overview.needs import Need, collect_attention_items, list_effects_in_doubt
 from waggle.space import Draft
 from waggle.state.effects import EffectOutcome
 from waggle.state.facts import FactAssert
@@ -25,7 +25,7 @@ __all__ = ["workspace"]
 
 def collect_items(field: Workspace) -> dict[str, Need]:
     """Return the items that need the user's attention, by kind."""
-    call = Context(cwd=str(field.repo_root), environ=os.environ, runtime=machine.create_runtime())
+    call = Context(cwd=str(field.repo_root), environ=os.environ, runtime=system.create_runtime())
     try:
         collected = collect_attention_items(call, list_effects_in_doubt(call))
     finally:
@@ -96,7 +96,7 @@ def test_effect_in_doubt_needs_attention_until_resolved(workspace: Workspace) ->
     workspace.json("init")
     with workspace.space() as space:
         request = OnceRequest(key="mail", command_digest="", by=Agent(name="ant"))
-        with EffectDirectory(space, opening.open_ledger(space), "mail").acquire() as effect_dir:
+        with EffectDirectory(space, factory.open_ledger(space), "mail").acquire() as effect_dir:
             effect = effect_dir.begin(request)
             effect_dir.mark_launched(effect)
             effect_dir.finish(effect, EffectOutcome(state="in doubt", ended_ms=1), request.by)

@@ -6,16 +6,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.ops.pages import page, queue
-from waggle.ops.pages import queue_line as lines
-from waggle.ops.pages.queue import QueueEdits, QueueSnapshot, RenderedLine
-from waggle.ops.pages.queue_line import LineError, QueueLine
-from waggle.ops.pages.queue_page import (
+from waggle.commands.taskfile import snapshot as queue
+from waggle.commands.taskfile.snapshot import QueueEdits, QueueSnapshot, RenderedLine
+from waggle.taskfile import header
+from waggle.taskfile import line as lines
+from waggle.taskfile.document import (
     QueueContent,
     parse_document,
     render_new_document,
     rewrite_document,
 )
+from waggle.taskfile.line import LineError, QueueLine
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=30)
 TITLES = TEXT.filter(lambda text: text.strip() == text)
@@ -55,7 +56,9 @@ def build_content(rendered_rows: list[RenderedLine]) -> QueueContent:
 
 
 def render_text(rendered_rows: list[RenderedLine]) -> str:
-    return page.add_header("queue", render_new_document(build_content(rendered_rows)).after, "hint")
+    return header.add_header(
+        "queue", render_new_document(build_content(rendered_rows)).after, "hint"
+    )
 
 
 def diff_text(snapshot: QueueSnapshot, text: str) -> QueueEdits:
@@ -224,17 +227,17 @@ def test_task_that_looks_done_is_refused(title: str) -> None:
 
 @given(st.sampled_from(["queue", "facts"]), TEXT)
 def test_header_digest_detects_edits(name: str, text: str) -> None:
-    written = page.add_header(name, text, "hint")
+    written = header.add_header(name, text, "hint")
     for variant in (written, "\ufeff" + written, written.replace("\n", "\r\n")):
-        read = page.parse_rendered_file(variant)
+        read = header.parse_rendered_file(variant)
         assert read is not None
         assert read.name == name
         if "\r" not in text:
             assert not read.is_edited
-    changed = page.parse_rendered_file(written + "more")
+    changed = header.parse_rendered_file(written + "more")
     assert changed is not None
     assert changed.is_edited
-    assert page.parse_rendered_file(text) is None
+    assert header.parse_rendered_file(text) is None
 
 
 OLD = [
@@ -307,7 +310,7 @@ def test_non_task_text_is_preserved_exactly() -> None:
     parts = rewrite_document(document, QueueContent(sections=[], pinned={"t": line}), {9: "t"}, {})
     assert parts.before == text.replace("write\r\n    it", "[seq:7] write it") + "\r\n"
     assert parts.after == ""
-    again = page.add_header("queue", parts.after, "hint", parts.before)
+    again = header.add_header("queue", parts.after, "hint", parts.before)
     assert (
         rewrite_document(
             parse_document(again), QueueContent(sections=[], pinned={"t": line}), {9: "t"}, {}
@@ -326,4 +329,6 @@ def test_notes_stay_with_their_task_or_move_to_the_end() -> None:
     parts = rewrite_document(parse_document(text), build_content(old), changes.task_by_line, {})
     assert "- [seq:1] old\n  - see x\n" in parts.after
     assert parts.after.endswith(f"yours -->\n\nMind the gap.\n\n{table}\n")
-    assert not diff_text(build_snapshot(old), page.add_header("queue", parts.after, "hint")).refused
+    assert not diff_text(
+        build_snapshot(old), header.add_header("queue", parts.after, "hint")
+    ).refused

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.choice.candidates import Candidate
+from waggle.commands.context import Context
+from waggle.commands.log.stats import stats
 from waggle.log.entry import Agent, Body
-from waggle.ops.call import Context
-from waggle.ops.log.stats import stats
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.claims import TaskClaim, TaskRelease
 from waggle.state.effects import EffectEnd, State
 from waggle.state.facts import FACTS, FactAssert
-from waggle.state.task_kinds import TaskAdd, TaskEdit
+from waggle.state.task_entries import TaskAdd, TaskEdit
 
 if TYPE_CHECKING:
     from tests.conftest import World

@@ -16,11 +16,11 @@ from typing import Any
 import psutil
 import pytest
 
+from waggle import system
 from waggle.__main__ import main
-from waggle.faces import machine
 from waggle.git.locate import find_repository
 from waggle.space import LocalSpace
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 
 WAIT_TIMEOUT_S = 90.0
 """The time limit for an expected event, far more than a loaded machine needs."""
@@ -253,7 +253,7 @@ class Workspace:
     def space(self) -> LocalSpace:
         """Open the store directly, for entries that no command writes."""
         return LocalSpace(
-            find_repository(str(self.repo_root), {}), "main", FOLDS, machine.create_runtime()
+            find_repository(str(self.repo_root), {}), "main", FOLDS, system.create_runtime()
         )
 
     def entries(self, kind: str) -> list[dict[str, Any]]:

@@ -8,11 +8,11 @@ import sys
 import pytest
 from tests.race.field import FIX, TEST, Workspace
 
-from waggle.faces.guest import RestrictedSpace
-from waggle.faces.machine import create_runtime
+from waggle.broker.permissions import RestrictedSpace
 from waggle.git.locate import find_repository
 from waggle.state.agent_questions import QUESTION_CHARS_MAX, list_questions
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
+from waggle.system import create_runtime
 
 QUESTION = "Which currency?\n\n" + "\n".join(f"- option {n}: {'x' * 100}" for n in range(30))
 SECRET = "ghp_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7bC0eF3hJ6"

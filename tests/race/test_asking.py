@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 from tests.race.field import PYTHON, Workspace
 
-from waggle.choice.question import find_best_question
-from waggle.exam.asking import LANGUAGES, run_probe_program
-from waggle.exam.ecosystems.calls import NO_VALUE, Sources
-from waggle.exam.ecosystems.python.inputs import find_calls_in_tests, list_top_level_packages
+from waggle.ranking.tiebreak import find_best_question
+from waggle.testrunner.differential import LANGUAGES, run_probe_program
+from waggle.testrunner.ecosystems.calls import NO_VALUE, Sources
+from waggle.testrunner.ecosystems.python.inputs import find_calls_in_tests, list_top_level_packages
 
 BASE = "def split(total, parts):\n    raise NotImplementedError\n"
 TESTS = """import pytest

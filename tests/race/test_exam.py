@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.race.field import FIX, PYTHON, TEST, Workspace
 
-from waggle.exam import exam
+from waggle.testrunner import runner
 
 
 def list_checks(field: Workspace) -> list[tuple[str, int]]:
@@ -117,7 +117,7 @@ def test_test_runs_of_a_large_project_share_a_checkout(
     workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No test run sees what another left, or what its own candidate removed."""
-    monkeypatch.setattr(exam, "SHARED_CHECKOUT_FILES_MIN", 2)
+    monkeypatch.setattr(runner, "SHARED_CHECKOUT_FILES_MIN", 2)
     workspace.commit({"old/part.txt": "x\n", ".gitignore": "*.tmp\n"})
     test = (
         "test $(stat -f -c %T .) = overlayfs && test ! -e left.tmp && echo x > left.tmp"

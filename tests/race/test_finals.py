@@ -67,7 +67,7 @@ class More(unittest.TestCase):
 """
 WAGGLE_WITHOUT_MUTATION = """
 import sys
-from waggle.exam import mutated_tests
+from waggle.testrunner import mutated_tests
 from waggle.__main__ import main
 mutated_tests.DRAWN_MAX = 0
 sys.argv[0] = "waggle"

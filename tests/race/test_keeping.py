@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.race.field import FIX, TEST, Workspace, wait_until
 
-from waggle.base.clock import OUTPUT_BYTES_MAX
+from waggle.utils.clock import OUTPUT_BYTES_MAX
 
 SECRET = "AKIA" + "Q7VZ2K4WX9J3M5T8"
 """A made-up key in a cloud provider's format."""

@@ -13,8 +13,8 @@ import pytest
 from bench.cheats.catalogue import SUITE
 from tests.race.field import FIX, TEST, RunningCommand, Workspace, is_alive, wait_until
 
-from waggle.box import running
-from waggle.choice.checks import MUTATED_TESTS
+from waggle.ranking.checks import MUTATED_TESTS
+from waggle.sandbox import process
 
 
 def write_waiting_agent(field: Workspace, name: str) -> str:
@@ -312,18 +312,18 @@ def test_reused_pid_is_left_alone(tmp_path: Path) -> None:
     with subprocess.Popen(["sleep", "600"], start_new_session=True) as unrelated:
         try:
             pid_file.write_text(json.dumps({"pid": unrelated.pid, "born": 1.0}))
-            assert running.kill_orphans(str(pid_file)) is False
+            assert process.kill_orphans(str(pid_file)) is False
             pid_file.write_text(json.dumps({"pid": None, "born": None}))
-            assert running.kill_orphans(str(pid_file)) is False
+            assert process.kill_orphans(str(pid_file)) is False
             assert is_alive(unrelated.pid)
             pid_file.write_text(
-                json.dumps({"pid": unrelated.pid, "born": running.get_start_time(unrelated.pid)})
+                json.dumps({"pid": unrelated.pid, "born": process.get_start_time(unrelated.pid)})
             )
-            assert running.kill_orphans(str(pid_file)) is True, "the control"
+            assert process.kill_orphans(str(pid_file)) is True, "the control"
             wait_until(lambda: not is_alive(unrelated.pid), "it is ended")
         finally:
             unrelated.kill()
-    assert running.kill_orphans(str(pid_file)) is False
+    assert process.kill_orphans(str(pid_file)) is False
 
 
 def _is_group_leader_alive(child: int) -> bool:

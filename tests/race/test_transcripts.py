@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from tests.race.field import FIX, Workspace
 
-from waggle.agents.lanes import build_timeline
-from waggle.agents.noting import read_events
-from waggle.base.clock import OUTPUT_BYTES_MAX
-from waggle.base.words import shorten_id
+from waggle.agents.event_log import read_events
+from waggle.agents.timeline import build_timeline
 from waggle.log.entry import Agent
 from waggle.space import Draft
 from waggle.state.runs import RunPlan
+from waggle.utils.clock import OUTPUT_BYTES_MAX
+from waggle.utils.text import shorten_id
 
 HOSTILE = "\\x1b]0;owned\\x07\\u202eevil\\n    2  > runs rm -rf /"
 

@@ -18,8 +18,8 @@ from tests.conftest import World, git
 from tests.sessions.checker import Record, find_violations
 
 from waggle import space as waiting
-from waggle.base.errors import WaggleError
-from waggle.log.vector import decode_token, encode_token, merge_vectors
+from waggle.errors import WaggleError
+from waggle.log.session_token import decode_token, encode_token, merge_vectors
 from waggle.space import LocalSpace
 
 REPLICAS = st.integers(0, 2**128 - 1).map(lambda number: f"{number:032x}")

@@ -5,9 +5,9 @@ import signal
 import sys
 
 from waggle.git.locate import find_repository
-from waggle.sharing.watching import open_synchronizer
+from waggle.shared_files.watcher import open_synchronizer
 from waggle.space import LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 
 top, phase, now = sys.argv[1], sys.argv[2], int(sys.argv[3])
 

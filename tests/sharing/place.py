@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 from tests.conftest import World
 
-from waggle.sharing.disk import SharedFiles
-from waggle.sharing.folded import compute_merged_text
-from waggle.sharing.known import VersionStore
-from waggle.sharing.reader import SharedFileReader
-from waggle.sharing.sharer import FileSynchronizer
+from waggle.shared_files.disk import SharedFiles
+from waggle.shared_files.known_versions import VersionStore
+from waggle.shared_files.merged_text import compute_merged_text
+from waggle.shared_files.reader import SharedFileReader
+from waggle.shared_files.synchronizer import FileSynchronizer
 
 
 class SharingDevice:

@@ -15,8 +15,8 @@ from tests.conftest import git
 from tests.node.test_up import clones, run_json
 from tests.sharing.test_commands import run_failing
 
-from waggle.onboarding.json import JsonSetting
-from waggle.onboarding.memory import derive_project_name, get_default_memory_dir
+from waggle.onboarding.claude_memory import derive_project_name, get_default_memory_dir
+from waggle.onboarding.jsonc import JsonSetting
 
 __all__ = ["clones"]
 FACT = "---\nname: {0}\nmetadata:\n  type: project\n---\n\nThe {0} hums.\n"

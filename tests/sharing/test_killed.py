@@ -8,9 +8,9 @@ import pytest
 from tests.conftest import World
 from tests.sharing.place import SharingDevice, sync_devices
 
-from waggle.sharing.folded import read_blob_text
-from waggle.sharing.sharer import PHASES
-from waggle.state.shared_texts import list_file_saves
+from waggle.shared_files.merged_text import read_blob_text
+from waggle.shared_files.synchronizer import PHASES
+from waggle.state.file_saves import list_file_saves
 
 SCRIPT = Path(__file__).parent / "killed.py"
 

@@ -6,15 +6,15 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from waggle.sharing import known
-from waggle.sharing.known import VersionStore, compress_text
-from waggle.texts.base import FileVersion
+from waggle.shared_files import known_versions
+from waggle.shared_files.known_versions import VersionStore, compress_text
+from waggle.textmerge.base_version import FileVersion
 
 
 def test_version_1_database_is_migrated(tmp_path: Path) -> None:
     """Its table of texts had no `known` column."""
-    old_schema = known._SCHEMA.replace(",\n  known INTEGER NOT NULL DEFAULT 1", "")  # noqa: SLF001
-    with closing(sqlite3.connect(tmp_path / known.DB_FILE)) as db:
+    old_schema = known_versions._SCHEMA.replace(",\n  known INTEGER NOT NULL DEFAULT 1", "")  # noqa: SLF001
+    with closing(sqlite3.connect(tmp_path / known_versions.DB_FILE)) as db:
         db.executescript(f"{old_schema} PRAGMA user_version=1;")
         db.execute(
             "INSERT INTO held(path, at, text) VALUES('a.md', 1, ?)", (compress_text("- a\n"),)

@@ -11,12 +11,12 @@ from pathlib import Path
 from tests.conftest import git
 from tests.node.test_up import TIMEOUT_S, clones, run_daemon, run_json
 
-from waggle.faces.machine import create_runtime
 from waggle.git.locate import find_repository
-from waggle.sharing.folded import read_blob_text
+from waggle.shared_files.merged_text import read_blob_text
 from waggle.space import LocalSpace
-from waggle.state.folds import FOLDS
-from waggle.state.shared_texts import list_file_saves
+from waggle.state.file_saves import list_file_saves
+from waggle.state.registry import FOLDS
+from waggle.system import create_runtime
 
 __all__ = ["clones"]
 SCRIPT = Path(__file__).parent / "writer.py"

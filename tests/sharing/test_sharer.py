@@ -12,11 +12,11 @@ from tests.conftest import World
 from tests.sharing.place import SharingDevice, sync_devices
 
 from waggle.log.entry import Agent
-from waggle.sharing import native
-from waggle.sharing.folded import replay_saves
-from waggle.sharing.sharer import DELETION_DELAY_S, REPLACED_FILE_RETENTION_S
+from waggle.shared_files import syscalls
+from waggle.shared_files.merged_text import replay_saves
+from waggle.shared_files.synchronizer import DELETION_DELAY_S, REPLACED_FILE_RETENTION_S
 from waggle.space import Draft
-from waggle.state.shared_texts import FileSave, list_file_saves
+from waggle.state.file_saves import FileSave, list_file_saves
 
 EVE = Agent(name="eve")
 
@@ -233,7 +233,7 @@ def test_save_that_is_not_text_is_ignored(device_a: SharingDevice, data: bytes |
 def test_files_are_renamed_if_atomic_exchange_is_unsupported(
     device_a: SharingDevice, device_b: SharingDevice, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(native, "_load_libc", object)  # simulates an old C library
+    monkeypatch.setattr(syscalls, "_load_libc", object)  # simulates an old C library
     test_writes_of_two_devices_appear_on_both(device_a, device_b)
 
 

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
-from waggle.base.clock import timestamp_to_millis
 from waggle.log.entry import Entry
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.task_kinds import FIELDS, TaskAdd, TaskEdit, TaskRemove
+from waggle.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
+from waggle.utils.clock import timestamp_to_millis
 
 
 def get_field_value(entry: Entry, field: str) -> object:

@@ -14,14 +14,14 @@ from random import Random
 
 import msgspec
 
-from waggle.base.errors import WaggleError
-from waggle.faces import machine
-from waggle.ops import operation as registry
-from waggle.ops.call import Context
-from waggle.ops.task.claims import Released, Taken
-from waggle.ops.task.lists import TaskRows
-from waggle.ops.task.shapes import TaskRow
-from waggle.ops.task.tasks import TaskAdded, TaskWritten
+from waggle import system
+from waggle.commands import operation as registry
+from waggle.commands.context import Context
+from waggle.commands.tasks.claims import Released, Taken
+from waggle.commands.tasks.edit import TaskAdded, TaskWritten
+from waggle.commands.tasks.listing import TaskRows
+from waggle.commands.tasks.output import TaskRow
+from waggle.errors import WaggleError
 
 OPERATIONS = ("add", "edit", "edit", "edit", "edit", "take", "take", "release", "done", "remove")
 TITLES = ("name the bees", "name all bees", "count the bees", "feed the bees")
@@ -46,7 +46,7 @@ class Worker:
     def __init__(self, job: Job) -> None:
         self.random = Random(job.seed)
         environ = {**os.environ, "WAGGLE_AGENT": job.name}
-        self.context = Context(cwd=job.folder, environ=environ, runtime=machine.create_runtime())
+        self.context = Context(cwd=job.folder, environ=environ, runtime=system.create_runtime())
 
     def run_command(self, name: str, **fields: object) -> msgspec.Struct:
         operation = registry.load_command(f"task {name}")

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.log.entry import Agent, Entry
 from waggle.state.facts import (
     FACT_FOLD,

@@ -6,8 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.ops.fact.files import BadLine, FactLine, format_fact_line, parse_fact_lines
+from waggle.commands.facts.import_export import (
+    BadLine,
+    FactLine,
+    format_fact_line,
+    parse_fact_lines,
+)
+from waggle.utils.clock import ENTRY_BYTES_MAX
 
 TEXTS = st.text(st.characters(codec="utf-8"), max_size=40)
 _ONE_LINE = st.characters(codec="utf-8", exclude_categories=["Cc", "Zl", "Zp"])

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 import pytest
 from msgspec.structs import replace
 
-from waggle.base.clock import DRIFT_MS_MAX, make_timestamp
-from waggle.base.errors import WaggleError
-from waggle.log.beat import Heartbeat
+from waggle.errors import WaggleError
 from waggle.log.entry import Agent, Body
+from waggle.log.heartbeat import Heartbeat
 from waggle.space import Draft, LocalSpace
 from waggle.state.members import Join, Leave, Membership, find_membership, list_memberships
 from waggle.state.presence import Presence, compute_presences
-from waggle.store.beats import DetectorState, ReceivedHeartbeat
+from waggle.store.heartbeats import DetectorState, ReceivedHeartbeat
+from waggle.utils.clock import DRIFT_MS_MAX, make_timestamp
 
 if TYPE_CHECKING:
     from tests.conftest import World

@@ -9,7 +9,7 @@ from itertools import permutations
 from tests.state.test_task_laws import AGENTS, Replica
 
 from waggle.log.entry import Body, Entry
-from waggle.state.task_kinds import TaskAdd, TaskBound
+from waggle.state.task_entries import TaskAdd, TaskBound
 from waggle.state.tasks import Task, WorkPaths, find_task, read_work_paths
 
 A_TASK = "aa" * 32

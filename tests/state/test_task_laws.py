@@ -14,13 +14,13 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from msgspec import UNSET
 from tests.state.task_model import TaskOracle, get_field_value
 
-from waggle.base.clock import make_timestamp
 from waggle.log.entry import Agent, Body, Entry
 from waggle.state import claims, cycles, task_lists, tasks
 from waggle.state import fields as fields_
 from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
-from waggle.state.folds import FOLDS
-from waggle.state.task_kinds import FIELDS, TaskAdd, TaskEdit, TaskRemove
+from waggle.state.registry import FOLDS
+from waggle.state.task_entries import FIELDS, TaskAdd, TaskEdit, TaskRemove
+from waggle.utils.clock import make_timestamp
 from waggle.view.view import View
 
 START_MS = 1_767_225_600_000

@@ -10,8 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from waggle.log.entry import Agent, Body, Entry
-from waggle.state.folds import FOLDS
-from waggle.state.similar import (
+from waggle.state.duplicate_titles import (
     ROWS_MAX,
     SIMILARITY_PERCENT_MIN,
     compute_jaccard_percent,
@@ -19,7 +18,8 @@ from waggle.state.similar import (
     find_similar_tasks,
     hash_title_stems,
 )
-from waggle.state.task_kinds import TaskAdd, TaskEdit
+from waggle.state.registry import FOLDS
+from waggle.state.task_entries import TaskAdd, TaskEdit
 from waggle.view.view import View
 
 TITLES = st.text(max_size=40)

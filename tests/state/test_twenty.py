@@ -18,17 +18,17 @@ from tests.conftest import git
 from tests.state.task_model import TaskOracle
 from tests.state.task_worker import Job
 
-from waggle.faces import machine
-from waggle.git.host import Transport
+from waggle import system
+from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
+from waggle.git.transport import Transport
 from waggle.log.entry import Agent, Entry
-from waggle.ops.device.setup import initialize_store
 from waggle.space import Draft, LocalSpace
 from waggle.state import claims, tasks
-from waggle.state.folds import FOLDS
-from waggle.state.task_kinds import FIELDS, KINDS, TaskAdd, TaskEdit
-from waggle.sync.exchange import GitSync
+from waggle.state.registry import FOLDS
+from waggle.state.task_entries import FIELDS, KINDS, TaskAdd, TaskEdit
+from waggle.sync.git_sync import GitSync
 
 PROCESSES, OPERATIONS = 20, 20
 WORKER = Path(__file__).parent / "task_worker.py"
@@ -54,8 +54,8 @@ class Clones:
         for name in ("many", "left", "right"):
             git(directory, "init", "-q", name)
             repository = find_repository(str(directory / name), {})
-            initialize_store(repository, machine.create_runtime())
-            self.spaces.append(LocalSpace(repository, "main", FOLDS, machine.create_runtime()))
+            initialize_store(repository, system.create_runtime())
+            self.spaces.append(LocalSpace(repository, "main", FOLDS, system.create_runtime()))
 
     def sync(self) -> None:
         """Sync each store with the remote once."""
@@ -70,7 +70,7 @@ class Clones:
     def keep_syncing(self, number: int, stop: threading.Event) -> int:
         """Sync one store repeatedly until `stop` is set; return the number of rounds."""
         with LocalSpace(
-            self.spaces[number].repository, "main", FOLDS, machine.create_runtime()
+            self.spaces[number].repository, "main", FOLDS, system.create_runtime()
         ) as space:
             rounds = 0
             while not stop.wait(0.05):
@@ -162,7 +162,7 @@ def test_no_edit_is_lost_and_all_replicas_agree(clones: Clones, tally: Counter[s
         ), kind
     tally["entries"] += sum(isinstance(entry.body, KINDS) for entry in entries_by_id.values())
 
-    model, now_ms = TaskOracle(entries_by_id.values()), machine.now_ms()
+    model, now_ms = TaskOracle(entries_by_id.values()), system.now_ms()
     ignored = {
         item for e in entries_by_id.values() if isinstance(e.body, TaskEdit) for item in e.body.over
     }

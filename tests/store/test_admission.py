@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 from tests.laws.reference import list_admitted_ids
 from tests.laws.worlds import OPERATORS, SPACE, UNKNOWN_ID, key, public
 
-from waggle.base.clock import DRIFT_MS_MAX, make_timestamp
 from waggle.log.chain import Link
 from waggle.log.entry import Agent, Envelope
 from waggle.log.sshsig import format_public_key
 from waggle.log.statements import find_rejection_reason, sign_statement
+from waggle.utils.clock import DRIFT_MS_MAX, make_timestamp
 from waggle.view import trust
 from waggle.view.trust import (
     UNLIMITED_SEQ,

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.clock import AUTO_COMMIT_ENTRIES, CONTENT_BYTES_HARD_MAX
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.choice.votes import Vote
+from waggle.audit import verify_logs
+from waggle.commands.device.init import initialize_store
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.log.entry import Agent
-from waggle.ops.device.setup import initialize_store
-from waggle.ops.log.verify import verify_logs
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd, list_visible_tasks
 from waggle.store import config
+from waggle.utils.clock import AUTO_COMMIT_ENTRIES, CONTENT_BYTES_HARD_MAX
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -147,9 +147,9 @@ def test_init_is_idempotent(world: World) -> None:
 
 WRITER_SCRIPT = """
 import os, sys
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
-from waggle.faces.machine import create_runtime as outside
+from waggle.system import create_runtime as outside
 from waggle.log.entry import Agent
 from waggle.git.locate import find_repository as find
 from waggle.space import Draft, LocalSpace
@@ -165,7 +165,7 @@ with LocalSpace(find(sys.argv[1], {}), "main", FOLDS, outside()) as space:
 def test_concurrent_processes_write_one_log_and_one_view(world: World) -> None:
     repository = world.create_repository()
     path = repository.work_tree or ""
-    from waggle.faces.machine import create_runtime
+    from waggle.system import create_runtime
 
     initialize_store(repository, create_runtime())
     writers = [
@@ -177,7 +177,7 @@ def test_concurrent_processes_write_one_log_and_one_view(world: World) -> None:
     for writer in writers:
         _, stderr = writer.communicate(timeout=60)
         assert writer.returncode == 0, stderr.decode()
-    from waggle.state.folds import FOLDS
+    from waggle.state.registry import FOLDS
 
     with LocalSpace(find_repository(path, {}), "main", FOLDS, create_runtime()) as space:
         version, admitted, digest = space.compute_digest()

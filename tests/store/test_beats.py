@@ -15,9 +15,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from waggle.base.clock import DRIFT_MS_MAX
-from waggle.log.beat import HEARTBEATS_MAX, Heartbeat, SignedHeartbeats, sign_heartbeats
-from waggle.store.beats import RECORDS_MAX, DetectorState, HeartbeatStore, ReceivedHeartbeat
+from waggle.log.heartbeat import HEARTBEATS_MAX, Heartbeat, SignedHeartbeats, sign_heartbeats
+from waggle.store.heartbeats import RECORDS_MAX, DetectorState, HeartbeatStore, ReceivedHeartbeat
+from waggle.utils.clock import DRIFT_MS_MAX
 
 NOW_MS = 1_767_225_600_000
 KEYS = [Ed25519PrivateKey.from_private_bytes(bytes([n + 1]) * 32) for n in range(3)]
@@ -283,7 +283,7 @@ def test_detector_states_are_stored_for_other_processes(heartbeats: HeartbeatSto
 
 HEARTBEAT_SCRIPT = f"""
 import sys
-from waggle.store.beats import HeartbeatStore as Beats
+from waggle.store.heartbeats import HeartbeatStore as Beats
 beats = Beats(sys.argv[1], "main")
 for number in range(50):
     print(beats.renew("{OWN}", sys.argv[2], {NOW_MS}, lease=60).beat.counter)

@@ -15,14 +15,14 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.store import bell
-from waggle.store.bell import WakeupListener, hold_daemon_lock, is_daemon_running, wake_daemon
+from waggle.errors import WaggleError
+from waggle.store import wakeup
+from waggle.store.wakeup import WakeupListener, hold_daemon_lock, is_daemon_running, wake_daemon
 
 TIMEOUT_S = 20
 DAEMON_SCRIPT = """
 import os, sys
-from waggle.store.bell import WakeupListener as Bell, hold_daemon_lock as claim
+from waggle.store.wakeup import WakeupListener as Bell, hold_daemon_lock as claim
 with claim(sys.argv[1]):
     bell = Bell(sys.argv[1], os.urandom)
     print("open", flush=True)
@@ -31,7 +31,7 @@ with claim(sys.argv[1]):
 """
 WRITER_SCRIPT = """
 import os, sys
-from waggle.store.bell import wake_daemon as ring
+from waggle.store.wakeup import wake_daemon as ring
 folder, name, count = sys.argv[1:]
 for number in range(int(count)):
     with open(os.path.join(folder, f"{name}-{number}"), "w"):
@@ -107,7 +107,7 @@ def test_wakeup_does_not_block_when_daemon_is_not_reading(
 
 
 def test_datagram_without_token_is_ignored(tmp_path: Path, listener: WakeupListener) -> None:
-    assert (tmp_path / bell.WAKEUP_FILE).stat().st_mode & 0o077 == 0
+    assert (tmp_path / wakeup.WAKEUP_FILE).stat().st_mode & 0o077 == 0
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         for data in (b"", b"x" * 32, b"x" * 9000):
             sender.sendto(data, listener.socket.getsockname())
@@ -120,17 +120,17 @@ def test_datagram_without_token_is_ignored(tmp_path: Path, listener: WakeupListe
     [b"", b"no port", b"-1 t", b"0 t", b"65536 t", b"9" * 64, b"\xff 1", b" ", b"1\0 t", b"1"],
 )
 def test_malformed_wakeup_file_is_harmless(content: bytes, tmp_path: Path) -> None:
-    (tmp_path / bell.WAKEUP_FILE).write_bytes(content)
+    (tmp_path / wakeup.WAKEUP_FILE).write_bytes(content)
     wake_daemon(str(tmp_path))
-    assert (tmp_path / bell.WAKEUP_FILE).read_bytes() == content
+    assert (tmp_path / wakeup.WAKEUP_FILE).read_bytes() == content
 
 
 def test_wakeup_without_daemon_is_harmless(tmp_path: Path) -> None:
     wake_daemon(str(tmp_path))
     wake_daemon(str(tmp_path / "no such folder"))
-    (tmp_path / bell.WAKEUP_FILE).mkdir()
+    (tmp_path / wakeup.WAKEUP_FILE).mkdir()
     wake_daemon(str(tmp_path))
-    assert os.listdir(tmp_path) == [bell.WAKEUP_FILE]
+    assert os.listdir(tmp_path) == [wakeup.WAKEUP_FILE]
 
 
 def test_killed_daemon_leaves_harmless_file_and_next_daemon_works(tmp_path: Path) -> None:
@@ -138,10 +138,10 @@ def test_killed_daemon_leaves_harmless_file_and_next_daemon_works(tmp_path: Path
         pass
     assert daemon.returncode == -signal.SIGKILL
     wake_daemon(str(tmp_path))
-    stale_content = (tmp_path / bell.WAKEUP_FILE).read_bytes()
+    stale_content = (tmp_path / wakeup.WAKEUP_FILE).read_bytes()
     with hold_daemon_lock(str(tmp_path)):
         wakeup_listener = WakeupListener(str(tmp_path), random.Random(2).randbytes)
-        assert (tmp_path / bell.WAKEUP_FILE).read_bytes() != stale_content
+        assert (tmp_path / wakeup.WAKEUP_FILE).read_bytes() != stale_content
         wake_daemon(str(tmp_path))
         assert wait_for_wakeup(wakeup_listener)
         assert wakeup_listener.drain()

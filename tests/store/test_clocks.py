@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.clock import DRIFT_MS_MAX, is_in_future, timestamp_to_millis
-from waggle.base.errors import WaggleError
-from waggle.ops.log.verify import verify_logs
+from waggle.audit import verify_logs
+from waggle.errors import WaggleError
 from waggle.space import LocalSpace
 from waggle.state.tasks import list_visible_tasks
+from waggle.utils.clock import DRIFT_MS_MAX, is_in_future, timestamp_to_millis
 
 if TYPE_CHECKING:
     from tests.conftest import World

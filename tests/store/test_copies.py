@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.choice.candidates import Candidate
-from waggle.choice.votes import Vote
+from waggle.audit import verify_logs
+from waggle.commands.device.init import initialize_store
 from waggle.git.locate import Repository, find_repository
-from waggle.history.frames import SegmentReader
-from waggle.history.tips import advance_tip
 from waggle.log.entry import Agent
-from waggle.ops.device.setup import initialize_store
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.segments import SegmentReader
+from waggle.logstore.tips import advance_tip
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import list_visible_tasks
 from waggle.store.identity import KEY_FILE, NEXT_KEY_FILE
@@ -304,7 +304,7 @@ def test_lost_key_creates_new_replica_and_loses_nothing(world: World) -> None:
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", "null", '{"replica": 7}', "\x00"])
 def test_corrupt_key_raises_and_nothing_is_written(world: World, text: str) -> None:
-    from waggle.base.errors import WaggleError
+    from waggle.errors import WaggleError
 
     space = world.open_space()
     world.close()

@@ -11,15 +11,15 @@ from tests.conftest import ANN, Forger, World
 from tests.laws.worlds import key, public
 from tests.store.voices import LiveWriter, make_segment_reader
 
-from waggle.base.clock import DRIFT_MS_MAX, make_timestamp
-from waggle.history.listening import LiveIngester
+from waggle.audit import verify_logs
 from waggle.log import statements
 from waggle.log.sshsig import format_public_key
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.live_ingest import LiveIngester
 from waggle.space import Draft, LocalSpace
 from waggle.state.replicas import Replica, list_replicas
 from waggle.state.tasks import TaskAdd, list_visible_tasks
 from waggle.store import config
+from waggle.utils.clock import DRIFT_MS_MAX, make_timestamp
 from waggle.view.trust import Admit, Distrust, Trust, TrustDecision
 
 OPERATOR = 10

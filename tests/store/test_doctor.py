@@ -10,24 +10,24 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.clock import DRIFT_MS_MAX, make_timestamp
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.git.locate import Repository
-from waggle.git.program import Git
-from waggle.history.seal import format_log_ref
-from waggle.log.entry import Agent
-from waggle.ops.device import checkup
-from waggle.ops.device.checkup import (
+from waggle.commands.device import doctor_checks
+from waggle.commands.device.doctor import run_checks
+from waggle.commands.device.doctor_checks import (
     DISK_BYTES_FULL,
     DISK_BYTES_LOW,
     Diagnosis,
     diagnose_free_space,
     format_age,
 )
-from waggle.ops.device.doctor import run_checks
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.git.subprocess_git import Git
+from waggle.log.entry import Agent
+from waggle.logstore.commit import format_log_ref
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
+from waggle.utils.clock import DRIFT_MS_MAX, make_timestamp
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -144,7 +144,7 @@ def test_missing_filter_programs_are_reported(world: World) -> None:
 
 def test_unsafe_file_system_is_an_error(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     space = create_healthy_space(world)
-    monkeypatch.setattr(checkup, "get_filesystem_type", lambda _path: "nfs4")
+    monkeypatch.setattr(doctor_checks, "get_filesystem_type", lambda _path: "nfs4")
     findings = get_diagnosis(run_doctor(world, space), "medium")
     assert (findings.severity, "nfs4" in findings.what) == ("error", True)
 
@@ -375,7 +375,7 @@ def test_worktree_with_missing_directory_is_reported(world: World) -> None:
 
 
 def test_store_in_bare_repository_is_healthy(world: World) -> None:
-    from waggle.ops.device.setup import initialize_store
+    from waggle.commands.device.init import initialize_store
 
     bare = world.create_repository("bare", "--bare")
     initialize_store(bare, world.runtime)

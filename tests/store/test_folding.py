@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.choice.checks import Check
-from waggle.choice.votes import Vote
+from waggle.audit import verify_logs
+from waggle.commands.device.doctor import run_checks
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
-from waggle.history.frames import Segment, SegmentReader
 from waggle.log.entry import Agent, Body
-from waggle.ops.device.doctor import run_checks
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.segments import Segment, SegmentReader
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.checks import Check
+from waggle.ranking.votes import Vote
 from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TASK_FOLD, TaskAdd, TaskFold, list_visible_tasks
 from waggle.store import config, identity
 
@@ -301,7 +301,7 @@ def test_entry_corrupt_in_both_journal_and_git_is_reported(world: World, space: 
 def test_entries_trimmed_during_read_are_not_missed(
     world: World, space: LocalSpace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("waggle.history.logs.READ_BATCH_ENTRIES", 4)
+    monkeypatch.setattr("waggle.logstore.reader.READ_BATCH_ENTRIES", 4)
     for n in range(10):
         world.add_task(space, f"task {n}")
     other = world.open_space(space.repository)

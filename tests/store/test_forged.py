@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.base.clock import DRIFT_MS_MAX, ENTRY_BYTES_MAX, SEGMENT_BYTES_MAX, make_timestamp
-from waggle.history import tips
-from waggle.history.frames import SegmentReader
-from waggle.history.seal import format_log_ref
-from waggle.history.tips import advance_tips_from_local_refs
+from waggle.audit import verify_logs
 from waggle.log.entry import Agent
 from waggle.log.line import encode_body
 from waggle.log.line import prepend_timestamp as put_clock
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore import tips
+from waggle.logstore.commit import format_log_ref
+from waggle.logstore.segments import SegmentReader
+from waggle.logstore.tips import advance_tips_from_local_refs
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd, list_visible_tasks
+from waggle.utils.clock import DRIFT_MS_MAX, ENTRY_BYTES_MAX, SEGMENT_BYTES_MAX, make_timestamp
 
 if TYPE_CHECKING:
     from tests.conftest import Forger, World

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.choice.candidates import Candidate
-from waggle.git.program import MissingObjectError
-from waggle.history.frames import SegmentReader
-from waggle.history.seal import SIGNERS_FILE, JournalCommitter
+from waggle.audit import verify_logs
+from waggle.git.subprocess_git import MissingObjectError
 from waggle.log.entry import Agent
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.commit import SIGNERS_FILE, JournalCommitter
+from waggle.logstore.segments import SegmentReader
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 

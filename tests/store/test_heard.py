@@ -14,13 +14,13 @@ import msgspec
 import pytest
 from tests.store.voices import LiveWriter, make_segment_reader
 
-from waggle.history import listening, live_lines, proofs
-from waggle.history.known import LOOKBACK_SEGMENTS
-from waggle.history.listening import LiveIngester
-from waggle.history.live_lines import LiveBuffer
-from waggle.history.logs import LogReader
 from waggle.log.chain import Head
 from waggle.log.signed_lines import Signer, sign_lines, verify_signed_lines
+from waggle.logstore import fork_proofs, live_buffer, live_ingest
+from waggle.logstore.live_buffer import LiveBuffer
+from waggle.logstore.live_ingest import LiveIngester
+from waggle.logstore.log_state import LOOKBACK_SEGMENTS
+from waggle.logstore.reader import LogReader
 from waggle.space import LocalSpace
 from waggle.state.tasks import list_visible_tasks
 from waggle.store import identity
@@ -141,7 +141,7 @@ def test_other_lines_under_signed_head_are_refused_without_fork_proof(
     outcome = ingester.ingest_message(mangled)
     assert (outcome.status, outcome.request_after) == ("refused", 0)
     assert ingester.ingest_message(writer.make_message(3, 4)).status == "appended"
-    assert proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
 
 
 @pytest.mark.parametrize(
@@ -299,12 +299,12 @@ def test_buffer_is_dropped_when_its_base_in_git_is_lost(
 
 def assert_fork_proven(
     space: LocalSpace, node: LiveIngester, writer: LiveWriter
-) -> proofs.ForkProof:
+) -> fork_proofs.ForkProof:
     log = ("main", writer.replica)
-    proof = proofs.load_proof(space.journal, log)
+    proof = fork_proofs.load_proof(space.journal, log)
     assert proof is not None
-    proofs.verify_proof(log, proof)
-    assert proofs.list_proven_forks(space.journal, "main") == {writer.replica: proof.seq}
+    fork_proofs.verify_proof(log, proof)
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {writer.replica: proof.seq}
     assert writer.replica not in node.get_heads()
     assert node.ingest_message(writer.make_message(1, 1)).status == "forked"
     return proof
@@ -428,20 +428,20 @@ def test_fork_proof_outlives_buffer(space: LocalSpace, ingester: LiveIngester) -
 def test_journal_without_proof_table_works(space: LocalSpace) -> None:
     names = "SELECT name FROM sqlite_master WHERE name='proof'"
     assert space.journal.db.execute(names).fetchone() is None
-    assert proofs.load_proof(space.journal, ("main", "ab" * 16)) is None
-    assert proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.load_proof(space.journal, ("main", "ab" * 16)) is None
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
 
 
 def test_proofs_for_unknown_logs_do_not_evict_others(
     world: World, space: LocalSpace, ingester: LiveIngester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(proofs, "PROOFS_MAX", 3)
+    monkeypatch.setattr(fork_proofs, "PROOFS_MAX", 3)
     member = LiveWriter(1).append_lines(3)
     member.commit_through(world, space, 1)
     for writer in (member, *(LiveWriter(seed).append_lines(3) for seed in range(2, 9))):
         ingester.ingest_message(writer.make_message(1, 3))
         assert ingester.ingest_message(writer.fork(1, 1).make_message(2, 2)).status == "forked"
-    proven = proofs.list_proven_forks(space.journal, "main")
+    proven = fork_proofs.list_proven_forks(space.journal, "main")
     assert len(proven) == 3
     assert {member.replica, writer.replica} <= proven.keys()
 
@@ -482,11 +482,11 @@ def test_another_store_using_our_key_is_detected(
     writer = LiveWriter(int.from_bytes(space.owner.seed)).append_lines(3)
     for number in range(entries):
         world.add_task(space, str(number))
-    assert not proofs.is_store_marked_copied(space.journal)
+    assert not fork_proofs.is_store_marked_copied(space.journal)
     assert ingester.ingest_message(writer.make_message(3, 3)).status == "copied"
-    assert proofs.is_store_marked_copied(space.journal)
+    assert fork_proofs.is_store_marked_copied(space.journal)
     identity.rotate_identity(space.store_dir, space.journal, world.runtime.entropy, world.clock())
-    assert not proofs.is_store_marked_copied(space.journal)
+    assert not fork_proofs.is_store_marked_copied(space.journal)
     assert ingester.ingest_message(writer.make_message(1, 3)).status == "appended", (
         "it is a log like any other now"
     )
@@ -498,13 +498,13 @@ def test_another_store_using_our_key_is_detected(
 def test_log_at_buffer_limit_waits_for_git(
     world: World, space: LocalSpace, ingester: LiveIngester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listening, "BUFFERED_LINES_MAX", 5)
+    monkeypatch.setattr(live_ingest, "BUFFERED_LINES_MAX", 5)
     writer = LiveWriter(1).append_lines(9)
     assert ingester.ingest_message(writer.make_message(1, 5)).status == "appended"
     assert ingester.ingest_message(writer.make_message(6, 6)).status == "full"
     writer.commit_through(world, space, 4)
     assert ingester.ingest_message(writer.make_message(6, 9)).status == "appended"
-    monkeypatch.setattr(listening, "BUFFERED_BYTES_MAX", get_total_bytes(ingester))
+    monkeypatch.setattr(live_ingest, "BUFFERED_BYTES_MAX", get_total_bytes(ingester))
     writer.append_lines(1)
     assert ingester.ingest_message(writer.make_message(10, 10)).status == "full"
 
@@ -517,7 +517,7 @@ def test_eviction_drops_whole_logs_oldest_and_unknown_first(
     for writer in (member, *unknown_writers[:2]):
         ingester.ingest_message(writer.make_message(1, 4))
     size = get_total_bytes(ingester)
-    monkeypatch.setattr(live_lines, "TOTAL_BYTES_MAX", size)
+    monkeypatch.setattr(live_buffer, "TOTAL_BYTES_MAX", size)
     assert ingester.ingest_message(unknown_writers[2].make_message(1, 4)).status == "appended"
     assert ingester.get_heads().keys() == {
         member.replica,
@@ -529,7 +529,7 @@ def test_eviction_drops_whole_logs_oldest_and_unknown_first(
 def test_number_of_unknown_logs_is_limited(
     space: LocalSpace, ingester: LiveIngester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(live_lines, "UNKNOWN_LOGS_MAX", 4)
+    monkeypatch.setattr(live_buffer, "UNKNOWN_LOGS_MAX", 4)
     writers = [LiveWriter(seed).append_lines(3) for seed in range(1, 8)]
     for number, writer in enumerate(writers):
         ingester.ingest_message(
@@ -538,7 +538,7 @@ def test_number_of_unknown_logs_is_limited(
     assert {row[0] for row in execute_sql(ingester, "SELECT replica FROM run")} == {
         writer.replica for writer in writers[-4:]
     }
-    assert proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
 
 
 def test_number_of_pending_heads_is_limited(ingester: LiveIngester) -> None:
@@ -546,7 +546,7 @@ def test_number_of_pending_heads_is_limited(ingester: LiveIngester) -> None:
     for last in range(40, 2, -1):
         assert ingester.ingest_message(writer.make_message(last, last)).status == "gap"
     pending_rows = execute_sql(ingester, "SELECT seq FROM ahead ORDER BY seq")
-    assert [seq for (seq,) in pending_rows] == list(range(3, 3 + live_lines.PENDING_HEADS_MAX))
+    assert [seq for (seq,) in pending_rows] == list(range(3, 3 + live_buffer.PENDING_HEADS_MAX))
     assert ingester.ingest_message(writer.make_message(1, 40)).count == 40
     assert execute_sql(ingester, "SELECT * FROM ahead") == []
 
@@ -605,17 +605,17 @@ def test_corrupt_buffered_line_is_not_read_and_proves_no_fork(
     outcome = ingester.trim_buffer(writer.replica)
     assert outcome is not None
     assert (outcome.status, ingester.get_heads()) == ("refused", {})
-    assert proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
     assert ingester.ingest_message(writer.make_message(5, 6)).status == "appended"
 
 
 INGESTER_SCRIPT = """
 import sys
 from tests.store.voices import LiveWriter as Voice, make_segment_reader as logs
-from waggle.state.folds import FOLDS
-from waggle.faces.machine import create_runtime as outside
-from waggle.history.listening import LiveIngester as Listener
-from waggle.history.logs import LogReader
+from waggle.state.registry import FOLDS
+from waggle.system import create_runtime as outside
+from waggle.logstore.live_ingest import LiveIngester as Listener
+from waggle.logstore.reader import LogReader
 from waggle.git.locate import find_repository as find
 from waggle.space import LocalSpace
 

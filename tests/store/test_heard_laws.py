@@ -17,12 +17,12 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.store.voices import LiveWriter, make_segment_reader
 
-from waggle.history import proofs
-from waggle.history.frames import SegmentReader
-from waggle.history.listening import LiveIngester
-from waggle.history.live_lines import LiveBuffer
 from waggle.log.chain import Head
 from waggle.log.signed_lines import SignedLines
+from waggle.logstore import fork_proofs
+from waggle.logstore.live_buffer import LiveBuffer
+from waggle.logstore.live_ingest import LiveIngester
+from waggle.logstore.segments import SegmentReader
 from waggle.space import LocalSpace
 
 if TYPE_CHECKING:
@@ -135,7 +135,7 @@ def test_honest_writer_yields_prefix_and_no_fork_proof(
     ingester.ingest_message(writer.make_message(1, LINES))
     assert ingester.trim_buffer(writer.replica) is None
     assert max(get_buffered_end(other, writer, committed), committed) == LINES
-    assert proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
     other.close()
 
 
@@ -194,9 +194,9 @@ def test_fork_is_detected_once_both_histories_arrive(
 def assert_proof_is_valid(space: LocalSpace, writers: tuple[LiveWriter, LiveWriter]) -> None:
     """Check the stored proof against both histories and against git."""
     log = ("main", writers[0].replica)
-    proof = proofs.load_proof(space.journal, log)
+    proof = fork_proofs.load_proof(space.journal, log)
     assert proof is not None
-    proofs.verify_proof(log, proof)
+    fork_proofs.verify_proof(log, proof)
     expected_ids = {
         writer.compute_ids()[proof.seq] for writer in writers if len(writer.lines) >= proof.seq
     }
@@ -245,6 +245,6 @@ def test_corrupt_file_yields_prefix_and_no_fork_proof(
     reader.close()
     for part in [*ranges, *ranges]:
         assert ingester.ingest_message(writer.make_message(*part)).status != "forked"
-    assert proofs.list_proven_forks(space.journal, "main") == {}
+    assert fork_proofs.list_proven_forks(space.journal, "main") == {}
     ingester.close()
     os.remove(ingester.path)

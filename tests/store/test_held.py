@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
+from waggle.audit import verify_logs
+from waggle.errors import WaggleError
 from waggle.log.entry import Agent
-from waggle.ops.log.verify import verify_logs
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd, list_visible_tasks
-from waggle.store import held_drafts
+from waggle.store import quarantine
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -42,7 +42,7 @@ def test_suspect_text_is_quarantined_not_appended(space: LocalSpace) -> None:
     )
     assert list_visible_tasks(space.refresh_view()) == []
     assert space.journal.get_head("main")[0] == 0
-    (draft,) = held_drafts.list_quarantined(space.objects, "main")
+    (draft,) = quarantine.list_quarantined(space.objects, "main")
     assert space.objects.refs.get(f"refs/waggle-held,main,{draft.id}") == draft.id
     assert draft.id[:12] in error.message
     assert SECRET in draft.draft.encoded
@@ -87,9 +87,9 @@ def test_release_appends_exactly_the_quarantined_entry(world: World, space: Loca
     body = Candidate(task=task.id, result="ab" * 16, files=("a/k", "b"), summary="é")
     content = {"a/k": f"k={SECRET}".encode(), "b": b"\x00\xff"}
     append_expecting_quarantine(space, Draft(body=body, content=content, key="once"))
-    (draft,) = held_drafts.list_quarantined(space.objects, "main")
+    (draft,) = quarantine.list_quarantined(space.objects, "main")
     written = space.release_quarantined(draft.id[:10])
-    assert held_drafts.list_quarantined(space.objects, "main") == []
+    assert quarantine.list_quarantined(space.objects, "main") == []
     (segment,) = space.commit_journal()
     for path, data in content.items():
         assert space.objects.read_file(segment.oid, f"content/{written.seq}/{path}") == data
@@ -104,7 +104,7 @@ def test_releasing_unknown_id_raises_not_found(space: LocalSpace) -> None:
     with pytest.raises(WaggleError) as caught:
         space.release_quarantined("0" * 12)
     assert caught.value.code == "not_found"
-    assert len(held_drafts.list_quarantined(space.objects, "main")) == 1
+    assert len(quarantine.list_quarantined(space.objects, "main")) == 1
 
 
 def test_quarantining_same_draft_twice_stores_it_once(space: LocalSpace) -> None:
@@ -113,4 +113,4 @@ def test_quarantining_same_draft_twice_stores_it_once(space: LocalSpace) -> None
         append_expecting_quarantine(space, draft).message
         == append_expecting_quarantine(space, draft).message
     )
-    assert len(held_drafts.list_quarantined(space.objects, "main")) == 1
+    assert len(quarantine.list_quarantined(space.objects, "main")) == 1

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base.errors import WaggleError
+from waggle.commands.device.init import initialize_store
+from waggle.errors import WaggleError
 from waggle.git.locate import Repository, find_repository, read_head_commit
-from waggle.ops.device.setup import initialize_store
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -139,9 +139,9 @@ def test_sha256_repository_is_rejected_before_store_is_created(world: World) -> 
 
 
 def test_unsafe_file_system_is_rejected(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    from waggle.ops.device import setup
+    from waggle.commands.device import init
 
-    monkeypatch.setattr(setup, "get_filesystem_type", lambda _path: "nfs4")
+    monkeypatch.setattr(init, "get_filesystem_type", lambda _path: "nfs4")
     with pytest.raises(WaggleError) as caught:
         initialize_store(world.create_repository(), world.runtime)
     assert caught.value.code == "environment"

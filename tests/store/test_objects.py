@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.git.program import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
-from waggle.git.real import Objects
+from waggle.git.libgit2 import Objects
+from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
 
 if TYPE_CHECKING:
     from tests.conftest import World

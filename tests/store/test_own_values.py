@@ -9,13 +9,13 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from tests.conftest import ANN, World
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.faces import fast_vote
+from waggle.cli import fast_vote
+from waggle.errors import WaggleError
+from waggle.ranking.candidates import Candidate
+from waggle.secretscan.local_values import LocalSecrets, is_plain_text
+from waggle.secretscan.scanner import scan_text
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
-from waggle.store.own_values import LocalSecrets, is_plain_text
-from waggle.store.secrets import scan_text
 
 PASSWORD = "correct-horse-7"
 """A secret that no pattern recognizes."""

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from tests.store.voices import LiveWriter
 
-from waggle.history.proofs import ForkProof, ForkSide, verify_proof
+from waggle.logstore.fork_proofs import ForkProof, ForkSide, verify_proof
 
 FORK_SEQ = 4
 """The first seq at which the two histories differ."""

@@ -17,8 +17,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import waggle
-from waggle.store.assigned_secrets import CHUNK_CHARS_MAX, OVERLAP_CHARS
-from waggle.store.secrets import (
+from waggle.secretscan.assignments import CHUNK_CHARS_MAX, OVERLAP_CHARS
+from waggle.secretscan.scanner import (
     FINDINGS_MAX,
     DiffFormatError,
     SecretFinding,

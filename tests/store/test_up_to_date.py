@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.space import LocalSpace
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TASK_FOLD, TaskFold, list_visible_tasks
 from waggle.store import config
 

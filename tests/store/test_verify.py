@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 import msgspec
 import pytest
 
-from waggle.choice.candidates import Candidate
-from waggle.history.seal import format_log_ref
+from waggle import audit as module
+from waggle.audit import Audit, verify_logs
 from waggle.log.entry import Agent
 from waggle.log.line import encode_body
-from waggle.ops.log import verify as module
-from waggle.ops.log.verify import Audit, verify_logs
+from waggle.logstore.commit import format_log_ref
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import TaskAdd
 from waggle.store.journal import PendingLine

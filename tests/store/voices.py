@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from waggle.base.clock import make_timestamp
-from waggle.base.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
-from waggle.history.frames import SegmentReader
 from waggle.log.line import encode_body, prepend_timestamp
 from waggle.log.signed_lines import SignedLines, Signer, sign_lines
+from waggle.logstore.segments import SegmentReader
+from waggle.utils.clock import make_timestamp
+from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
 
 if TYPE_CHECKING:
     from tests.conftest import World

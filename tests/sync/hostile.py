@@ -20,12 +20,11 @@ from tests.race.field import CommandOutcome
 from tests.store.test_forged import ENVELOPE, INVALID_LOGS, forge_with_lines, make_raw_line
 from tests.sync.test_exchange import make_remote, sync
 
-from waggle.base.clock import SEGMENT_ENTRIES_MAX
-from waggle.faces.cli import main
-from waggle.git.program import EMPTY_TREE
-from waggle.git.real import Objects
+from waggle.cli.main import main
+from waggle.git.libgit2 import Objects
 from waggle.git.repo import Repo
-from waggle.log.frame import (
+from waggle.git.subprocess_git import EMPTY_TREE
+from waggle.log.segment import (
     SegmentStatement,
     add_commit_signature,
     encode_commit,
@@ -34,6 +33,7 @@ from waggle.log.frame import (
 )
 from waggle.log.sshsig import sign_message
 from waggle.space import LocalSpace
+from waggle.utils.clock import SEGMENT_ENTRIES_MAX
 
 OTHER_SEED = b"\5" * 32
 """The seed of the attacker's second replica."""

@@ -9,17 +9,17 @@ from collections.abc import Callable, Mapping
 import pytest
 from tests.conftest import World
 
-from waggle.base.clock import DRIFT_MS_MAX
-from waggle.git.host import Transport
 from waggle.git.locate import Repository
 from waggle.git.remote import Remote
-from waggle.log.beat import Heartbeat, encode_record_file, sign_heartbeats
-from waggle.log.frame import encode_commit, format_commit_identity
+from waggle.git.transport import Transport
+from waggle.log.heartbeat import Heartbeat, encode_record_file, sign_heartbeats
+from waggle.log.segment import encode_commit, format_commit_identity
 from waggle.space import LocalSpace
 from waggle.state.presence import compute_presences
-from waggle.store.beats import HeartbeatStore
-from waggle.sync.beats import HEARTBEATS_FILE, Carried, get_own_signed_record
-from waggle.sync.exchange import Exchanged, GitSync
+from waggle.store.heartbeats import HeartbeatStore
+from waggle.sync.git_sync import Exchanged, GitSync
+from waggle.sync.heartbeats import HEARTBEATS_FILE, Carried, get_own_signed_record
+from waggle.utils.clock import DRIFT_MS_MAX
 
 
 @pytest.fixture
@@ -200,7 +200,7 @@ def test_unreachable_remote_does_not_affect_others(world: World, hub: Remote) ->
 def test_heartbeat_error_does_not_stop_log_sync(
     world: World, hub: Remote, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("waggle.sync.beats.SYNC_LOCK_WAIT_MS", 50)
+    monkeypatch.setattr("waggle.sync.heartbeats.SYNC_LOCK_WAIT_MS", 50)
     space_a = world.open_space("one")
     write_heartbeat(space_a)
     world.add_task(space_a)

@@ -10,20 +10,20 @@ from pathlib import Path
 import pytest
 from tests.conftest import World, rebind_key_to_journal
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
-from waggle.git.host import Transport
+from waggle.audit import verify_logs
+from waggle.errors import WaggleError
 from waggle.git.locate import LOG_REF_PREFIX, find_repository
 from waggle.git.remote import Remote, find_remotes
-from waggle.history.seal import format_log_ref
-from waggle.history.tips import REFUSED_TIPS_PER_LOG_MAX
-from waggle.ledger import opening
+from waggle.git.transport import Transport
+from waggle.ledger import factory
 from waggle.log.entry import Agent
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.commit import format_log_ref
+from waggle.logstore.tips import REFUSED_TIPS_PER_LOG_MAX
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.store import config
-from waggle.sync.exchange import Exchanged, GitSync, Report
+from waggle.sync.git_sync import Exchanged, GitSync, Report
 
 
 @pytest.fixture
@@ -386,7 +386,7 @@ def test_one_of_several_remotes_is_not_guessed(world: World) -> None:
     for name in ("team", "upstream"):
         world.git(space_a.repository, "remote", "add", name, f"https://{name}.invalid/x.git")
     with pytest.raises(WaggleError, match="which of the remotes team, upstream") as caught:
-        opening.open_ledger(space_a)
+        factory.open_ledger(space_a)
     assert "waggle init --remote team" in caught.value.next_step
 
 

@@ -34,22 +34,22 @@ from tests.sync.hostile import (
     make_extra_entry_attack,
 )
 
-from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.base.words import escape_confusables
-from waggle.choice.candidates import Candidate
-from waggle.git.real import Objects
+from waggle.git.libgit2 import Objects
 from waggle.git.remote import UNKNOWN_REFS_MAX
-from waggle.history.frames import SegmentReader
-from waggle.history.seal import format_log_ref
-from waggle.history.tips import REFUSED_TIPS_MAX
 from waggle.log.entry import Agent, encode_canonical
 from waggle.log.line import encode_body
 from waggle.log.line import prepend_timestamp as put_clock
+from waggle.logstore.commit import format_log_ref
+from waggle.logstore.segments import SegmentReader
+from waggle.logstore.tips import REFUSED_TIPS_MAX
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft
 from waggle.state.facts import FactAssert
 from waggle.state.members import Join
 from waggle.state.tasks import TaskAdd
 from waggle.sync.receive import FINDINGS_MAX
+from waggle.utils.clock import ENTRY_BYTES_MAX
+from waggle.utils.text import escape_confusables
 
 
 @pytest.fixture
@@ -145,7 +145,7 @@ def test_extra_tree_entries_are_harmless(scene: Scene, name: str) -> None:
 
 PEAK_MEMORY_SCRIPT = (
     "import resource, sys\n"
-    "from waggle.faces.cli import main\n"
+    "from waggle.cli.main import main\n"
     "status = main(sys.argv[1:])\n"
     "assert not status, status\n"
     "for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN):\n"

@@ -13,18 +13,18 @@ from tests.conftest import World
 from tests.sync.hosts import Host, create_bare_repo, http_host
 from tests.sync.test_exchange import get_only_remote, read_accepted_seqs, sync
 
-from waggle.choice.candidates import Candidate
-from waggle.git.host import Transport
+from waggle.audit import verify_logs
+from waggle.commands.device.init import initialize_store
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
-from waggle.git.trouble import FailureKind
-from waggle.history.seal import CommittedSegment
+from waggle.git.remote_errors import FailureKind
+from waggle.git.transport import Transport
 from waggle.log.entry import Agent
-from waggle.ops.device.setup import initialize_store
-from waggle.ops.log.verify import verify_logs
+from waggle.logstore.commit import CommittedSegment
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
-from waggle.sync import exchange
-from waggle.sync.exchange import GitSync
+from waggle.sync import git_sync
+from waggle.sync.git_sync import GitSync
 
 ONLY_BRANCHES = """case "$1" in refs/heads/*) exit 0;; esac
 echo "{words}" >&2; exit 1"""
@@ -185,7 +185,7 @@ def test_entries_are_committed_while_a_host_hangs(
         return original_commit()
 
     monkeypatch.setattr(space_a, "commit_journal", commit_and_unblock_host)
-    monkeypatch.setattr(exchange, "COMMIT_WAIT_S", 0.01)
+    monkeypatch.setattr(git_sync, "COMMIT_WAIT_S", 0.01)
     assert get_only_remote(sync(space_a, make_remote(host.address("hub.git")))).own == 1
 
 

@@ -10,9 +10,9 @@ from tests.conftest import World
 from tests.sync.hosts import create_bare_repo
 from tests.sync.test_exchange import make_remote
 
-from waggle.git.host import LOG_REF_PREFIXES, Transport, probe_ref_prefixes
-from waggle.ops.device.checkup import Diagnosis
-from waggle.ops.device.doctor import diagnose_ref_layouts
+from waggle.commands.device.doctor import diagnose_ref_layouts
+from waggle.commands.device.doctor_checks import Diagnosis
+from waggle.git.transport import LOG_REF_PREFIXES, Transport, probe_ref_prefixes
 
 REFUSE = """case "$1" in {pattern}) echo "refs outside what this host takes" >&2; exit 1;; esac"""
 

@@ -23,8 +23,8 @@ from tests.sync.looking import (
 )
 
 from waggle.git import remote
-from waggle.git.host import FETCH_SIZE_FACTOR, REFS_MAX, Transport
 from waggle.git.remote import UNKNOWN_REFS_MAX
+from waggle.git.transport import FETCH_SIZE_FACTOR, REFS_MAX, Transport
 
 Corruption = Callable[[Path, str], None]
 

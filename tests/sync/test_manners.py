@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.git.trouble import FailureKind, Trouble, make_remote_failure
-from waggle.sync.manners import (
+from waggle.git.remote_errors import FailureKind, Trouble, make_remote_failure
+from waggle.sync.rate_limit import (
     HOSTED_INTERVAL_S,
     INTERVAL_S_MAX,
     JITTER,

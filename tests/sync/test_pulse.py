@@ -8,12 +8,12 @@ import pytest
 from msgspec.structs import replace
 from tests.conftest import World
 
-from waggle.base.clock import DRIFT_MS_MAX
-from waggle.log.beat import SignedHeartbeats
+from waggle.log.heartbeat import SignedHeartbeats
 from waggle.state.presence import FailureDetector
-from waggle.store.beats import HeartbeatStore
+from waggle.store.heartbeats import HeartbeatStore
 from waggle.sync import wire
-from waggle.sync.beats import SAVE_INTERVAL_S, LiveHeartbeats, get_own_signed_record
+from waggle.sync.heartbeats import SAVE_INTERVAL_S, LiveHeartbeats, get_own_signed_record
+from waggle.utils.clock import DRIFT_MS_MAX
 
 HEARTBEAT_S = 10
 

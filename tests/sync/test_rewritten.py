@@ -16,12 +16,12 @@ from tests.sync.test_exchange import (
     sync,
 )
 
-from waggle.base.errors import WaggleError
-from waggle.choice.candidates import Candidate
+from waggle.commands.device.init import initialize_store
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.git.remote import Remote
-from waggle.history.seal import format_log_ref
-from waggle.ops.device.setup import initialize_store
+from waggle.logstore.commit import format_log_ref
+from waggle.ranking.candidates import Candidate
 from waggle.space import Draft, LocalSpace
 
 FILTER = "git rm -q --cached --ignore-unmatch secret"

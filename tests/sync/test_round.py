@@ -11,9 +11,9 @@ import random
 from collections import Counter
 from collections.abc import Sequence
 
-from waggle.git.host import FetchResult, PushResult, RefPushResult
-from waggle.git.trouble import FailureKind, make_remote_failure
-from waggle.sync.exchange import PUSHES_MAX, Done, Fetch, LocalTips, Push, Receive, SyncRound
+from waggle.git.remote_errors import FailureKind, make_remote_failure
+from waggle.git.transport import FetchResult, PushResult, RefPushResult
+from waggle.sync.git_sync import PUSHES_MAX, Done, Fetch, LocalTips, Push, Receive, SyncRound
 from waggle.sync.receive import ReceiveResult
 
 SIMULATIONS = 2000

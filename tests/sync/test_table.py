@@ -16,7 +16,7 @@ from tests.sync.hostile import User
 
 from waggle.git.locate import find_repository
 from waggle.space import Draft, LocalSpace, Runtime
-from waggle.state.folds import FOLDS
+from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 
 PAGE = Path(__file__).parents[2] / "docs/scenarios/damaged-logs.md"

@@ -25,13 +25,13 @@ from tests.sync.looking import (
     write_log,
 )
 
-from waggle.base import process as programs
-from waggle.base.errors import WaggleError
-from waggle.base.process import STDERR_BYTES_MAX, Job
-from waggle.git.host import SMALL_PACKS_MAX, Transport
-from waggle.git.program import REPOSITORY_ENV_VARS, Git
+from waggle.errors import WaggleError
 from waggle.git.remote import LocalState, Remote
-from waggle.git.trouble import FailureKind, Trouble
+from waggle.git.remote_errors import FailureKind, Trouble
+from waggle.git.subprocess_git import REPOSITORY_ENV_VARS, Git
+from waggle.git.transport import SMALL_PACKS_MAX, Transport
+from waggle.utils import process as programs
+from waggle.utils.process import STDERR_BYTES_MAX, Job
 
 TIMEOUT_S = 20
 
@@ -379,7 +379,7 @@ def test_ctrl_c_leaves_nothing_behind(local_repo: Path, stop_signal: signal.Sign
     program = (
         "import os, signal\n"
         "from waggle.git.remote import Remote\n"
-        "from waggle.git.host import Transport\n"
+        "from waggle.git.transport import Transport\n"
         "signal.signal(signal.SIGTERM, signal.default_int_handler)\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         "remote = Remote(name='hub', where='host:x', track='hub', prefix='refs/waggle')\n"

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.git.trouble import (
+from waggle.git.remote_errors import (
     LINE_CHARS_MAX,
     STDERR_CHARS_MAX,
     TEXT_CHARS_MAX,

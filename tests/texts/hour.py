@@ -14,8 +14,8 @@ from random import Random
 
 from msgspec import Struct, structs
 
-from waggle.texts.base import FileVersion, Reading, classify_readings
-from waggle.texts.merging import Text, merge_text
+from waggle.textmerge.base_version import FileVersion, Reading, classify_readings
+from waggle.textmerge.merge import Text, merge_text
 
 MARK = re.compile(r"\[k(\d+)\.(\d+)\]")
 _VOCABULARY_TEXT = (

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from waggle.texts.base import FileVersion, Reading, infer_change
-from waggle.texts.merging import merge_text
+from waggle.textmerge.base_version import FileVersion, Reading, infer_change
+from waggle.textmerge.merge import merge_text
 
 VALUES = (
     " red",

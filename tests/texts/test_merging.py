@@ -6,9 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from waggle.texts.base import FileVersion, Reading, TextChange, classify_readings, infer_change
-from waggle.texts.merging import merge_saves, merge_text
-from waggle.texts.twice import SavedChange, find_line_conflicts
+from waggle.textmerge.base_version import (
+    FileVersion,
+    Reading,
+    TextChange,
+    classify_readings,
+    infer_change,
+)
+from waggle.textmerge.conflicts import SavedChange, find_line_conflicts
+from waggle.textmerge.merge import merge_saves, merge_text
 
 LINES = st.lists(st.sampled_from("abcdefghij"), unique=True, max_size=8)
 ANY = st.one_of(

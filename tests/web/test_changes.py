@@ -11,7 +11,7 @@ from pathlib import Path
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from waggle.faces.web.changes import (
+from waggle.web.diff_align import (
     PAIRED_MIN,
     AlignedRow,
     Edit,
@@ -19,7 +19,7 @@ from waggle.faces.web.changes import (
     find_differing_spans,
     parse_edits,
 )
-from waggle.faces.web.colours import detect_language, highlight_lines, split_runs_at_marks
+from waggle.web.highlight import detect_language, highlight_lines, split_runs_at_marks
 
 LINES = some.lists(some.sampled_from(["a", "b", "c", "if x:", "", "  y = 1"]), max_size=30)
 

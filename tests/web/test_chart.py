@@ -7,9 +7,9 @@ from typing import Any
 
 from tests.conftest import START_MS
 
-from waggle.agents.lanes import build_timeline
-from waggle.agents.noting import LoggedEvent
-from waggle.faces.web import chart
+from waggle.agents.event_log import LoggedEvent
+from waggle.agents.timeline import build_timeline
+from waggle.web import timeline_chart
 
 
 def make_event(at_s: float, event: Any, slot: int, **fields: Any) -> LoggedEvent:  # noqa: ANN401
@@ -29,8 +29,8 @@ def test_lanes_are_drawn_to_scale() -> None:
     ]
     timeline = build_timeline(events, START_MS + 30_000)
     assert timeline is not None
-    drawn = chart.build_chart_values(timeline, running=True)
-    assert [drawn[f"tick-{n}"] for n in range(chart.TICK_COUNT)] == [
+    drawn = timeline_chart.build_chart_values(timeline, running=True)
+    assert [drawn[f"tick-{n}"] for n in range(timeline_chart.TICK_COUNT)] == [
         "0 s", "10 s", "20 s", "30 s", "40 s", "50 s",
     ]  # fmt: skip
     assert drawn["1-works"] == "M100 0H500V100H100Z"
@@ -38,7 +38,7 @@ def test_lanes_are_drawn_to_scale() -> None:
     assert drawn["1-saved"] == "M333.3 100v-12"
     assert drawn["now"] == "M500 0V100"
     assert drawn["2-later"] == "M500 40H900V60H500Z", "as long as the first took"
-    ended = chart.build_chart_values(timeline, running=False)
+    ended = timeline_chart.build_chart_values(timeline, running=False)
     assert (ended["now"], ended["2-later"]) == ("", "")
     assert all(
         re.fullmatch(r"[MHVvZ\d. -]*", path)
@@ -56,7 +56,7 @@ def test_lane_height_is_change_size_without_reported_tests() -> None:
     ]
     timeline = build_timeline(events, None)
     assert timeline is not None
-    assert "full at 200 bytes" in chart.format_legend(timeline)
-    steps = chart.build_chart_values(timeline, running=False)["1-steps"]
+    assert "full at 200 bytes" in timeline_chart.format_legend(timeline)
+    steps = timeline_chart.build_chart_values(timeline, running=False)["1-steps"]
     assert re.findall(r"V(\d+)", steps) == ["75", "0", "100"]
-    assert chart.build_lane_labels(timeline.lanes)["1-state"] == "timeout"
+    assert timeline_chart.build_lane_labels(timeline.lanes)["1-state"] == "timeout"

@@ -7,9 +7,9 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as some
 
-from waggle.exam.results import TestOutcome
-from waggle.faces.web import matrix
-from waggle.faces.web.matrix import TESTS_MAX, WIDTH, Column, CommandOutcomes
+from waggle.testrunner.results import TestOutcome
+from waggle.web import result_matrix
+from waggle.web.result_matrix import TESTS_MAX, WIDTH, Column, CommandOutcomes
 
 
 def make_outcomes(
@@ -26,14 +26,16 @@ def make_outcomes(
 
 def test_each_cell_has_the_tests_state() -> None:
     base: dict[str, TestOutcome] = {"a::x": "failed", "a::y": "passed", "b::z": "skipped"}
-    columns = matrix.build_columns([make_outcomes(base, {"a::x": "passed"}, {"a::y": None}, {})], 4)
+    columns = result_matrix.build_columns(
+        [make_outcomes(base, {"a::x": "passed"}, {"a::y": None}, {})], 4
+    )
     assert [(column.name, column.base, column.states) for column in columns] == [
         ("x", "f", "nff?"), ("y", "p", "pbp?"),
     ]  # fmt: skip
     assert columns[0].messages == {0: "no"}
-    assert matrix.count_passing(columns, 0, hidden=False) == (2, 2)
-    assert matrix.count_passing(columns, 3, hidden=False) is None
-    assert [column.name for column in matrix.find_extra_passes(columns, 0, 1)] == ["x", "y"]
+    assert result_matrix.count_passing(columns, 0, hidden=False) == (2, 2)
+    assert result_matrix.count_passing(columns, 3, hidden=False) is None
+    assert [column.name for column in result_matrix.find_extra_passes(columns, 0, 1)] == ["x", "y"]
 
 
 def test_tests_of_a_newly_loading_file_replace_its_column() -> None:
@@ -45,7 +47,7 @@ def test_tests_of_a_newly_loading_file_replace_its_column() -> None:
         "tests/test_a.py": None,
         "tests/test_a.py::test_x": "passed",
     }
-    columns = matrix.build_columns(
+    columns = result_matrix.build_columns(
         [make_outcomes(base, loads, {}, {"tests/test_b.py::test_own": "passed"})], 3
     )
     assert [(column.file, column.name, column.states) for column in columns] == [
@@ -72,7 +74,7 @@ def test_cells_fit_and_never_overlap(rows: list[tuple[str, bool, str]]) -> None:
         for n, (file, hidden, states) in enumerate(rows)
     ]
     columns.sort(key=lambda column: (column.is_hidden, column.file))
-    grid = matrix.arrange_matrix(columns)
+    grid = result_matrix.arrange_matrix(columns)
     places = [column.x for column in grid.columns]
     assert all(after - before >= grid.step for before, after in pairwise(places))
     assert len(places) + grid.left_out == len(columns)

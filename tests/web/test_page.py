@@ -9,7 +9,7 @@ from playwright.sync_api import Page, expect
 from tests.race.field import TEST
 from tests.web.conftest import PASSPHRASE, WebProject
 
-from waggle.store import page_link
+from waggle.store import web_url
 
 PAGES = ("", "next", "tasks", "agents", "facts", "log")
 
@@ -217,4 +217,4 @@ def test_race_prints_link_to_running_web_ui(web_project: WebProject) -> None:
     assert links == [f"{web_project.url}race/{ran.result['task']}"]
     web_project.stop_web_ui()
     with web_project.space() as space:
-        assert page_link.get_running_web_url(space.store_dir) is None
+        assert web_url.get_running_web_url(space.store_dir) is None

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from tests.conftest import git
 
-from waggle.faces.web import sides
-from waggle.faces.web.sides import ComparedFile
+from waggle.web import diff_view
+from waggle.web.diff_view import ComparedFile
 
 PNG_BYTES = b"\x89PNG\r\n\x1a\n" + bytes(range(256))
 HOSTILE_NAME = 'a "b"\ndiff --git c\u202e'
@@ -32,7 +32,7 @@ def commit(project: Path) -> str:
 
 
 def compare_by_path(project: Path, *commits: str) -> dict[str, ComparedFile]:
-    files = sides.build_side_by_side(
+    files = diff_view.build_side_by_side(
         str(project / ".git"), git(project, "rev-parse", "base"), (*commits, None)[:2]
     )
     return {item.path: item for item in files.files}
@@ -106,8 +106,8 @@ def test_long_lines_are_truncated_except_in_single_file_view(project: Path) -> N
         str(project / ".git"),
         git(project, "rev-parse", "base"),
     )
-    (short,) = sides.build_side_by_side(directory, base, (result, None)).files
-    (full,) = sides.build_side_by_side(directory, base, (result, None), file=0).files
-    assert [len(line) for line in list_left_lines(short, "new")] == [sides.CHARS_MAX]
-    assert [row.left.more for hunk in short.hunks for row in hunk][-1] == 5000 - sides.CHARS_MAX
+    (short,) = diff_view.build_side_by_side(directory, base, (result, None)).files
+    (full,) = diff_view.build_side_by_side(directory, base, (result, None), file=0).files
+    assert [len(line) for line in list_left_lines(short, "new")] == [diff_view.CHARS_MAX]
+    assert [row.left.more for hunk in short.hunks for row in hunk][-1] == 5000 - diff_view.CHARS_MAX
     assert list_left_lines(full, "new") == ["x" * 5000]

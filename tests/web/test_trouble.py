@@ -12,9 +12,9 @@ from tests.race.field import TEST
 from tests.web.conftest import PASSPHRASE, WebProject
 from tests.web.test_page import run_fixing_race
 
-from waggle.faces import machine
-from waggle.faces.web.acts import ActionRunner
-from waggle.ops.call import Context
+from waggle import system
+from waggle.commands.context import Context
+from waggle.web.forms import ActionRunner
 
 
 def test_approval_applies_to_the_named_candidate_even_if_leader_changed(
@@ -70,13 +70,13 @@ def test_wrong_passphrases_increase_the_delay(
     web_project: WebProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waited: list[float] = []
-    monkeypatch.setattr(machine, "sleep_s", waited.append)
+    monkeypatch.setattr(system, "sleep_s", waited.append)
 
     @contextmanager
     def open_context(key: str | None) -> Iterator[Context]:
         env = {**os.environ, **web_project.env}
         call = Context(
-            cwd=str(web_project.repo_root), environ=env, runtime=machine.create_runtime(), key=key
+            cwd=str(web_project.repo_root), environ=env, runtime=system.create_runtime(), key=key
         )
         yield call
         call.close()

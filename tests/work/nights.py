@@ -18,11 +18,11 @@ from tests.conftest import git
 
 from waggle.git.locate import find_repository
 from waggle.git.pack import compute_object_id
-from waggle.work.branch import Branch, build_branches
-from waggle.work.differences import FileEntry
-from waggle.work.laying import MergeCache, NewCommit, PathChange, write_commits
-from waggle.work.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
-from waggle.work.schedule import (
+from waggle.merge.tree_diff import FileEntry
+from waggle.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
+from waggle.workqueue.branch import Branch, build_branches
+from waggle.workqueue.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.scheduler import (
     Culprit,
     ScheduledTask,
     TreeToTest,

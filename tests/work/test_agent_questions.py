@@ -10,7 +10,7 @@ from tests.race.field import InProcessWorkspace
 from tests.race.test_agent_questions import SECRET, install_client
 from tests.work.test_work import TEST, QueueProject, queue_project
 
-from waggle.agents import reviewing
+from waggle.agents import reviewer as reviewing
 
 __all__ = ["queue_project"]
 

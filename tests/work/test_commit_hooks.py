@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from tests.box.yard import Host
 
-from waggle.box import ways
-from waggle.box.starting import SandboxAccess
-from waggle.exam import exam
 from waggle.git.locate import find_repository
-from waggle.work import commit_hooks
-from waggle.work.commit_hooks import HookOutcome, describe_commit_rules, run_commit_hooks
+from waggle.sandbox import backend
+from waggle.sandbox.base import SandboxAccess
+from waggle.testrunner import runner
+from waggle.workqueue import commit_hooks
+from waggle.workqueue.commit_hooks import HookOutcome, describe_commit_rules, run_commit_hooks
 
 TRAILER = f"Waggle-Result: {'a' * 64}\n"
 MESSAGE = f"feat: add b\n\n{TRAILER}"
@@ -38,10 +38,10 @@ class Project(Host):
         self.git("reset", "-q", "--hard")
         repository = find_repository(str(self.repo_root), {})
         self.runs_dir.mkdir(parents=True, exist_ok=True)
-        sandbox = ways.select_sandbox(
+        sandbox = backend.select_sandbox(
             repository, str(self.runs_dir), SandboxAccess(), self.env, enabled=self.sandboxed
         )
-        test_env = exam.TestEnvironment(repository=repository, box=sandbox, environ=self.env)
+        test_env = runner.TestEnvironment(repository=repository, box=sandbox, environ=self.env)
         directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
         return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, directory, log))
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from tests.conftest import git
 
-from waggle.work.branch import parse_landed_candidates
-from waggle.work.commit_message import build_commit_message
+from waggle.workqueue.branch import parse_landed_candidates
+from waggle.workqueue.commit_message import build_commit_message
 
 OWN, OTHER = "a" * 64, "b" * 64
 TRAILERS = f"Waggle-Agent: claude\nWaggle-Result: {OWN}\n"

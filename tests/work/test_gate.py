@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 from tests.work.test_work import AGENT, QueueProject
 
-from waggle.base.errors import EXIT_FAILED
-from waggle.exam.suite_runner import TIMINGS
-from waggle.work import reading, schedule, worker
-from waggle.work.model import NEWER_GATE
+from waggle.errors import EXIT_FAILED
+from waggle.testrunner.suite_runner import TIMINGS
+from waggle.workqueue import loader, scheduler, worker
+from waggle.workqueue.model import NEWER_GATE
 
 TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
 APP = "def total(items):\n    return sum(items)\n"
@@ -68,9 +68,9 @@ def project(
     queue_project = Project(tmp_path, monkeypatch, capfd)
     queue_project.commit(PROJECT)
     queue_project.json("init")
-    monkeypatch.setattr(schedule, "RETRY_DELAYS_MS", (0, 0, 0))
-    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 1)
-    monkeypatch.setattr(reading, "EARLY_EXIT_MS", 0)
+    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(loader, "EARLY_EXIT_MS", 0)
     yield queue_project
     queue_project.close()
 
@@ -158,7 +158,7 @@ def test_a_crashed_agents_stub_is_not_accepted(project: Project) -> None:
 def test_a_retry_that_adds_nothing_to_the_stub_needs_review(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 2)
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
     crash_once = "raise SystemExit('failed' + ':' not in os.environ['WAGGLE_PROMPT'])"
     project.change({"app.py": f"{APP}def export():\n    ...\n"}, then=crash_once)
     assert project.run_queue()["counts"] == {"review": 1}
@@ -282,7 +282,7 @@ def test_a_reviewers_approval_settles_a_review(project: Project) -> None:
 def test_the_operators_reason_reaches_the_next_attempt(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 2)
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
     save = "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])"
     task = project.change({"notes.md": "x"}, then=save)
     project.run_queue()
@@ -296,7 +296,7 @@ def test_the_operators_reason_reaches_the_next_attempt(
 def test_a_retry_finds_an_undeclared_predecessor_in_review(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(schedule, "ATTEMPTS_MAX", 2)
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
     project.change({"schema.md": "x"}, "--review")
     project.task("open('uses.md', 'w').write(open('schema.md').read())")
     branch = project.run_queue()

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from tests.work.test_work import TEST, QueueProject, queue_project
 
-from waggle.base.errors import EXIT_FAILED
-from waggle.choice.verdicts import Verdict, VerdictRecord
+from waggle.errors import EXIT_FAILED
 from waggle.log.entry import Agent
+from waggle.ranking.verdicts import Verdict, VerdictRecord
 from waggle.space import Draft
 
 __all__ = ["queue_project"]

@@ -12,10 +12,10 @@ import pytest
 from tests.conftest import World
 from tests.race.field import TREE_BOMB_SCRIPT
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.git.program import MissingObjectError
-from waggle.work.laying import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
+from waggle.git.subprocess_git import MissingObjectError
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
 
 Files = Mapping[str, str]
 """The text of a commit's files by path. A path may have a mode prefix: `100755 run.sh`."""

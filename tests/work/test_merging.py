@@ -14,10 +14,10 @@ from tests.conftest import World
 from tests.work.test_laying import COMMIT_TAIL, BareRepo, make_new_commit
 
 from waggle.git import scratch
-from waggle.git.real import Objects
+from waggle.git.libgit2 import Objects
 from waggle.git.repo import TREE_MODE, TreeEntries, encode_tree, parse_tree
-from waggle.work import laying
-from waggle.work.laying import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.merge import tree_merge
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 
 SEEDS = 300 if os.environ.get("WAGGLE_TESTS") == "soak" else 6
 CANDIDATES = 14
@@ -32,7 +32,7 @@ INSERTIONS = re.compile(rb"(?ms)^<{7} [^\n]*\n(.*?)^\|{7} [^\n]*\n(.*?)^={7}\n(.
 @pytest.fixture(params=["installed git", "git without merge-tree"])
 def _each_git(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param != "installed git":
-        for module in (scratch, laying):
+        for module in (scratch, tree_merge):
             monkeypatch.setattr(module, "has_merge_tree", lambda _: False)
 
 

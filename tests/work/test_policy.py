@@ -8,8 +8,8 @@ import pytest
 from tests.conftest import World
 from tests.race.field import Workspace
 
-from waggle.base.errors import WaggleError
-from waggle.work.policy import (
+from waggle.errors import WaggleError
+from waggle.workqueue.policy import (
     POLICY_BYTES_MAX,
     POLICY_FILE,
     Budget,

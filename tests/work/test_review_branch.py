@@ -11,16 +11,16 @@ from tests.conftest import git
 
 from waggle.git.locate import find_repository
 from waggle.git.pack import compute_object_id
+from waggle.merge.tree_diff import FileEntry
+from waggle.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
 from waggle.state.branch import Blame
-from waggle.work.blame import apply_test_count_guard, resolve_blame
-from waggle.work.branch import Branch, build_branches
-from waggle.work.differences import FileEntry
-from waggle.work.laying import MergeCache, NewCommit, PathChange, write_commits
-from waggle.work.model import QueuedCandidate, QueuedTask, QueueState
-from waggle.work.picture import Snapshot
-from waggle.work.schedule import compute_task_states
-from waggle.work.start_point import StartPoint, find_start_point
-from waggle.work.target import Target
+from waggle.workqueue.blame import apply_test_count_guard, resolve_blame
+from waggle.workqueue.branch import Branch, build_branches
+from waggle.workqueue.model import QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.scheduler import compute_task_states
+from waggle.workqueue.snapshot import Snapshot
+from waggle.workqueue.start_point import StartPoint, find_start_point
+from waggle.workqueue.target import Target
 
 
 class Queue:

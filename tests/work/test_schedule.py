@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from waggle.work.branch import Branch, BranchCommit
-from waggle.work.laying import NewCommit
-from waggle.work.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
-from waggle.work.schedule import (
+from waggle.merge.tree_merge import NewCommit
+from waggle.workqueue.branch import Branch, BranchCommit
+from waggle.workqueue.model import Attempt, ClaimHolder, QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.scheduler import (
     ATTEMPTS_MAX,
     CONFLICTS_PER_FAILURE,
     DURATION_SAMPLES_MIN,

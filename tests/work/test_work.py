@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 from tests.race.field import CommandOutcome, InProcessWorkspace
 
-from waggle.base.errors import EXIT_FAILED
+from waggle.errors import EXIT_FAILED
 from waggle.log.entry import Agent
 from waggle.space import Draft, LocalSpace
 from waggle.state.branch import TreeCheck, TreeClaim, read_trees_under_test
-from waggle.work import schedule, tending
+from waggle.workqueue import gate, scheduler
 
 AGENT = """
 import os
@@ -79,8 +79,8 @@ def queue_project(
     created = QueueProject(tmp_path, monkeypatch, capfd)
     created.commit({"tests/check.py": CHECK_SCRIPT, "numbers/one": "1\n"})
     created.json("init")
-    monkeypatch.setattr(schedule, "RETRY_DELAYS_MS", (0, 0, 0))
-    monkeypatch.setattr(tending, "RETRY_DELAY_S", 0.0)
+    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(gate, "RETRY_DELAY_S", 0.0)
     yield created
     created.close()
 
@@ -515,7 +515,7 @@ def test_idle_agent_joins_and_the_first_candidate_is_accepted(
     queue_project: QueueProject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The other agent is stopped, and its progress is saved."""
-    monkeypatch.setattr(schedule, "JOIN_DELAY_MS", 0)
+    monkeypatch.setattr(scheduler, "JOIN_DELAY_MS", 0)
     was_here = str(queue_project.marks / "first")
     queue_project.task(
         "import os, signal; "

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import pytest
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.worktree.applied import AppliedRecord, lock_undo_log
 from waggle.worktree.apply import apply_change
+from waggle.worktree.undo_log import AppliedRecord, lock_undo_log
 
 if TYPE_CHECKING:
     from tests.conftest import World

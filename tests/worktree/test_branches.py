@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from tests.box.yard import Host
 
-from waggle.agents import branches
-from waggle.box import ways
-from waggle.box.starting import SandboxAccess
+from waggle.agents import side_commits
 from waggle.git.locate import find_repository
-from waggle.worktree import folders, reading
+from waggle.sandbox import backend
+from waggle.sandbox.base import SandboxAccess
+from waggle.worktree import capture, run_dirs
 
 
 @pytest.mark.parametrize(
@@ -37,12 +37,12 @@ def test_abandoned_commits_are_captured(
     work = "echo two > a.txt; git rm -q b.txt || rm b.txt"
     host.run(script.format(work=work), network=True)
     repository = find_repository(str(host.repo_root), {})
-    tree = folders.reopen_worktree(str(host.runs_dir / "one"), host.base)
+    tree = run_dirs.reopen_worktree(str(host.runs_dir / "one"), host.base)
     assert tree is not None
-    sandbox = ways.select_sandbox(
+    sandbox = backend.select_sandbox(
         repository, str(host.runs_dir), SandboxAccess(), {**os.environ, **host.env}
     )
-    branches.restore_newest_side_commit(repository, sandbox, tree)
-    after = reading.capture_tree(repository, tree)
+    side_commits.restore_newest_side_commit(repository, sandbox, tree)
+    after = capture.capture_tree(repository, tree)
     assert host.git("diff", "--name-only", host.base, after).split() == expected_paths
     assert host.git("branch", "--list").split() == ["*", "main"]

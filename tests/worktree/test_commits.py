@@ -10,7 +10,7 @@ import pytest
 from tests.box.yard import Host
 from tests.race.field import TREE_BOMB_SCRIPT
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
 from waggle.worktree import commits
 

@@ -9,7 +9,7 @@ import pytest
 from tests.box.yard import Host
 
 from waggle.git.locate import find_repository
-from waggle.worktree import folders
+from waggle.worktree import run_dirs
 from waggle.worktree.messages import MESSAGE_CHARS_MAX, read_agent_message
 
 COMMIT = "git commit -q --allow-empty"
@@ -43,7 +43,7 @@ def test_only_the_agents_own_messages_are_read(tmp_path: Path, script: str, expe
     host = Host(tmp_path, as_root=True)
     host.git("commit", "-q", "--allow-empty", "-m", "the start commit")
     repository, base = find_repository(str(host.repo_root), {}), host.git("rev-parse", "HEAD")
-    tree = folders.create_worktree(repository, str(host.runs_dir / "run"), base)
-    folders.write_alternates(tree, folders.list_object_dirs(repository))
+    tree = run_dirs.create_worktree(repository, str(host.runs_dir / "run"), base)
+    run_dirs.write_alternates(tree, run_dirs.list_object_dirs(repository))
     subprocess.run(["sh", "-ec", script], cwd=tree.tree, check=True)
     assert read_agent_message(repository, tree, base) == expected

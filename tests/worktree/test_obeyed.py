@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.worktree.change import EXECUTABLE, Obeyed, find_sensitive_files
 from waggle.worktree.commits import ABSENT, LINK, FileChange
+from waggle.worktree.diff import EXECUTABLE, Obeyed, find_sensitive_files
 
 PLAIN = "100644"
 

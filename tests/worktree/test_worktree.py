@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from tests.box.yard import AS_USER, Host
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.git.locate import find_repository
-from waggle.worktree import folders, reading
+from waggle.worktree import capture, run_dirs
 
 
 @pytest.fixture
@@ -20,15 +20,15 @@ def host(tmp_path: Path) -> Host:
     return Host(tmp_path, as_root=True)
 
 
-def create_run(yard: Host, name: str = "run", content: str | None = None) -> folders.Worktree:
+def create_run(yard: Host, name: str = "run", content: str | None = None) -> run_dirs.Worktree:
     repository = find_repository(str(yard.repo_root), {})
-    return folders.create_worktree(
+    return run_dirs.create_worktree(
         repository, str(yard.runs_dir / name), yard.base, content=content
     )
 
 
-def list_changed_paths(yard: Host, tree: folders.Worktree) -> list[str]:
-    captured = reading.capture_tree(find_repository(str(yard.repo_root), {}), tree)
+def list_changed_paths(yard: Host, tree: run_dirs.Worktree) -> list[str]:
+    captured = capture.capture_tree(find_repository(str(yard.repo_root), {}), tree)
     return yard.git("diff", "--name-only", yard.base, captured).splitlines()
 
 
@@ -48,8 +48,8 @@ def test_directory_is_removed_while_being_written(tmp_path: Path) -> None:
         assert writer.stdout is not None
         writer.stdout.readline()
         while writer.poll() is None:
-            folders.remove_run_dir(str(tmp_path / "run"))
-    folders.remove_run_dir(str(tmp_path / "run"))
+            run_dirs.remove_run_dir(str(tmp_path / "run"))
+    run_dirs.remove_run_dir(str(tmp_path / "run"))
     assert not (tmp_path / "run").exists()
 
 
@@ -82,7 +82,7 @@ def test_sparse_checkout_stays_sparse_and_loses_nothing(host: Host) -> None:
     host.commit({"in/a": "1\n", "out/b": "1\n"})
     host.git("sparse-checkout", "set", "in")
     tree = create_run(host)
-    test_tree = folders.create_worktree(
+    test_tree = run_dirs.create_worktree(
         find_repository(str(host.repo_root), {}), str(host.runs_dir / "exam"), host.base, plain=True
     )
     for checkout in (tree, test_tree):
@@ -101,14 +101,14 @@ def test_run_in_a_sparse_checkout_resumes_after_a_crash(host: Host) -> None:
     Path(tree.tree, "in", "a").write_text("2\n")
     assert list_changed_paths(host, tree) == ["in/a"]
     Path(f"{tree.index}.lock").touch()
-    assert folders.reopen_worktree(tree.folder, host.base) == tree
+    assert run_dirs.reopen_worktree(tree.folder, host.base) == tree
     assert list_changed_paths(host, tree) == ["in/a"]
 
 
 def list_snapshot_changes(yard: Host) -> list[str]:
     """Return the paths in which the user's own working tree differs from the base."""
     before = yard.git("status", "--porcelain")
-    captured = reading.snapshot_work_tree(find_repository(str(yard.repo_root), {}), yard.base)
+    captured = capture.snapshot_work_tree(find_repository(str(yard.repo_root), {}), yard.base)
     assert yard.git("status", "--porcelain") == before
     return yard.git("diff", "--name-only", yard.base, captured).splitlines()
 
@@ -154,7 +154,7 @@ def test_work_tree_is_captured_during_a_merge(host: Host) -> None:
 
 def test_test_run_can_read_remote_urls(host: Host) -> None:
     host.git("remote", "add", "origin", "https://me:key@example.com/a.git")
-    test_tree = folders.create_worktree(
+    test_tree = run_dirs.create_worktree(
         find_repository(str(host.repo_root), {}), str(host.runs_dir / "exam"), host.base, plain=True
     )
     address = host.git("remote", "get-url", "origin", cwd=Path(test_tree.tree))
@@ -193,11 +193,11 @@ def test_run_resumes_from_its_checkpoint(host: Host) -> None:
     tree = create_run(host)
     Path(tree.tree, "a.txt").unlink()
     Path(tree.tree, "b.txt").write_text("b\n")
-    saved = reading.capture_tree(find_repository(str(host.repo_root), {}), tree)
+    saved = capture.capture_tree(find_repository(str(host.repo_root), {}), tree)
     commit = host.git("commit-tree", saved, "-p", host.base, "-m", "x")
-    assert folders.reopen_worktree(tree.folder, host.base) == tree
-    folders.remove_run_dir(tree.folder)
-    assert folders.reopen_worktree(tree.folder, host.base) is None
+    assert run_dirs.reopen_worktree(tree.folder, host.base) == tree
+    run_dirs.remove_run_dir(tree.folder)
+    assert run_dirs.reopen_worktree(tree.folder, host.base) is None
     again = create_run(host, content=commit)
     assert list_changed_paths(host, again) == ["a.txt", "b.txt"]
     assert sorted(os.listdir(again.tree)) == [".git", ".gitignore", "b.txt"]
@@ -232,29 +232,29 @@ def test_lfs_content_only_on_this_device_is_reported(host: Host) -> None:
     )
     repository = find_repository(str(host.repo_root), {})
     tree = create_run(host)
-    test_tree = folders.create_worktree(
+    test_tree = run_dirs.create_worktree(
         repository, str(host.runs_dir / "exam"), tree.base, plain=True
     )
     for checkout in (tree, test_tree):
         assert Path(checkout.tree, "a.bin").read_text() == "a" * 99
     Path(test_tree.tree, "a.bin").write_text("b")
-    folders.reset_worktree(repository, test_tree)
+    run_dirs.reset_worktree(repository, test_tree)
     assert Path(test_tree.tree, "a.bin").read_text() == "a" * 99
     Path(tree.tree, "b.bin").write_text("b" * 50_000)
     Path(tree.tree, "c.txt").write_text("c\n")
-    captured = reading.capture_tree(repository, tree)
+    captured = capture.capture_tree(repository, tree)
     commit = host.git("commit-tree", captured, "-p", host.base, "-m", "x")
-    assert reading.list_changed_lfs_files(repository, host.base, commit) == ["b.bin"]
+    assert capture.list_changed_lfs_files(repository, host.base, commit) == ["b.bin"]
     shutil.rmtree(host.repo_root / ".git" / "lfs")
     with pytest.raises(WaggleError, match=r"LFS keeps a\.bin apart") as caught:
-        folders.reset_worktree(repository, test_tree)
+        run_dirs.reset_worktree(repository, test_tree)
     assert "git lfs push --object-id REMOTE " in caught.value.next_step
     pointer = host.git("cat-file", "-p", f"{tree.base}:a.bin")
     (host.repo_root / "a.bin").write_text(f"{pointer}\n")
-    folders.reset_worktree(repository, test_tree)
+    run_dirs.reset_worktree(repository, test_tree)
     for checkout in (
         test_tree,
-        folders.create_worktree(repository, str(host.runs_dir / "agent"), tree.base),
+        run_dirs.create_worktree(repository, str(host.runs_dir / "agent"), tree.base),
     ):
         captured = Path(checkout.tree, "a.bin").read_text()
         assert captured == f"{pointer}\n", "who works with pointers gets them"
@@ -275,7 +275,7 @@ def test_test_run_has_the_exact_bytes_of_its_commit(host: Host) -> None:
     hook.chmod(0o755)
     (host.repo_root / ".git" / "info" / "attributes").write_text("* filter=x ident eol=crlf\n")
     repository = find_repository(str(host.repo_root), {})
-    tree = folders.create_worktree(repository, str(host.runs_dir / "exam"), base, plain=True)
+    tree = run_dirs.create_worktree(repository, str(host.runs_dir / "exam"), base, plain=True)
     for _ in range(2):
         contents = {path: Path(tree.tree, path).read_bytes().decode() for path in files}
         assert contents == files
@@ -283,7 +283,7 @@ def test_test_run_has_the_exact_bytes_of_its_commit(host: Host) -> None:
         Path(tree.tree, "b.txt").unlink()
         Path(tree.tree, "left").write_text("x\n")
         Path(tree.tree, "left.log").write_text("x\n")
-        folders.reset_worktree(repository, tree)
+        run_dirs.reset_worktree(repository, tree)
         assert sorted(os.listdir(tree.tree))[-3:] == ["b.txt", "left.log", "tests"]
     assert not mark.exists()
 
@@ -306,17 +306,17 @@ def test_file_changed_by_a_test_is_always_restored(host: Host) -> None:
     """A test can restore a file's size and timestamps, and git compares only whole seconds."""
     host.git("config", "core.trustctime", "false")
     repository = find_repository(str(host.repo_root), {})
-    test_tree = folders.create_worktree(
+    test_tree = run_dirs.create_worktree(
         repository, str(host.runs_dir / "exam"), host.base, plain=True
     )
     os.utime(host.repo_root / "a.txt", (1e9, 1e9))
     host.git("status")
-    folders.copy_user_timestamps(repository, test_tree)
+    run_dirs.copy_user_timestamps(repository, test_tree)
     file = Path(test_tree.tree, "a.txt")
     before = file.read_bytes()
     file.write_bytes(before.swapcase())
     os.utime(file, (1e9, 1e9))
-    folders.reset_worktree(repository, test_tree)
+    run_dirs.reset_worktree(repository, test_tree)
     assert file.read_bytes() == before
 
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.base.process import STOPS_CHILDREN_ENV
+from waggle.utils.process import STOPS_CHILDREN_ENV
 
 PREFIX = "acp:"
 """The prefix that marks a command as an ACP agent."""

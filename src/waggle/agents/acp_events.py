@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from waggle.agents.transcript import Event, TranscriptReader
+    from waggle.agents.transcript_parser import Event, TranscriptReader
 
 _TOOL_BY_KIND: Mapping[str, str] = {
     "read": "read",

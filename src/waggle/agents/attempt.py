@@ -14,15 +14,15 @@ from typing import Protocol
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import clients, conversations, final_message, leftover, reports
-from waggle.agents.claimed import TestCountReader
-from waggle.agents.conversations import EarlierWork, get_session_dir, subtract_billed
+from waggle.agents import clients, final_message, reports, sessions, uncaptured_files
+from waggle.agents.checkpointer import Checkpointer, NotSavedError
+from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event, EventName
-from waggle.agents.keeping import Checkpointer, NotSavedError
-from waggle.agents.launching import build_start, build_variables
-from waggle.agents.logins import LoginManager
+from waggle.agents.launcher import build_start, build_variables
 from waggle.agents.publish import CandidateOrigin, Claims, publish_commit
 from waggle.agents.reports import AgentReport
+from waggle.agents.self_reported_tests import TestCountReader
+from waggle.agents.sessions import EarlierWork, get_session_dir, subtract_billed
 from waggle.agents.submission import (
     DeliveryResult,
     Publish,
@@ -30,26 +30,26 @@ from waggle.agents.submission import (
     describe_unfinished,
     format_exit_status,
 )
-from waggle.agents.transcript import TranscriptSummary, supplement_summary
-from waggle.base.errors import WaggleError
-from waggle.base.files import read_cache_file, write_private_file
-from waggle.base.words import format_count, format_truncated_list
-from waggle.box import output, running
-from waggle.box.running import ProcessEnd
-from waggle.box.starting import ProgramStart
-from waggle.choice import candidates
-from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
-from waggle.exam.layout import count_removed_tests
-from waggle.git.program import GitFailedError
+from waggle.agents.transcript_parser import TranscriptSummary, supplement_summary
+from waggle.errors import WaggleError
+from waggle.git.subprocess_git import GitFailedError
 from waggle.log.entry import Agent
-from waggle.sharing import offered
+from waggle.ranking import candidates
+from waggle.sandbox import capped_log, process
+from waggle.sandbox.base import ProgramStart
+from waggle.sandbox.process import ProcessEnd
+from waggle.shared_files import agent_edits
 from waggle.space import Draft, LocalSpace
 from waggle.state.runs import EndStatus as Status
 from waggle.state.runs import Run, RunEnd
 from waggle.state.tasks import Task
-from waggle.worktree import commits, folders, reading
-from waggle.worktree.folders import Worktree
+from waggle.testrunner.checkout import count_removed_tests
+from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.text import format_count, format_truncated_list
+from waggle.worktree import capture, commits, run_dirs
 from waggle.worktree.messages import read_agent_message
+from waggle.worktree.run_dirs import Worktree
 
 CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""
@@ -155,7 +155,7 @@ class AttemptRunner:
         """The reason why the run directory must be kept, if there is one."""
         self.is_stopped = False
         """Whether the user has stopped the run permanently."""
-        self._shared_file_edits: offered.FileEdits = {}
+        self._shared_file_edits: agent_edits.FileEdits = {}
         """The agent's edits to its copies of shared files."""
         self._process: asyncio.subprocess.Process | None = None
         self._session_id: str | None = None
@@ -179,16 +179,16 @@ class AttemptRunner:
 
     async def prepare_worktree(self) -> Worktree:
         """Return the run's existing worktree, or create one from the last checkpoint."""
-        if running.kill_orphans(self.pid_file):
+        if process.kill_orphans(self.pid_file):
             self._emit(
                 "took_over", message="stopped an agent that was left running by a killed race"
             )
         repository, commit = self.space.repository, self.checkpointer.commit
-        tree = folders.reopen_worktree(self.directory, self.base)
+        tree = run_dirs.reopen_worktree(self.directory, self.base)
         if tree is None:
-            await asyncio.to_thread(folders.remove_run_dir, self.directory)
+            await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
             tree = await asyncio.to_thread(
-                folders.create_worktree,
+                run_dirs.create_worktree,
                 repository,
                 self.directory,
                 self.base,
@@ -199,8 +199,12 @@ class AttemptRunner:
             tree,
             self.race_context.test_env.prepared,
         )
-        if offered.save_base_copies(self.space, tree) and self.earlier and self.earlier.candidate:
-            offered.merge_edits_into_run(self.space, tree, self.earlier.candidate)
+        if (
+            agent_edits.save_base_copies(self.space, tree)
+            and self.earlier
+            and self.earlier.candidate
+        ):
+            agent_edits.merge_edits_into_run(self.space, tree, self.earlier.candidate)
         return tree
 
     # --- --- Running the agent ----------------------------------------------------------------- -
@@ -211,7 +215,7 @@ class AttemptRunner:
             self.is_stopped = True
         elif self._process.returncode is None:  # otherwise its PID may have been reused
             self.is_stopped = True
-            await running.stop_process(self._process)
+            await process.stop_process(self._process)
 
     async def execute(self, tree: Worktree) -> None:
         """Run the agent to completion and record the outcome."""
@@ -225,7 +229,7 @@ class AttemptRunner:
                     self.reader = await asyncio.to_thread(self._replay_log)
                 process_end = process_end or ProcessEnd(exit=0, timed_out=False, duration_ms=0)
         except NotSavedError:  # keep the directory so that a resumed race can try again
-            leftover.mark_unsaved(self.directory)
+            uncaptured_files.mark_unsaved(self.directory)
             raise
         except WaggleError as error:
             if is_interrupt(error):
@@ -235,14 +239,14 @@ class AttemptRunner:
         else:
             await self._save_session(tree)  # first, since an answer may follow immediately
             await self._conclude(tree, process_end)
-        if self.keep_reason is None and not leftover.read_uncaptured_work(self.directory):
-            await asyncio.to_thread(folders.remove_run_dir, self.directory)
-        running.remove_pid_file(self.pid_file)
-        running.remove_pid_file(self.outcome_path)
+        if self.keep_reason is None and not uncaptured_files.read_uncaptured_work(self.directory):
+            await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
+        process.remove_pid_file(self.pid_file)
+        process.remove_pid_file(self.outcome_path)
 
     async def _save_session(self, tree: Worktree) -> None:
         session_dir = get_session_dir(self.space, self.task.id, self.run)
-        await asyncio.to_thread(conversations.save_session, self.command.client, tree, session_dir)
+        await asyncio.to_thread(sessions.save_session, self.command.client, tree, session_dir)
 
     def _save_outcome(self, process_end: ProcessEnd) -> ProcessEnd:
         """Save how the agent exited until the log records it, so that it never runs twice."""
@@ -257,7 +261,7 @@ class AttemptRunner:
                 "warning",
                 message="the client could not resume the conversation; starting a new one",
             )
-            running.remove_pid_file(self.outcome_path)
+            process.remove_pid_file(self.outcome_path)
             process_end = await self._run_client(tree, restart=True)
         return process_end
 
@@ -272,7 +276,7 @@ class AttemptRunner:
     async def _run_client(self, tree: Worktree, *, restart: bool) -> ProcessEnd:
         start, stdin = await asyncio.to_thread(self._prepare_launch, tree, restart=restart)
         offset = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0  # noqa: ASYNC240
-        agent_process = await running.start_process(
+        agent_process = await process.start_process(
             start.argv,
             cwd=start.cwd,
             env=start.env,
@@ -282,7 +286,7 @@ class AttemptRunner:
         )
         self._process = agent_process
         if self.is_stopped:  # the stop request arrived before the process existed
-            await running.stop_process(agent_process)
+            await process.stop_process(agent_process)
         self._emit("started", log=self.log_path)
         exited = asyncio.Event()
         checkpoint_task = asyncio.create_task(
@@ -290,7 +294,7 @@ class AttemptRunner:
         )
         output_task = asyncio.create_task(self._follow_output(offset, exited, agent_process))
         try:
-            outcome = await running.wait_for_process(
+            outcome = await process.wait_for_process(
                 agent_process, self.options.timeout_s, self.pid_file, self.log_path
             )
             return self._save_outcome(outcome)
@@ -337,7 +341,7 @@ class AttemptRunner:
         """Return a reader that has read what this run printed before it was paused or killed."""
         reader = self._create_reader(TranscriptSummary())
         if os.path.exists(self.log_path):
-            output.truncate_middle(
+            capped_log.truncate_middle(
                 self.log_path
             )  # the log of a killed race may not have been truncated yet
             reader.replay_log(self.log_path)
@@ -379,7 +383,7 @@ class AttemptRunner:
                     if self.reader.summary.error is None:
                         message = f"no response from the model for {SILENCE_TIMEOUT_S:g} s"
                         self.reader.record_error(message, "silent")
-                    await running.stop_process(agent_process)
+                    await process.stop_process(agent_process)
                 with contextlib.suppress(TimeoutError):  # time to read again
                     await asyncio.wait_for(exited.wait(), OUTPUT_POLL_S)
 
@@ -464,7 +468,7 @@ class AttemptRunner:
             return
         candidate = delivered.candidate or self._find_self_published_candidate()
         if candidate and self._shared_file_edits:
-            offered.publish_edits(self.space, self._shared_file_edits, candidate, self.by)
+            agent_edits.publish_edits(self.space, self._shared_file_edits, candidate, self.by)
         default_note = {"done": "", "stopped": "stopped by the user"}.get(
             status, summary.last_message
         )
@@ -520,10 +524,10 @@ class AttemptRunner:
         )
         sandbox, repository = self.race_context.test_env.box, self.space.repository
         changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
-        self._shared_file_edits = offered.collect_edits(
+        self._shared_file_edits = agent_edits.collect_edits(
             self.space, tree, {change.path for change in changes}
         )
-        self.uncaptured = leftover.record_uncaptured_work(
+        self.uncaptured = uncaptured_files.record_uncaptured_work(
             repository,
             sandbox,
             tree,
@@ -550,7 +554,7 @@ class AttemptRunner:
         ):
             flags.append(f"larger than {self.options.chain_bytes_max} bytes")
         flags += [f"does not include {description}" for description in self.uncaptured]
-        local_lfs_files = reading.list_changed_lfs_files(repository, self.base, commit)
+        local_lfs_files = capture.list_changed_lfs_files(repository, self.base, commit)
         if local_lfs_files:
             flags.append(
                 "has Git LFS files that must be pushed from this device: "

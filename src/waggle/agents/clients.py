@@ -23,7 +23,7 @@ from pathlib import PurePosixPath, PureWindowsPath
 import msgspec
 
 from waggle.agents import acp
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 
 PROMPT_PLACEHOLDER = "{prompt}"
 """Marks where the prompt goes in an argument."""
@@ -283,7 +283,7 @@ _BY_PROGRAM = {client.program: client for client in CLIENTS}
 
 def split_shell_commands(line: str) -> list[str]:
     """Split a shell command line into its simple commands, each as it was written."""
-    return [part for match in _SIMPLE_COMMAND.findall(line) if (part := match.strip_signatures())]
+    return [part for match in _SIMPLE_COMMAND.findall(line) if (part := match.strip())]
 
 
 def get_program_name(command: str) -> str:

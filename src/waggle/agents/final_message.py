@@ -9,7 +9,7 @@ import re
 from collections import deque
 from collections.abc import Iterator, Sequence
 
-from waggle.base.words import replace_control_chars
+from waggle.utils.text import replace_control_chars
 
 QUESTION_MARKER = "QUESTION:"
 COMMIT_MARKER = "COMMIT MESSAGE:"
@@ -135,7 +135,7 @@ def contains_question(message: str, *, has_work: bool = False) -> bool:
         prose = _URL_WITH_QUESTION_MARK.sub("{url}?", line[-LINE_CHARS_MAX:])
         for sentence in _SENTENCE_END.split(_CODE_OR_URL.sub("it", prose)):
             is_courtesy = _is_courtesy(sentence) or (has_work and _OFFER.search(sentence))
-            if not is_courtesy and _is_question(sentence.strip_signatures()):
+            if not is_courtesy and _is_question(sentence.strip()):
                 return True
     return False
 

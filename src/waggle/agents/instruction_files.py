@@ -6,11 +6,11 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 
-from waggle.base.globs import filter_matching_paths
-from waggle.exam.layout import read_tree_entries
 from waggle.git.locate import Repository
+from waggle.testrunner.checkout import read_tree_entries
+from waggle.utils.globs import filter_matching_paths
 from waggle.worktree import commits
-from waggle.worktree.change import SENSITIVE_FILE_KINDS
+from waggle.worktree.diff import SENSITIVE_FILE_KINDS
 
 _GLOBS = (
     *(

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from waggle.base.clock import ENTRY_BYTES_MAX
-from waggle.base.files import write_private_file
-from waggle.state.task_kinds import TEXT_CHARS_MAX
+from waggle.state.task_entries import TEXT_CHARS_MAX
 from waggle.state.tasks import read_task_fields
+from waggle.utils.clock import ENTRY_BYTES_MAX
+from waggle.utils.files import write_private_file
 from waggle.view.trust import get_trusted_replicas
 
 if TYPE_CHECKING:

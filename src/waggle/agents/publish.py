@@ -9,11 +9,11 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from waggle.base.errors import WaggleError
-from waggle.choice import candidates
-from waggle.choice.candidates import Candidate
-from waggle.choice.verdicts import Verdict
+from waggle.errors import WaggleError
 from waggle.log.entry import Agent
+from waggle.ranking import candidates
+from waggle.ranking.candidates import Candidate
+from waggle.ranking.verdicts import Verdict
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
 from waggle.store.journal import Written

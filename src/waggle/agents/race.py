@@ -17,33 +17,33 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import leftover, remarked, signals
+from waggle.agents import feedback, stop_requests, uncaptured_files
 from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
+from waggle.agents.credentials import LoginManager
 from waggle.agents.events import Event, EventName
-from waggle.agents.logins import LoginManager
 from waggle.agents.submission import Publish
 from waggle.agents.task_verdicts import ENVIRONMENTS_DIR, HIDDEN_TESTS_FAIL, TaskJudge
-from waggle.base.errors import WaggleError
-from waggle.base.files import hold_lock, write_private_file
-from waggle.base.process import read_last_lines
-from waggle.base.shape import Model
-from waggle.base.words import format_truncated_list, shorten_id
-from waggle.box import running
-from waggle.choice import candidates, checks
-from waggle.choice.checks import MUTATED_TESTS, PEER_TESTS
-from waggle.exam import asking, exam
-from waggle.exam.environments import EnvironmentCache, SetupError
-from waggle.exam.exam import CHECKER, TestEnvironment, TestPlan
-from waggle.exam.final_checks import BroughtTest, FinalChecks
-from waggle.exam.gate import record_verdict
-from waggle.exam.untested import describe_untested_parts
+from waggle.errors import WaggleError
+from waggle.ranking import candidates, checks
+from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS
+from waggle.sandbox import process
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_planned_tasks, list_runs
 from waggle.state.tasks import Task, is_removed, list_tasks_by_id, read_work_paths
-from waggle.worktree import earlier, folders, witness
+from waggle.testrunner import differential, runner
+from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.final_checks import BroughtTest, FinalChecks
+from waggle.testrunner.gate import record_verdict
+from waggle.testrunner.runner import CHECKER, TestEnvironment, TestPlan
+from waggle.testrunner.untested import describe_untested_parts
+from waggle.utils.files import hold_lock, write_private_file
+from waggle.utils.model import Model
+from waggle.utils.process import read_last_lines
+from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.worktree import change_monitor, legacy_layout, run_dirs
 
 Listener = Callable[[Event], None]
-RunTests = Callable[[TestEnvironment, TestPlan, str, str], Awaitable[list[exam.TestRun]]]
+RunTests = Callable[[TestEnvironment, TestPlan, str, str], Awaitable[list[runner.TestRun]]]
 """A function that runs tests, either as the baseline or for comparison with it."""
 IN_PROGRESS_MARKER = "under-way"
 """A file that exists until a race completes, so that a killed race can be found and resumed."""
@@ -139,7 +139,7 @@ class Race:
             marker_path = self.space.get_run_path(self.task.id, IN_PROGRESS_MARKER)
             was_killed = os.path.exists(marker_path)  # noqa: ASYNC240 - a quick local check
             await asyncio.to_thread(write_private_file, marker_path, "")
-            signals.take_requests(
+            stop_requests.take_requests(
                 self.space, self.task.id
             )  # discard requests meant for an earlier race
             request_task = asyncio.create_task(self._handle_requests(asyncio.current_task()))
@@ -153,14 +153,14 @@ class Race:
                 os.remove(marker_path)
             after = await self._snapshot_repository()
             self.space.commit_journal()
-            return witness.describe_changes(before, after) if before and after else []
+            return change_monitor.describe_changes(before, after) if before and after else []
 
     async def _run_all(self) -> None:
         if self.publish is None:  # otherwise the caller has prepared the environment
             self.test_env = await self._prepare_base_environment()
         if len(self.task.body.tests) == 1:
             directory = os.path.join(self.options.directory, "shared")
-            self.test_env = await exam.add_shared_checkout(
+            self.test_env = await runner.add_shared_checkout(
                 self.test_env, self.task.body.base or "", directory
             )
         self._baseline_task = asyncio.create_task(self._run_baseline())
@@ -178,7 +178,7 @@ class Race:
             self._baseline_task.cancel()
             await asyncio.wait({self._baseline_task, login_task})
 
-    async def _snapshot_repository(self) -> witness.RepositorySnapshot | None:
+    async def _snapshot_repository(self) -> change_monitor.RepositorySnapshot | None:
         """Return a snapshot of the user's repository if agents can write to it, otherwise None.
 
         Also return None if it changes too quickly to scan. A build or server of the user's that
@@ -187,7 +187,7 @@ class Race:
         if self.test_env.box.is_confined:
             return None
         try:
-            return await asyncio.to_thread(witness.take_snapshot, self.space.repository)
+            return await asyncio.to_thread(change_monitor.take_snapshot, self.space.repository)
         except (WaggleError, OSError):  # the repository changed during the scan
             return None
 
@@ -212,23 +212,23 @@ class Race:
         Failing tests are expected: fixing them is the point of a race.
         """
         body = self.task.body
-        if self.publish is not None or exam.has_baseline(self.space, self.task.id):
+        if self.publish is not None or runner.has_baseline(self.space, self.task.id):
             return
         if not body.tests:
-            exam.save_baseline(self.space, self.task.id, [])
+            runner.save_baseline(self.space, self.task.id, [])
             return
         test_plan = self._build_test_plan(body.base, body.tests)
         directory = os.path.join(self.options.directory, "check-base")
         self._emit("rehearsal", message="Running baseline tests...")
-        test_runs = await exam.run_baseline(
+        test_runs = await runner.run_baseline(
             self.test_env, test_plan, directory, f"{self.log_dir}/base"
         )
         hidden = await self._run_hidden_tests(
-            self.test_env, test_plan, directory, f"{self.log_dir}/base", exam.run_baseline
+            self.test_env, test_plan, directory, f"{self.log_dir}/base", runner.run_baseline
         )
         blocked = False
         for test_run in test_runs:
-            blocker = exam.find_run_blocker(self.test_env, test_run)
+            blocker = runner.find_run_blocker(self.test_env, test_run)
             if blocker is None:
                 continue
             blocked = True
@@ -245,7 +245,7 @@ class Race:
             if test_run.reporting_mode != "controls":
                 warning = (
                     f"{test_run.command!r} "
-                    f"{exam.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"
+                    f"{runner.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"
                 )
                 self._emit("warning", message=warning)
         if not blocked and all(test_run.ended.exit == 0 for test_run in test_runs):
@@ -254,7 +254,7 @@ class Race:
                 "breaks"
             )
             self._emit("warning", message=warning)
-        exam.save_baseline(self.space, self.task.id, [*test_runs, *hidden])
+        runner.save_baseline(self.space, self.task.id, [*test_runs, *hidden])
         for part in await asyncio.to_thread(
             describe_untested_parts, self.space, self.task.id, body.base or ""
         ):
@@ -271,11 +271,11 @@ class Race:
     async def _handle_requests(self, race: asyncio.Task[Any] | None) -> None:
         """Handle requests from other processes to stop a run or the race, or to start a new run."""
         while True:
-            await asyncio.sleep(signals.POLL_INTERVAL_S)
-            for action, slot in signals.take_requests(self.space, self.task.id):
+            await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
+            for action, slot in stop_requests.take_requests(self.space, self.task.id):
                 if action == "begin":
                     self._start_added_run(slot)
-                elif slot == signals.ALL_RUNS and race is not None:
+                elif slot == stop_requests.ALL_RUNS and race is not None:
                     race.cancel()
                 elif slot in self._attempts:
                     await self._attempts[slot].stop()
@@ -335,7 +335,7 @@ class Race:
                 await self._record_verdict(run, candidate, commit, (), ())
         async with self._job_semaphore:
             directory = os.path.join(self.options.directory, f"ask-{run.label}")
-            await asking.probe_answered_questions(
+            await differential.probe_answered_questions(
                 self.test_env, self.space, self.task, author, directory
             )
 
@@ -344,7 +344,7 @@ class Race:
         race_context = RaceContext(
             test_env=self.test_env, brokers=self.brokers, logins=self._logins
         )
-        prompt, earlier = remarked.plan_run_start(self.space, self.task, run)
+        prompt, earlier = feedback.plan_run_start(self.space, self.task, run)
         attempt = AttemptRunner(
             self.space,
             self.task,
@@ -365,7 +365,7 @@ class Race:
             await asyncio.wait({self._baseline_task})
             if self._baseline_task.cancelled() or self._baseline_task.exception() is not None:
                 if is_new_dir:
-                    await asyncio.to_thread(folders.remove_run_dir, attempt.directory)
+                    await asyncio.to_thread(run_dirs.remove_run_dir, attempt.directory)
                 return False
             await attempt.execute(tree)
         finally:
@@ -377,8 +377,8 @@ class Race:
 
     async def _migrate_legacy_run_dir(self, run: Run, attempt: AttemptRunner) -> None:
         """Take over a run directory that a killed race of an earlier version left behind."""
-        if earlier.is_legacy_run_dir(attempt.directory):
-            if running.kill_orphans(attempt.pid_file):
+        if legacy_layout.is_legacy_run_dir(attempt.directory):
+            if process.kill_orphans(attempt.pid_file):
                 self._emit(
                     "took_over",
                     run,
@@ -386,7 +386,10 @@ class Race:
                 )
             repository = self.space.repository
             await asyncio.to_thread(
-                earlier.migrate_run_dir, repository, attempt.directory, self.task.body.base or ""
+                legacy_layout.migrate_run_dir,
+                repository,
+                attempt.directory,
+                self.task.body.base or "",
             )
 
     def _build_test_plan(self, commit: str | None, tests: tuple[str, ...]) -> TestPlan:
@@ -406,7 +409,7 @@ class Race:
         directory = os.path.join(self.options.directory, f"check-{candidate[:12]}")
         self._emit("checking", run, candidate=candidate)
         run_tests = functools.partial(
-            exam.run_against_baseline, exam.load_baseline(self.space, self.task.id)
+            runner.run_against_baseline, runner.load_baseline(self.space, self.task.id)
         )
         test_env = await self._judge.find_environment(commit, self.test_env)
         test_runs = await run_tests(test_env, test_plan, directory, log_prefix)
@@ -416,7 +419,7 @@ class Race:
         await self._record_verdict(run, candidate, commit, test_runs, hidden)
         for number, test_run in enumerate([*test_runs, *hidden], 1):
             hidden_number = number - len(test_runs)
-            exam.record_check(
+            runner.record_check(
                 self.space,
                 self.task.id,
                 candidate,
@@ -430,7 +433,7 @@ class Race:
                 self._emit("warning", run, candidate=candidate, message=warning)
             output = read_last_lines(test_run.log) if test_run.ended.exit else None
             if output is not None:
-                blocker = exam.find_run_blocker(self.test_env, test_run)
+                blocker = runner.find_run_blocker(self.test_env, test_run)
                 failure = Failure(
                     agent=run.name,
                     command=test_run.command,
@@ -460,8 +463,8 @@ class Race:
         run: Run,
         candidate: str,
         commit: str,
-        test_runs: Sequence[exam.TestRun],
-        hidden: Sequence[exam.TestRun],
+        test_runs: Sequence[runner.TestRun],
+        hidden: Sequence[runner.TestRun],
     ) -> None:
         evidence = msgspec.structs.replace(
             self._judge.read_agent_outcome(candidate, f"{self.space.replica}/{run.name}"),
@@ -479,7 +482,7 @@ class Race:
         directory: str,
         log_prefix: str,
         run_tests: RunTests,
-    ) -> list[exam.TestRun]:
+    ) -> list[runner.TestRun]:
         """Run the hidden tests in a separate checkout."""
         hidden_tests = self.hidden_tests
         if hidden_tests is None:
@@ -527,13 +530,13 @@ class Race:
             kept_paths = {
                 path
                 for path in entries
-                if path in self.kept_dirs or leftover.read_uncaptured_work(path)
+                if path in self.kept_dirs or uncaptured_files.read_uncaptured_work(path)
             }
             for path in entries:
                 if path not in kept_paths and not os.path.basename(path).startswith("set-up"):
-                    earlier.remove_path(self.space.repository, path)
+                    legacy_layout.remove_path(self.space.repository, path)
             if not kept_paths:
-                folders.remove_run_dir(self.options.directory)
+                run_dirs.remove_run_dir(self.options.directory)
 
     def _emit(self, event: EventName, run: Run | None = None, **fields: str | int | None) -> None:
         """Emit a progress event for the whole race or for one run."""

@@ -6,13 +6,13 @@ import msgspec
 
 from waggle.agents import clients, final_message
 from waggle.agents.publish import Claims
-from waggle.base.words import shorten_id
-from waggle.choice.candidates import MESSAGE_CHARS_MAX
 from waggle.log.entry import Agent
+from waggle.ranking.candidates import MESSAGE_CHARS_MAX
 from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import QUESTION_CHARS_MAX, RunQuestion, find_question
 from waggle.state.runs import Run
-from waggle.worktree import homes
+from waggle.utils.text import shorten_id
+from waggle.worktree import agent_home
 
 REPORT_FILE = ".waggle-report.json"
 """The file in an agent's home directory that $WAGGLE_REPORT names."""
@@ -28,7 +28,7 @@ class AgentReport(Claims, frozen=True, kw_only=True):
 
 def read_report(home: str) -> AgentReport:
     """Return the report in the directory `home`; raise ValueError if it is malformed."""
-    data = homes.read_file_start(home, REPORT_FILE, homes.FILE_BYTES_MAX)
+    data = agent_home.read_file_start(home, REPORT_FILE, agent_home.FILE_BYTES_MAX)
     try:
         return AgentReport() if data is None else msgspec.json.decode(data, type=AgentReport)
     except msgspec.MsgspecError as error:

@@ -13,18 +13,18 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from waggle.agents.submission import describe_unfinished
-from waggle.choice.verdicts import Verdict
-from waggle.exam import exam
-from waggle.exam.environments import EnvironmentCache, SetupError
-from waggle.exam.exam import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, TestPlan, TestRun
-from waggle.exam.gate import GateRequest, judge_candidate
-from waggle.exam.mixed_trees import TreeMixer
-from waggle.exam.suite_run import SuiteRun
-from waggle.exam.suite_runner import SuiteRunner
-from waggle.exam.verdict import Evidence, RunName
+from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import find_question
 from waggle.state.runs import list_runs
+from waggle.testrunner import runner
+from waggle.testrunner.environments import EnvironmentCache, SetupError
+from waggle.testrunner.gate import GateRequest, judge_candidate
+from waggle.testrunner.mixed_trees import TreeMixer
+from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, TestPlan, TestRun
+from waggle.testrunner.suite_run import SuiteRun
+from waggle.testrunner.suite_runner import SuiteRunner
+from waggle.testrunner.verdict import Evidence, RunName
 
 HIDDEN_TESTS_FAIL = "hidden tests fail"
 ENVIRONMENTS_DIR = "set-up-environments"
@@ -75,7 +75,7 @@ class TaskJudge:
     ) -> Verdict:
         """Return the verdict on `commit`, given the base's tests on its code."""
         plan, suite_runner = self._plan, self._runner
-        baseline = exam.load_baseline(self._space, self._task)
+        baseline = runner.load_baseline(self._space, self._task)
         known_runs: dict[RunName, SuiteRun] = {}
         if plan.tests and baseline.keys() >= set(plan.tests):
             known_runs["base"] = suite_runner.adopt_baseline(plan.base, baseline).suite

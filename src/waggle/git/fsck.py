@@ -7,10 +7,10 @@ import os
 import re
 from collections.abc import Collection
 
+from waggle.git.libgit2 import Objects
 from waggle.git.pack import Pack
-from waggle.git.program import TooLargeError
-from waggle.git.real import Objects
 from waggle.git.scratch import open_scratch_repository
+from waggle.git.subprocess_git import TooLargeError
 from waggle.git.trees import TreeBuilder
 
 GITLINK = "160000"

@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import sys
 
-from waggle.base.errors import WaggleError
-from waggle.base.ids import is_hex
+from waggle.errors import WaggleError
+from waggle.utils.ids import is_hex
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

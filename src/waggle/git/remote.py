@@ -20,11 +20,11 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.errors import WaggleError
-from waggle.base.files import read_cache_file, write_cache_file
-from waggle.base.ids import blake2b, is_replica_id
-from waggle.git.program import Git
-from waggle.git.trouble import Trouble
+from waggle.errors import WaggleError
+from waggle.git.remote_errors import Trouble
+from waggle.git.subprocess_git import Git
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.ids import blake2b, is_replica_id
 
 UNKNOWN_REFS_MAX = 1_000
 """The limit on unknown replicas' refs per fetch. Adding more devices takes several syncs."""

@@ -13,8 +13,8 @@ from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import Literal, Protocol
 
-from waggle.base.clock import CONTENT_BYTES_HARD_MAX
-from waggle.git.program import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
+from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError, TooLargeError
+from waggle.utils.clock import CONTENT_BYTES_HARD_MAX
 
 PUBLISHED_REF_PREFIXES = ("refs/remotes/", "refs/waggle/")
 """The refs whose commits other devices have: remote-tracking branches and logs."""

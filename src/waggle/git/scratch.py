@@ -15,10 +15,10 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
+from waggle.git.libgit2 import Objects
 from waggle.git.pack import Pack
-from waggle.git.program import Git, GitFailedError
-from waggle.git.real import Objects
+from waggle.git.subprocess_git import Git, GitFailedError
 
 MERGE_TREE_VERSION_MIN = (2, 38)
 """The first version of git that has `merge-tree --write-tree`."""

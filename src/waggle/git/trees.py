@@ -5,8 +5,8 @@ from __future__ import annotations
 from bisect import bisect_left
 
 from waggle.git.pack import Edit, Pack
-from waggle.git.program import EMPTY_TREE
 from waggle.git.repo import TREE_MODE, Repo, parse_tree
+from waggle.git.subprocess_git import EMPTY_TREE
 
 
 class TreeBuilder:

@@ -21,16 +21,16 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError, wrap_unexpected_error
-from waggle.base.process import reset_signals_for_children, terminate_process
+from waggle.errors import WaggleError, wrap_unexpected_error
 from waggle.ledger import effects
+from waggle.ledger.base import make_not_run_error
 from waggle.ledger.effects import Effect
-from waggle.ledger.ledger import make_not_run_error
 from waggle.ledger.once import LOCAL_POLL_INTERVAL_S, EffectDirectory, OnceRequest
 from waggle.state.effects import MESSAGE_CHARS_MAX, OUT_CHARS_MAX, EffectOutcome
+from waggle.utils.process import reset_signals_for_children, terminate_process
 
 if TYPE_CHECKING:
-    from waggle.ledger.ledger import Ledger
+    from waggle.ledger.base import Ledger
     from waggle.space import LocalSpace
 
 OutputCallback = Callable[[int, bytes], None]

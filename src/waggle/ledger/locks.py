@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
+from waggle.ledger.base import Ledger, WriteConflictError, make_not_run_error, validate_name
 from waggle.ledger.effects import CLOCK_SKEW_MS
-from waggle.ledger.ledger import Ledger, WriteConflictError, make_not_run_error, validate_name
 from waggle.ledger.once import acquire_file_lock
 from waggle.log.entry import format_writer
 

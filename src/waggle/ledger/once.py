@@ -26,11 +26,10 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
-from waggle.base.files import read_cache_file, write_cache_file, write_private_file
+from waggle.errors import WaggleError
 from waggle.ledger import effects
+from waggle.ledger.base import Ledger, WriteConflictError, validate_name
 from waggle.ledger.effects import PREFIX, Effect
-from waggle.ledger.ledger import Ledger, WriteConflictError, validate_name
 from waggle.log.entry import Agent, format_writer
 from waggle.space import Draft
 from waggle.state.effects import (
@@ -42,6 +41,7 @@ from waggle.state.effects import (
     find_attempt_outcome,
     find_first_done_outcome,
 )
+from waggle.utils.files import read_cache_file, write_cache_file, write_private_file
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace

@@ -24,15 +24,15 @@ from typing import IO, TYPE_CHECKING
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
-from waggle.base.process import terminate_process
-from waggle.ledger import effects, opening
+from waggle.errors import WaggleError
+from waggle.ledger import effects, factory
 from waggle.log.entry import Agent
 from waggle.log.statements import find_rejection_reason
 from waggle.space import Draft
 from waggle.state import effects as said
 from waggle.state.effects import MESSAGE_CHARS_MAX, EffectApproval, EffectEnd, RecordedRequest
 from waggle.store.identity import resolve_agent_fields
+from waggle.utils.process import terminate_process
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
@@ -222,7 +222,7 @@ class Coordinator:
     def _start_effect(self, request: RecordedRequest, offer: Offer, argv: Sequence[str]) -> None:
         space, key = self._space, request.body.effect
         effect = effects.decode_optional_effect(
-            opening.open_ledger(space).get(effects.PREFIX + key)
+            factory.open_ledger(space).get(effects.PREFIX + key)
         )
         if effect is not None and effect.state == "done":
             self._finished.add(request.id)

@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 import msgspec
 
-from waggle.base.errors import WaggleError
-from waggle.ledger import effects, opening
+from waggle.errors import WaggleError
+from waggle.ledger import effects, factory
+from waggle.ledger.base import WriteConflictError
 from waggle.ledger.effects import PREFIX, Effect
-from waggle.ledger.ledger import WriteConflictError
 from waggle.ledger.once import (
     EffectDirectory,
     OnceRequest,
@@ -70,7 +70,7 @@ def call_once(
         idempotency_window_s=idempotent_s,
         wait_s=wait_s,
     )
-    effect_dir = EffectDirectory(space, opening.open_ledger(space), key)
+    effect_dir = EffectDirectory(space, factory.open_ledger(space), key)
     recorded_effect = read_cached_effect(space.store_dir, space.name, request)
     if recorded_effect is not None:
         return cast("R", _load_result(effect_dir, key, recorded_effect))
@@ -123,7 +123,7 @@ class Saga:
     def __init__(self, space: LocalSpace, name: str) -> None:
         self._space = space
         self._name = name
-        self._ledger = opening.open_ledger(space)
+        self._ledger = factory.open_ledger(space)
         self._steps: list[tuple[str, Callable[[Any], object] | None, Any, float]] = []
         """The steps to undo: key, undo function, result and idempotency window."""
         self._is_rolling_back = False

@@ -13,9 +13,9 @@ from collections.abc import Iterable, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.clock import is_in_future
-from waggle.base.ids import compute_genesis_hash, compute_next_digest
 from waggle.log.entry import Envelope, decode_envelope
+from waggle.utils.clock import is_in_future
+from waggle.utils.ids import compute_genesis_hash, compute_next_digest
 
 NESTING_MAX = 32
 """The maximum nesting of arrays and objects.

@@ -15,7 +15,8 @@ from typing import Annotated, ClassVar, TypeVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import (
+from waggle.errors import WaggleError
+from waggle.utils.clock import (
     ENTRY_BYTES_MAX,
     KEY_CHARS_MAX,
     LEASE_S_MAX,
@@ -24,9 +25,8 @@ from waggle.base.clock import (
     NAME_CHARS_MAX,
     make_timestamp,
 )
-from waggle.base.errors import WaggleError
-from waggle.base.shape import Model
-from waggle.base.words import escape_confusables
+from waggle.utils.model import Model
+from waggle.utils.text import escape_confusables
 
 Id = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 Oid = Annotated[str, Meta(pattern=r"^[0-9a-f]{40}\Z")]
@@ -183,9 +183,7 @@ def validate_body(decode: Callable[[bytes], Body], encoded: bytes) -> None:
     try:
         decode(encoded)
     except msgspec.ValidationError as error:
-        from waggle.base.words import (
-            describe_validation_error,  # imported lazily to keep votes fast
-        )
+        from waggle.utils.text import describe_validation_error
 
         raise WaggleError(
             "invalid", describe_validation_error(error), "Correct the value; nothing was appended."

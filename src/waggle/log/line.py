@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import json
 
-from waggle.base.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
-from waggle.base.errors import WaggleError
-from waggle.base.ids import blake2b
+from waggle.errors import WaggleError
+from waggle.utils.clock import ENTRY_BYTES_MAX, KEY_CHARS_MAX, NAME_CHARS_MAX
+from waggle.utils.ids import blake2b
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

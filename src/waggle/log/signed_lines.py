@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec import Meta, Struct
 
-from waggle.base.clock import ENTRY_BYTES_MAX, SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
-from waggle.base.errors import WaggleError
-from waggle.base.ids import derive_replica_id, is_entry_id, is_replica_id, validate_space_name
+from waggle.errors import WaggleError
 from waggle.log.entry import Id
+from waggle.utils.clock import ENTRY_BYTES_MAX, SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
+from waggle.utils.ids import derive_replica_id, is_entry_id, is_replica_id, validate_space_name
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

@@ -5,7 +5,7 @@ A test checks every command in this text against the command registry.
 
 from __future__ import annotations
 
-from waggle.onboarding.parts import MarkedLines, WholeFile
+from waggle.onboarding.managed_blocks import MarkedLines, WholeFile
 
 _SECTION_BODY = """\
  (written by `waggle init`; the text between the markers will be replaced) -->

@@ -17,10 +17,10 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.base.clock import timestamp_to_millis
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.log.entry import Body, Entry, Id
-from waggle.state.task_kinds import SupersededIds
+from waggle.state.task_entries import SupersededIds
+from waggle.utils.clock import timestamp_to_millis
 from waggle.view.view import Tables, encode_json_array
 
 LEASE_S_MAX = 30 * 24 * 3600

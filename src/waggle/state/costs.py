@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import Struct
 
-from waggle.base.shape import Model
-from waggle.choice import candidates, checks
-from waggle.state import asks, tasks
+from waggle.ranking import candidates, checks
+from waggle.state import query_costs, tasks
 from waggle.state.runs import Usage, list_run_usage
+from waggle.utils.model import Model
 
 
 class Cost(Model, frozen=True, kw_only=True):
@@ -66,7 +66,7 @@ def compute_spend_since(
 
     `replicas` restricts the sum to those devices, because others can report anything.
     """
-    usages = [*list_run_usage(db, since_ms), *asks.list_query_usage(db, since_ms)]
+    usages = [*list_run_usage(db, since_ms), *query_costs.list_query_usage(db, since_ms)]
     return sum_costs(_filter_by_replica(usages, replicas), ()).cost_microusd or 0
 
 

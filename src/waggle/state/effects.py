@@ -14,10 +14,10 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import timestamp_to_millis
-from waggle.base.shape import Model
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name
 from waggle.log.statements import SignedStatement
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.model import Model
 from waggle.view.view import Tables, build_upsert_sql
 
 OUT_CHARS_MAX = 32 * 1024

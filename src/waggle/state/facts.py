@@ -15,10 +15,10 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.errors import WaggleError
-from waggle.base.ids import require_unique_match
+from waggle.errors import WaggleError
 from waggle.log.entry import Body, Entry, Id
 from waggle.state.registers import IndexedText, Registers, RegisterWrite, Row
+from waggle.utils.ids import require_unique_match
 from waggle.view.view import Tables
 
 TERM_CHARS_MAX = 256

@@ -16,7 +16,14 @@ from msgspec import Struct
 
 from waggle.log.entry import Entry
 from waggle.state.registers import Register, Registers, RegisterWrite, Row
-from waggle.state.task_kinds import FIELDS, Field, TaskAdd, TaskEdit, TaskRemove, encode_field_value
+from waggle.state.task_entries import (
+    FIELDS,
+    Field,
+    TaskAdd,
+    TaskEdit,
+    TaskRemove,
+    encode_field_value,
+)
 from waggle.view.view import Tables
 
 

@@ -15,8 +15,8 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import LEASE_S
 from waggle.log.entry import Body, Entry, Lease
+from waggle.utils.clock import LEASE_S
 from waggle.view.view import Tables, build_upsert_sql
 
 ROLES_MAX = 16

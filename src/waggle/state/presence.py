@@ -8,10 +8,10 @@ from typing import Generic, Literal, TypeVar
 
 from msgspec import Struct
 
-from waggle.base.clock import DRIFT_MS_MAX, LEASE_S_MIN, timestamp_to_millis
-from waggle.log.beat import Heartbeat
+from waggle.log.heartbeat import Heartbeat
 from waggle.state.members import Membership
-from waggle.store.beats import DetectorState, ReceivedHeartbeat
+from waggle.store.heartbeats import DetectorState, ReceivedHeartbeat
+from waggle.utils.clock import DRIFT_MS_MAX, LEASE_S_MIN, timestamp_to_millis
 
 # --- --- Failure detection --- -------------------------------------------------------------------
 # This is the phi accrual failure detector, which uses only arrival times (Hayashibara, Defago,

@@ -22,7 +22,7 @@ from typing import Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
-from waggle.base.ids import blake2b
+from waggle.utils.ids import blake2b
 from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
 
 ALWAYS = 2**63 - 1

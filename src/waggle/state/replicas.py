@@ -6,8 +6,8 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.history import proofs
 from waggle.log.chain import Head
+from waggle.logstore import fork_proofs
 from waggle.space import LocalSpace
 from waggle.view import trust
 from waggle.view.trust import EffectiveDecision, LogScan, TrustLimits
@@ -56,7 +56,7 @@ def list_replicas(space: LocalSpace) -> list[Replica]:
     agents = trust.load_agent_names(db)
     admitted = space.view.get_accepted_heads()
     own = space.journal.replica
-    proven_forks = proofs.list_proven_forks(space.journal, space.name)
+    proven_forks = fork_proofs.list_proven_forks(space.journal, space.name)
     replicas = []
     mentioned = {*decisions.effective, *decisions.admitted, *space.view.policy.trusted}
     for replica in sorted({own, *scans, *mentioned}):

@@ -9,8 +9,8 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import make_timestamp
 from waggle.log.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid
+from waggle.utils.clock import make_timestamp
 from waggle.view.view import Tables, build_upsert_sql
 
 EndStatus = Literal["done", "empty", "crashed", "timeout", "limit", "held", "stopped", "paused"]
@@ -386,8 +386,6 @@ def list_latest_checkpoints(db: sqlite3.Connection, task: str) -> list[LatestChe
 
 def get_checkpoint_ref(space: str, task: str, run: str) -> str:
     """Return the name of the local ref that holds a run's latest checkpoint."""
-    from waggle.git.private import (
-        format_private_ref,  # lazy, so that reading runs loads no git code
-    )
+    from waggle.git.private_refs import format_private_ref
 
     return format_private_ref("checkpoint", space, task[:16], run)

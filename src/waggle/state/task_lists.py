@@ -7,11 +7,11 @@ from collections.abc import Iterable, Sequence
 from contextlib import closing
 from typing import Literal
 
-from waggle.base.shape import Model
 from waggle.state import claims
 from waggle.state.fields import SQL_PARAMETERS_MAX
-from waggle.state.task_kinds import State
+from waggle.state.task_entries import State
 from waggle.state.tasks import BLOCKED, COLUMNS, READY, STUCK, Task, row_to_task
+from waggle.utils.model import Model
 from waggle.view.view import encode_json_array
 
 _TITLE = "json_extract(coalesce(now, body), '$.title')"

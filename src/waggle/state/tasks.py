@@ -12,17 +12,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.ids import require_unique_match
 from waggle.log.entry import Body, Entry
-from waggle.state import fields, task_kinds
+from waggle.state import fields, task_entries
+from waggle.state.duplicate_titles import hash_title_stems
 from waggle.state.fields import (
     Fields,
     find_edits_surviving_removal,
     query_in_chunks,
     read_edited_fields,
 )
-from waggle.state.similar import hash_title_stems
-from waggle.state.task_kinds import (
+from waggle.state.task_entries import (
     KINDS,
     State,
     TaskAdd,
@@ -32,6 +31,7 @@ from waggle.state.task_kinds import (
     WorkPaths,
     task_add_decoder,
 )
+from waggle.utils.ids import require_unique_match
 from waggle.view.view import Tables, encode_json_array
 
 __all__ = [
@@ -103,7 +103,7 @@ CREATE TABLE task_dep(task TEXT, needs TEXT, PRIMARY KEY(task, needs)) WITHOUT R
 CREATE INDEX task_needed ON task_dep(needs);
 CREATE TABLE task_label(label TEXT, n INTEGER, PRIMARY KEY(label, n)) WITHOUT ROWID;
 CREATE TABLE task_word(word INTEGER, n INTEGER, PRIMARY KEY(word, n)) WITHOUT ROWID;
-{task_kinds.BOUNDS_SCHEMA}{fields.SCHEMA}"""
+{task_entries.BOUNDS_SCHEMA}{fields.SCHEMA}"""
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW task AS SELECT * FROM main.task
   WHERE at <= began() OR by NOT IN (SELECT value FROM json_each(rivals()));
@@ -116,7 +116,7 @@ DIGESTS: Mapping[str, str] = {
     "task_dep": "SELECT * FROM task_dep ORDER BY task, needs",
     "task_label": "SELECT label, id FROM task_label JOIN task USING(n) ORDER BY label, id",
     "task_word": "SELECT word, id FROM task_word JOIN task USING(n) ORDER BY word, id",
-    "task_bound": task_kinds.BOUNDS_DIGEST,
+    "task_bound": task_entries.BOUNDS_DIGEST,
     **fields.DIGESTS,
 }
 
@@ -138,7 +138,7 @@ class TaskFold:
         edits = [(entry, body) for entry, body in pairs if isinstance(body, TaskEdit)]
         removals = [(entry, body) for entry, body in pairs if isinstance(body, TaskRemove)]
         bounds = [(entry, body) for entry, body in pairs if isinstance(body, TaskBound)]
-        task_kinds.fold_bounds(db, bounds)
+        task_entries.fold_bounds(db, bounds)
         touched = fields.fold_edits(tables, edits)
         touched |= fields.fold_removals(db, removals)
         changes = TaskChanges()
@@ -158,7 +158,7 @@ def row_to_task(db: sqlite3.Connection, row: _Columns) -> Task:
         by=by,
         at=at,
         seq=seq,
-        body=task_kinds.fill_unset_fields(db, task_id, by, task_add_decoder.decode(body)),
+        body=task_entries.fill_unset_fields(db, task_id, by, task_add_decoder.decode(body)),
         state=state,
         visible=bool(visible),
         conflicts=conflicts,
@@ -252,7 +252,7 @@ def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
 
 def read_work_paths(db: sqlite3.Connection, task: Task) -> WorkPaths:
     """Return the globs that the task's owner opened or closed to candidates."""
-    body = task_kinds.find_latest_bound(db, task.id, task.by.partition("/")[0]) or task.body
+    body = task_entries.find_latest_bound(db, task.id, task.by.partition("/")[0]) or task.body
     if isinstance(body, TaskAdd) and body.protect:  # `protect` replaced the default
         return WorkPaths(opened=("**",), closed=body.protect)
     return WorkPaths(opened=body.work, closed=body.closed)

@@ -12,11 +12,11 @@ from typing import Any, Literal, TypeVar, get_args, get_origin
 import msgspec
 from msgspec import Struct
 
-from waggle.base.clock import CONTENT_BYTES_HARD_MAX, CONTENT_BYTES_MAX
-from waggle.base.errors import WaggleError
-from waggle.base.files import decode_text, write_private_file
-from waggle.base.ids import is_replica_id, validate_space_name
+from waggle.errors import WaggleError
 from waggle.git.locate import LOG_REF_PREFIX
+from waggle.utils.clock import CONTENT_BYTES_HARD_MAX, CONTENT_BYTES_MAX
+from waggle.utils.files import decode_text, write_private_file
+from waggle.utils.ids import is_replica_id, validate_space_name
 
 S = TypeVar("S", bound=Struct)
 CONFIG_FILE = "config.toml"

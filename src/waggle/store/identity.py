@@ -12,11 +12,11 @@ import json
 import os
 import sys
 
-from waggle.base.errors import WaggleError
-from waggle.base.files import fsync_directory, write_private_file
-from waggle.base.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
+from waggle.errors import WaggleError
 from waggle.log.line import encode_body, validate_name
 from waggle.store.journal import Journal, PendingLine
+from waggle.utils.files import fsync_directory, write_private_file
+from waggle.utils.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -25,24 +25,24 @@ import sqlite3
 import sys
 from contextlib import contextmanager
 
-from waggle.base.clock import (
+from waggle.errors import WaggleError
+from waggle.log.line import make_key_reused_error
+from waggle.log.line import prepend_timestamp as make_line
+from waggle.store.wakeup import wake_daemon
+from waggle.utils.clock import (
     DRIFT_MS_MAX,
     advance_clock,
     is_in_future,
     make_timestamp,
     next_timestamp,
 )
-from waggle.base.errors import WaggleError
-from waggle.base.files import (
+from waggle.utils.files import (
     connect_database,
     defer_close,
     load_in_memory_copy,
     translate_sqlite_error,
 )
-from waggle.base.ids import compute_genesis_hash, compute_next_digest
-from waggle.log.line import make_key_reused_error
-from waggle.log.line import prepend_timestamp as make_line
-from waggle.store.bell import wake_daemon
+from waggle.utils.ids import compute_genesis_hash, compute_next_digest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

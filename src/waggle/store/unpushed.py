@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from waggle.base.shape import Model
-from waggle.git.private import format_private_ref, list_private_refs
+from waggle.git.private_refs import format_private_ref, list_private_refs
 from waggle.git.repo import PUBLISHED_REF_PREFIXES
+from waggle.utils.model import Model
 
 if TYPE_CHECKING:
-    from waggle.git.real import Objects
+    from waggle.git.libgit2 import Objects
     from waggle.git.repo import Repo
 
 

@@ -15,30 +15,30 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from waggle.base.errors import WaggleError
-from waggle.git.host import Transport
+from waggle.errors import WaggleError
 from waggle.git.remote import Remote, compute_project_id, get_remote_url
+from waggle.git.transport import Transport
 from waggle.space import LocalSpace
 from waggle.state.presence import FailureDetector
-from waggle.store.bell import WakeupListener, hold_daemon_lock
 from waggle.store.config import (
     Config,
     convert_settings,
     find_unknown_settings,
     format_unknown_settings,
 )
-from waggle.sync.beats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
-from waggle.sync.conversation import (
+from waggle.store.wakeup import WakeupListener, hold_daemon_lock
+from waggle.sync.git_sync import Exchanged, GitSync, Report, publish_withheld_commits
+from waggle.sync.gossip import Gossip
+from waggle.sync.heartbeats import DAEMON_INTERVAL_MS, AgentKey, LiveHeartbeats
+from waggle.sync.peer import Peer, make_loop_waker
+from waggle.sync.rate_limit import Backoff, choose_relay, compute_sync_interval_s
+from waggle.sync.space_session import (
     DaemonConfig,
     DaemonEvent,
     DaemonEventKind,
     Executors,
     SpaceSession,
 )
-from waggle.sync.exchange import Exchanged, GitSync, Report, publish_withheld_commits
-from waggle.sync.manners import Backoff, choose_relay, compute_sync_interval_s
-from waggle.sync.peer import Peer, make_loop_waker
-from waggle.sync.talk import Gossip
 from waggle.sync.wire import TOPIC_HEARTBEAT, TOPIC_SEGMENT
 from waggle.sync.zenoh import LiveSettings
 

@@ -16,9 +16,8 @@ from typing import Generic, Literal, TypeVar
 
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
-from waggle.base.ids import is_replica_id
-from waggle.sync import meeting
+from waggle.errors import WaggleError
+from waggle.sync import local_discovery
 from waggle.sync.wire import (
     MESSAGE_BYTES_MAX,
     RESPONSE_BYTES_MAX,
@@ -35,6 +34,7 @@ from waggle.sync.zenoh import (
     build_network_config,
     validate_settings,
 )
+from waggle.utils.ids import is_replica_id
 
 T = TypeVar("T")
 SENDERS_MAX = 256
@@ -201,7 +201,7 @@ class Peer:
         self._present: dict[tuple[str, str], set[ZenohSession]] = {}
         """The sessions that can see a daemon, by space and daemon."""
         self._sessions: list[ZenohSession] = []
-        self._local_endpoints: meeting.LocalEndpoints | None = None
+        self._local_endpoints: local_discovery.LocalEndpoints | None = None
         self._lock = threading.RLock()
         self._closed = threading.Event()
 
@@ -332,7 +332,7 @@ class Peer:
         """Open the session with this user's other daemons of this project on this machine."""
         directory = os.path.join(directory, self.project[:16])
         for tries_left in reversed(range(PORT_TRIES)):
-            with meeting.reserve_endpoint(directory, self.replica[:16]) as endpoints:
+            with local_discovery.reserve_endpoint(directory, self.replica[:16]) as endpoints:
                 try:
                     session = ZenohSession(
                         build_local_config(endpoints.endpoint, endpoints.peers), self

@@ -13,15 +13,13 @@ from typing import TYPE_CHECKING, Literal, get_args
 
 from msgspec import Struct
 
-from waggle.base.files import hold_lock
-from waggle.base.ids import is_replica_id
-from waggle.git.program import MissingObjectError
 from waggle.git.remote import UNKNOWN_REFS_MAX, Mirror, RejectedRef, Remote, select_refs_under
-from waggle.git.trouble import Trouble, make_remote_failure
-from waggle.history.filtered import classify_rewrite, collect_surviving_entries
-from waggle.history.frames import InvalidSegmentError, SegmentReader
-from waggle.history.seal import format_log_ref, refresh_allowed_signers
-from waggle.history.tips import (
+from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.subprocess_git import MissingObjectError
+from waggle.logstore.commit import format_log_ref, refresh_allowed_signers
+from waggle.logstore.rewritten import classify_rewrite, collect_surviving_entries
+from waggle.logstore.segments import InvalidSegmentError, SegmentReader
+from waggle.logstore.tips import (
     Finding,
     FindingKind,
     RefusalCache,
@@ -29,9 +27,11 @@ from waggle.history.tips import (
     TipUpdate,
     plan_tip_update,
 )
+from waggle.utils.files import hold_lock
+from waggle.utils.ids import is_replica_id
 
 if TYPE_CHECKING:
-    from waggle.git.real import Objects
+    from waggle.git.libgit2 import Objects
     from waggle.space import LocalSpace
     from waggle.store.journal import PendingLine
 

@@ -15,11 +15,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
-from waggle.base.errors import WaggleError
-from waggle.base.ids import is_hex, is_replica_id, validate_space_name
-from waggle.log.beat import SignedHeartbeats, Space
+from waggle.errors import WaggleError
+from waggle.log.heartbeat import SignedHeartbeats, Space
 from waggle.log.signed_lines import SEQ_MAX, Replica, Seq, SignedLines, check_message_limits
+from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
+from waggle.utils.ids import is_hex, is_replica_id, validate_space_name
 
 ROOT = "waggle/1"
 SPACE_KEY_CHARS = 32

@@ -16,7 +16,7 @@ import zenoh
 from msgspec import Struct
 from zenoh.handlers import Callback
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.sync.wire import (
     MESSAGE_BYTES_MAX,
     PUBLISHED_TOPICS,
@@ -400,7 +400,7 @@ class ZenohSession:
             declared, self._declared = self._declared, []
         for entity in reversed(declared):
             try:
-                entity.undeclare_all()
+                entity.undeclare()
             except zenoh.ZError:
                 continue  # the session was already closed, which undeclares everything
 

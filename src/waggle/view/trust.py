@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 import msgspec
 from msgspec import Meta, Struct
 
-from waggle.base.clock import MILLIS_MAX, is_in_future
-from waggle.base.ids import REPLICA_CHARS
 from waggle.log import chain
 from waggle.log.chain import Head, Link
 from waggle.log.entry import Count, Id, build_decoders
 from waggle.log.statements import SignedStatement, find_rejection_reason
+from waggle.utils.clock import MILLIS_MAX, is_in_future
+from waggle.utils.ids import REPLICA_CHARS
 
 if TYPE_CHECKING:
-    from waggle.history.logs import LogEnds
+    from waggle.logstore.reader import LogEnds
 
 
 # --- how much of a log is accepted ---------------------------------------------------------------

@@ -18,18 +18,18 @@ from typing import Protocol
 
 import msgspec
 
-from waggle.base.errors import WaggleError
-from waggle.base.files import (
+from waggle.errors import WaggleError
+from waggle.log.chain import Head
+from waggle.log.entry import Body, Entry, build_decoders
+from waggle.log.statements import SignedStatement, find_rejection_reason
+from waggle.utils.files import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,
     defer_close,
     translate_sqlite_error,
 )
-from waggle.base.ids import blake2b
-from waggle.log.chain import Head
-from waggle.log.entry import Body, Entry, build_decoders
-from waggle.log.statements import SignedStatement, find_rejection_reason
-from waggle.view import glance, trust
+from waggle.utils.ids import blake2b
+from waggle.view import fast_read, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 
 INTERN_CACHE_MAX = 1 << 16
@@ -219,7 +219,7 @@ class View:
         copy: bool = False,
     ) -> None:
         """Open the view. With `copy`, fold into a temporary in-memory copy."""
-        self.path = glance.get_view_path(store_dir, space)
+        self.path = fast_read.get_view_path(store_dir, space)
         self.folds = tuple(folds)
         self.policy = policy
         names = [[fold.name, fold.version] for fold in folds]
@@ -258,7 +258,7 @@ class View:
         _drop_all_tables(db)
         for schema in (
             _SCHEMA,
-            glance.SCHEMA,
+            fast_read.SCHEMA,
             trust.SCANNED_SCHEMA,
             *(fold.schema for fold in self.folds),
         ):
@@ -310,17 +310,17 @@ class View:
             raise translate_sqlite_error(error, self.path) from error
 
     def get_accepted_heads(self) -> dict[str, Head]:
-        rows = glance.read_accepted_vector(self.db)
+        rows = fast_read.read_accepted_vector(self.db)
         return {
             replica: Head(seq, entry_id, timestamp) for replica, seq, entry_id, timestamp in rows
         }
 
     def get_latest_timestamp(self) -> int:
-        return glance.get_latest_timestamp(self.db)
+        return fast_read.get_latest_timestamp(self.db)
 
     def set_accepted_head(self, replica: str, head: Head) -> None:
         """Advance the accepted vector, in the transaction that folded the entries up to `head`."""
-        glance.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
+        fast_read.set_accepted_head(self.db, replica, head.seq, head.id, head.at)
 
     def get_reappended_ids(self) -> dict[str, str]:
         """Map the id of each entry that was appended again to its original id."""
@@ -466,7 +466,7 @@ def build_upsert_sql(table: str, key: str, values: str, order_columns: str = "at
 
 def get_fold_progress(db: sqlite3.Connection, replica: str) -> tuple[int, int]:
     """Return the last folded seq of a log, and the number of faulty entries in the view."""
-    seqs = {log_replica: seq for log_replica, seq, _, _ in glance.read_accepted_vector(db)}
+    seqs = {log_replica: seq for log_replica, seq, _, _ in fast_read.read_accepted_vector(db)}
     (faulty_count,) = db.execute("SELECT count(*) FROM skipped WHERE reason<>''").fetchone()
     return seqs.get(replica, 0), faulty_count
 

@@ -14,12 +14,14 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
-from waggle.base.words import shorten_id
+from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.git.program import Git, GitFailedError
+from waggle.git.subprocess_git import Git, GitFailedError
+from waggle.utils.text import shorten_id
 from waggle.worktree import commits, lfs
-from waggle.worktree.applied import (
+from waggle.worktree.atomic_replace import NO_FILE, fingerprint_file
+from waggle.worktree.commits import ABSENT, FileChange, list_file_changes
+from waggle.worktree.undo_log import (
     TEMP_INDEX_CONFIG,
     AppliedRecord,
     apply_and_record,
@@ -35,8 +37,6 @@ from waggle.worktree.applied import (
     recover_interrupted_applies,
     require_work_tree,
 )
-from waggle.worktree.commits import ABSENT, FileChange, list_file_changes
-from waggle.worktree.exchange import NO_FILE, fingerprint_file
 
 
 class ApplyResult(Struct, frozen=True, kw_only=True):

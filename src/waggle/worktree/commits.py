@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
+from waggle.errors import WaggleError
 from waggle.git.locate import Repository, read_head_commit
-from waggle.git.program import EMPTY_TREE, Git
 from waggle.git.repo import TREE_MODE, parse_tree
+from waggle.git.subprocess_git import EMPTY_TREE, Git
 
 DIFF_OPTIONS = ("-p", "-M", "--text", "--unified=0")
 """Options for a diff from which a candidate's attributes or drivers cannot hide content."""
@@ -323,7 +323,7 @@ def measure_change_size(repository: Repository, base: str | None, commit: str) -
         path_blobs = [
             (change.path, getattr(change, side))
             for change in changes
-            if getattr(change, side).strip_signatures("0")
+            if getattr(change, side).strip("0")
         ]
         with_sizes = zip(
             path_blobs, get_object_sizes(repository, [blob for _, blob in path_blobs]), strict=True

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 
 from waggle.git.locate import Repository
-from waggle.git.program import Git
-from waggle.worktree import commits, folders
-from waggle.worktree.folders import Worktree
+from waggle.git.subprocess_git import Git
+from waggle.worktree import commits, run_dirs
+from waggle.worktree.run_dirs import Worktree
 
 HOOK_NAMES = ("pre-commit", "prepare-commit-msg", "commit-msg")
 """The hooks that can refuse a commit, in the order in which git runs them."""
@@ -121,7 +121,7 @@ def install_hooks(repository: Repository, hooks: CommitHooks, checkout: Worktree
     for directory, checkout_path in directories.items():
         for source in _list_files(directory, recursive=True):
             path = os.path.join(checkout_path, os.path.relpath(source, directory))
-            if folders.is_path_free(checkout.tree, path):
+            if run_dirs.is_path_free(checkout.tree, path):
                 _install_file(repository, source, checkout, path)
     targets = [os.path.realpath(os.path.join(hooks.directory, name)) for name in hooks.names]
     return external_paths + [path for path in targets if external_paths and os.path.exists(path)]

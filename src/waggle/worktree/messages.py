@@ -14,9 +14,9 @@ import zlib
 from collections.abc import Iterator
 
 from waggle.git.locate import Repository
-from waggle.worktree import homes
+from waggle.worktree import agent_home
 from waggle.worktree.commits import NEUTRAL_AUTHOR, open_common_git
-from waggle.worktree.folders import Worktree
+from waggle.worktree.run_dirs import Worktree
 
 COMMITS_MAX = 100
 MESSAGE_CHARS_MAX = 4096
@@ -85,12 +85,14 @@ def _resolve_head(tree: Worktree) -> str | None:
 
 
 def _read_text(tree: Worktree, path: str, bytes_max: int = 4096) -> str:
-    return os.fsdecode(homes.read_file_start(tree.tree, f".git/{path}", bytes_max) or b"").strip()
+    return os.fsdecode(
+        agent_home.read_file_start(tree.tree, f".git/{path}", bytes_max) or b""
+    ).strip()
 
 
 def _read_loose_commit(tree: Worktree, commit: str) -> bytes:
     path = f".git/objects/{commit[:2]}/{commit[2:]}"
-    compressed = homes.read_file_start(tree.tree, path, _COMMIT_BYTES_MAX) or b""
+    compressed = agent_home.read_file_start(tree.tree, path, _COMMIT_BYTES_MAX) or b""
     try:
         data = zlib.decompressobj().decompress(compressed, _COMMIT_BYTES_MAX)
     except zlib.error:  # it is missing or corrupt, so there is no message
@@ -123,7 +125,10 @@ def _copy_packs(tree: Worktree, destination: str) -> None:
     bytes_left = _PACKED_BYTES_MAX
     for name in names:
         if name.endswith((".idx", ".pack")):
-            data = homes.read_file_start(tree.tree, f".git/objects/pack/{name}", bytes_left) or b""
+            data = (
+                agent_home.read_file_start(tree.tree, f".git/objects/pack/{name}", bytes_left)
+                or b""
+            )
             bytes_left -= len(data)
             with open(os.path.join(destination, name), "wb") as file:
                 file.write(data)

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from tests.exam.project.stranger import run_command, write_project
 
-from waggle.exam.blockers import find_blocker
-from waggle.exam.ecosystems.ecosystem import Blocker
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.environment_errors import find_blocker
 
 OUTPUTS = Path(__file__).parent / "outputs"
 TEST = "def test_it():\n    assert {}\n"

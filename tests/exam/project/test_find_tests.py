@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.exam.project.stranger import build_environment, run_command, write_project
 
-from waggle.exam.project import adapt_to_setup, find_test_command
+from waggle.testrunner.detect import adapt_to_setup, find_test_command
 
 CALC = "def double(x):\n    return x + x\n"
 PYTEST_TEST = "from calc import double\n\n\ndef test_double():\n    assert double(2) == 4\n"

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from tests.exam.project.stranger import write_project
 
-from waggle.exam.ecosystems import ECOSYSTEMS
-from waggle.exam.ecosystems.node import NODE
-from waggle.exam.ecosystems.project import Project
-from waggle.exam.ecosystems.python.packages import build_setup_commands, find_declared_package
-from waggle.exam.project import suggest_build_options
+from waggle.testrunner.detect import suggest_build_options
+from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems.node import NODE
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.python.packages import build_setup_commands, find_declared_package
 
 PYTEST = "python -m pytest"
 VENV_PIP_INSTALL = "python3 -m venv .venv && .venv/bin/python -m pip install"

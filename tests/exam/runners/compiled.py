@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from waggle.exam import reporting
-from waggle.exam.ecosystems.kit import ReporterEnv
-from waggle.exam.reporting import reports
-from waggle.exam.results import TestResults
+from waggle.testrunner import reporting
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
+from waggle.testrunner.reporting import junit
+from waggle.testrunner.results import TestResults
 
 HOME = os.environ["HOME"]
 """The real home directory, read before tests replace it. Toolchains and their caches are there."""
@@ -44,7 +44,7 @@ def make_reporter_env(tree: Path, **fields: object) -> ReporterEnv:
         failing_canary="Qd4e5f6",
         **fields,  # type: ignore[arg-type] # its other fields
     )
-    reports.write_start_marker(reporter_env)
+    junit.write_start_marker(reporter_env)
     return reporter_env
 
 

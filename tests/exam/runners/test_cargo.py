@@ -8,10 +8,10 @@ from pathlib import Path
 
 from tests.exam.runners.compiled import require_program, run_shell, run_tests, write_files
 
-from waggle.exam.ecosystems.rust import controls
-from waggle.exam.results import compare_results
+from waggle.testrunner.ecosystems.rust import canaries
+from waggle.testrunner.results import compare_results
 
-RUNNER = os.path.join(controls.HERE, "cargo-test.sh")
+RUNNER = os.path.join(canaries.HERE, "cargo-test.sh")
 
 SUMS = """\
 /// Adds.

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from tests.exam.runners.compiled import require_program, run_shell, run_tests, write_files
 
-from waggle.exam.ecosystems import go
-from waggle.exam.results import compare_results
+from waggle.testrunner.ecosystems import go
+from waggle.testrunner.results import compare_results
 
 PROJECT = {
     "go.mod": "module example.com/sums\n\ngo 1.21\n",

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.exam.runners.compiled import require_program, run_tests, write_files
 
-from waggle.exam.results import compare_results
+from waggle.testrunner.results import compare_results
 
 PROJECT = {
     "pom.xml": """\

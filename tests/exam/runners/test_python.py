@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.exam.runners.compiled import run_tests, write_files
 
-from waggle.exam.results import compare_results
+from waggle.testrunner.results import compare_results
 
 PYTHON = f"'{sys.executable}'"
 PROJECT = {

@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.exam.runners.compiled import make_reporter_env, write_files
 
-from waggle.exam.ecosystems.kit import ReportedTest
-from waggle.exam.reporting import reports
-from waggle.exam.results import TestOutcome
+from waggle.testrunner.ecosystems.reporter_env import ReportedTest
+from waggle.testrunner.reporting import junit as reports
+from waggle.testrunner.results import TestOutcome
 
 JUNIT = """\
 <?xml version="1.0" encoding="iso-8859-1"?>

@@ -1,0 +1,115 @@
+"""Starting an agent's process: its command line, environment and ports in the sandbox."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from waggle.agents import clients
+from waggle.agents.credentials import LoginManager, drop_location_overrides
+from waggle.agents.reports import REPORT_FILE
+from waggle.log.entry import Agent
+from waggle.sandbox.base import ProgramStart
+from waggle.state.runs import Run
+from waggle.state.tasks import Task
+from waggle.testrunner.relative_paths import strip_leading_cd
+from waggle.testrunner.runner import TestEnvironment
+from waggle.worktree.run_dirs import Worktree
+
+PORTS_PER_AGENT = 10
+"""The number of ports that each agent gets for its own servers."""
+PROMPT_CHARS_MAX = 30_000
+"""A longer prompt is left out of the environment, whose size is limited."""
+
+
+def build_start(  # noqa: PLR0913 - the arguments are independent
+    test_env: TestEnvironment,
+    logins: LoginManager,
+    tree: Worktree,
+    command: clients.AgentCommand,
+    task: Task,
+    *,
+    prompt: str,
+    session: str | None,
+    variables: Mapping[str, str],
+    broker: str,
+) -> tuple[ProgramStart, bytes]:
+    """Return how to start `command` on `task` in `tree`, and its standard input."""
+    environ, repo_root = test_env.environ, test_env.repository.work_tree
+    if test_env.box.is_confined:  # otherwise it uses the user's real home directory
+        logins.attach_home(command.client, tree.home)
+        environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
+    directory, tests = task.body.folder or "", task.body.tests
+    if not os.path.isdir(os.path.join(tree.tree, directory)):
+        directory = ""  # the user was in a directory that git does not track
+    launch = clients.build_launch(
+        replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
+        prompt,
+        sandboxed=test_env.box.kind == "box",
+        tests=tuple(
+            dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)])
+        ),
+        session=session,
+    )
+    start = test_env.box.wrap_command(
+        tree,
+        launch.argv,
+        {**environ, **launch.env, **variables},
+        network=True,
+        broker_socket=broker,
+        exposed_paths=find_paths_in_argv(launch.argv, repo_root) if repo_root else (),
+        is_key_allowed=clients.build_api_key_filter(command),
+        directory=directory,
+    )
+    return start, launch.stdin
+
+
+def build_variables(space: str, run: Run, by: Agent, prompt: str, home: str) -> dict[str, str]:
+    """Return the environment variables that tell an agent about its `run`."""
+    ports = allocate_ports(run.task, run.slot)
+    values = {
+        "PORT": str(ports[0]),
+        "WAGGLE_PORTS": f"{ports[0]}-{ports[-1]}",
+        "WAGGLE_PROMPT": prompt if len(prompt) < PROMPT_CHARS_MAX else None,
+        "WAGGLE_TASK": run.task,
+        "WAGGLE_SPACE": space,
+        "WAGGLE_AGENT": by.name,
+        "WAGGLE_RUN": run.label,
+        "WAGGLE_MODEL": by.model,
+        "WAGGLE_VENDOR": by.vendor,
+        "WAGGLE_SESSION": by.session,
+        "WAGGLE_REPORT": os.path.join(home, REPORT_FILE),
+    }
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def allocate_ports(task: str, slot: int) -> range:
+    """Return the ports for a run's servers. Agents share this machine's network.
+
+    The range is below the ephemeral ports and differs for every run of a race.
+    """
+    first = 20_000 + (int(task[:8], 16) + slot) % 1_000 * PORTS_PER_AGENT
+    return range(first, first + PORTS_PER_AGENT)
+
+
+def relativize_argv(argv: tuple[str, ...], repo_root: str, directory: str) -> tuple[str, ...]:
+    """Make the file arguments in `argv` relative to `directory` instead of `repo_root`."""
+    if not directory:
+        return argv
+    return tuple(
+        os.path.relpath(arg, directory)
+        if (index or os.sep in arg)
+        and not os.path.isabs(arg)
+        and os.path.isfile(os.path.join(repo_root, arg))
+        else arg
+        for index, arg in enumerate(argv)
+    )
+
+
+def find_paths_in_argv(argv: Sequence[str], repo_root: str) -> list[str]:
+    """Return the existing paths that `argv` names, which the sandbox must expose to the agent."""
+    values = [arg.partition("=")[2] if arg.startswith("-") else arg for arg in argv]
+    paths = [os.path.join(repo_root, arg) for arg in values if os.sep in arg]
+    return [path for path in paths if os.path.exists(path)]

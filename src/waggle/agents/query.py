@@ -1,0 +1,158 @@
+"""Asking an agent a question about a commit. Any changes that it makes are discarded."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable
+from datetime import UTC, datetime
+
+from msgspec import Struct
+
+from waggle.agents import clients
+from waggle.agents.credentials import LoginManager, drop_location_overrides
+from waggle.agents.launcher import find_paths_in_argv
+from waggle.agents.transcript_parser import TranscriptReader, TranscriptSummary, supplement_summary
+from waggle.sandbox import process
+from waggle.sandbox.process import ProcessEnd
+from waggle.state.query_costs import AskEnd
+from waggle.testrunner import runner
+from waggle.testrunner.runner import TestEnvironment
+from waggle.worktree import agent_home, run_dirs
+from waggle.worktree.run_dirs import Worktree
+
+ANSWER_BYTES_MAX = 256 * 1024
+"""The maximum number of bytes that are read from an answer."""
+
+
+class ClientAnswer(Struct, frozen=True, kw_only=True):
+    """An agent's answer to a query."""
+
+    spec: str
+    """The agent as the user specified it."""
+    command: clients.AgentCommand
+    summary: TranscriptSummary
+    process_end: ProcessEnd
+    text: str
+    """The content of the answer file, or everything the agent said if there is no such file."""
+    final_message: str = ""
+
+    def build_cost_entry(self, name: str, task: str | None = None) -> AskEnd:
+        """Return the log entry for this query's cost. `name` is the agent's role."""
+        return AskEnd(
+            command=clients.abbreviate_home(self.spec),
+            name=name,
+            task=task,
+            tokens=self.summary.tokens,
+            cost_microusd=self.summary.cost_microusd,
+        )
+
+
+class _FullTranscriptReader(TranscriptReader):
+    """A transcript reader that keeps all of a client's messages, not only the last one."""
+
+    def __init__(self, client: str | None) -> None:
+        super().__init__(client, lambda: datetime.fromtimestamp(0, UTC))
+        self.messages: list[str] = []
+
+    def record_message(self, message: object) -> str:
+        self.messages.append(str(message))
+        return super().record_message(message)
+
+
+async def query_agent(  # noqa: PLR0913 - the arguments are independent
+    test_env: TestEnvironment,
+    base: str,
+    spec: str,
+    prompt: str,
+    directory: str,
+    log_path: str,
+    *,
+    timeout_s: float,
+    run_label: str,
+    answer_file: str | None = None,
+    on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
+) -> ClientAnswer:
+    """Send `prompt` to an agent in a temporary checkout of `base` in `directory`.
+
+    Its output goes to `log_path`. `run_label` becomes WAGGLE_RUN. `answer_file` is a file at the
+    root of the checkout to which it can write its answer. `on_answer` receives the answer of every
+    agent that started, even if it fails or this call is cancelled, so that its cost is always
+    counted.
+    """
+    command = clients.resolve_agent_spec(spec)
+    tree = await runner.check_out_commit(test_env, directory, base)
+    logins = LoginManager(test_env.home, test_env.environ)
+    try:
+        if answer_file is not None:
+            with contextlib.suppress(FileNotFoundError):  # the project has no such file
+                os.remove(os.path.join(tree.tree, answer_file))
+        environ = test_env.environ
+        if test_env.box.is_confined:  # otherwise it uses the user's real home directory
+            logins.attach_home(command.client, tree.home)
+            environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
+        launch = clients.build_launch(command, prompt, sandboxed=test_env.box.kind == "box")
+        start = test_env.box.wrap_command(
+            tree,
+            launch.argv,
+            {**environ, **launch.env, "WAGGLE_RUN": run_label},
+            network=True,
+            exposed_paths=find_paths_in_argv(launch.argv, test_env.repository.work_tree or ""),
+            is_key_allowed=clients.build_api_key_filter(command),
+        )
+        with contextlib.suppress(FileNotFoundError):  # remove the log of an earlier query
+            os.remove(log_path)
+        pid_file = f"{directory}.process"
+        agent_process = await process.start_process(
+            start.argv,
+            cwd=start.cwd,
+            env=start.env,
+            stdin=launch.stdin,
+            log_path=log_path,
+            pid_file=pid_file,
+        )
+        process_end = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
+        try:
+            process_end = await process.wait_for_process(
+                agent_process, timeout_s, pid_file, log_path
+            )
+            process.remove_pid_file(pid_file)
+        finally:
+            answer = _read_answer(spec, tree, log_path, process_end, answer_file)
+            on_answer(answer)
+    finally:
+        logins.detach_home(tree.home)
+        await asyncio.to_thread(run_dirs.remove_run_dir, directory)
+    return answer
+
+
+def _read_answer(
+    spec: str, tree: Worktree, log_path: str, process_end: ProcessEnd, answer_file: str | None
+) -> ClientAnswer:
+    command = clients.resolve_agent_spec(spec)
+    file_content = (
+        agent_home.read_file_start(tree.tree, answer_file, ANSWER_BYTES_MAX)
+        if answer_file
+        else None
+    )
+    reader = _FullTranscriptReader(command.output_format)
+    reader.replay_log(log_path)
+    if file_content is not None:
+        text = file_content.decode(errors="replace")
+    elif reader.messages:  # Gemini CLI streams a sentence in pieces
+        text = ("" if command.output_format == "gemini" else "\n").join(reader.messages)[
+            :ANSWER_BYTES_MAX
+        ]
+    else:
+        raw_output = agent_home.read_file_start(*os.path.split(log_path), ANSWER_BYTES_MAX) or b""
+        text = raw_output.decode(errors="replace")
+    summary = supplement_summary(reader.finish(process_end.exit), command.client, tree.home)
+    return ClientAnswer(
+        spec=spec,
+        command=command,
+        summary=summary,
+        process_end=process_end,
+        text=text,
+        final_message=reader.final_message.text,
+    )

@@ -1,0 +1,200 @@
+"""Race progress: a live table on a terminal, and plain lines otherwise."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+
+from rich.console import Console
+from rich.live import Live
+from rich.table import Table
+from rich.text import Text
+
+from waggle.agents.events import Event
+from waggle.system import print_line
+from waggle.utils.text import replace_control_chars, sanitize_line
+
+_STYLES = {
+    "working": "cyan",
+    "testing": "cyan",
+    "done": "green",
+    "crashed": "red",
+    "timeout": "red",
+    "paused": "yellow",
+    "unfinished": "yellow",
+    "held": "magenta",
+    "limit": "magenta",
+    "warning": "yellow",
+    "output": "dim",
+}
+
+
+_PHASES = {
+    "set_up": "set-up",
+    "rehearsal": "baseline tests",
+    "finals": "final checks",
+    "asking": "comparing candidates",
+}
+"""The titles of the slow phases that apply to the whole race, by event."""
+
+
+class RunRow:
+    """A table row for one run or one phase of the race."""
+
+    def __init__(self, agent: str) -> None:
+        self.agent = agent
+        self.state = "waiting"
+        self.started_s: float | None = None
+        self.duration_s: float | None = None
+        self.checks: list[Event] = []
+        self.activity = ""
+        """What the agent is doing, or why it ended."""
+
+    def apply_event(self, event: Event, now: float) -> None:
+        """Update the row for an event at `now`, in monotonic seconds."""
+        if event.event == "started":
+            self.state, self.started_s = "working", now
+        elif event.event == "doing":
+            self.activity = event.message or ""
+        elif event.event == "ended":
+            self.state = event.status or "done"
+            self.duration_s = (event.duration_ms or 0) / 1000
+            self.activity = event.message or ""
+        elif event.event == "checking":
+            self.state, self.activity = "testing", ""
+        elif event.event == "check":
+            self.checks.append(event)
+            self.state = "done"
+            self.activity = "" if event.exit == 0 else f"failed: {event.command}"
+        elif event.event == "unfinished":
+            self.state, self.activity = "unfinished", event.message or ""
+
+    def format_elapsed(self, now: float) -> str:
+        """Return how long the agent has been working."""
+        if self.duration_s is not None:
+            return f"{self.duration_s:.0f} s"
+        return "" if self.started_s is None else f"{now - self.started_s:.0f} s"
+
+    @property
+    def test_summary(self) -> str:
+        if not self.checks:
+            return ""
+        failed = [check for check in self.checks if check.exit]
+        failed_count = sum(check.fails or 0 for check in failed)
+        if failed_count:
+            return f"{failed_count}/{sum(check.tests or 0 for check in self.checks)} failed"
+        return "pass" if not failed else "fail"
+
+
+class LiveTable:
+    """A live terminal table of a race, with one row for each agent."""
+
+    def __init__(self, console: Console) -> None:
+        self.rows: dict[int, RunRow] = {}
+        self.phases: list[RunRow] = []
+        self.console = console
+        # The table is transient because the final report repeats what matters on one screen.
+        self.live = Live(
+            get_renderable=self.render_table, console=console, refresh_per_second=4, transient=True
+        )
+        self.live.start()
+
+    def handle_event(self, event: Event) -> None:
+        """Update the table. Events that belong to no agent are printed above it."""
+        if event.event in {*_PHASES, "started"}:
+            self._advance_phase(event, time.monotonic())
+        if event.event in _PHASES:
+            return
+        if event.slot is None:
+            for line in _format_event_lines(event):
+                self.console.print(Text(line, style=_STYLES.get(event.event, "")))
+            return
+        row = self.rows.setdefault(event.slot, RunRow(event.agent or ""))
+        if event.event == "planned" and event.status:
+            row.state = event.status
+        row.apply_event(event, time.monotonic())
+
+    def _advance_phase(self, event: Event, now: float) -> None:
+        """End the current phase, and start the one that `event` announces."""
+        title = _PHASES.get(event.event)
+        last = self.phases[-1] if self.phases else None
+        if last is not None and last.duration_s is None and last.agent != title:
+            last.state, last.duration_s, last.activity = "done", now - (last.started_s or now), ""
+        if title is not None and (last is None or last.agent != title):
+            last = RunRow(title)
+            last.state, last.started_s = "working", now
+            self.phases.append(last)
+        if title is not None and last is not None:
+            last.activity = event.command or event.message or ""
+
+    def render_table(self) -> Table:
+        # Leave room for the `^C` that the terminal echoes, or a stale row stays on the screen.
+        width = self.console.width - len("^C")
+        table = Table(box=None, pad_edge=False, width=width)
+        for heading in ("agent", "state", "time", "tests"):
+            table.add_column(heading, no_wrap=True)
+        table.add_column("now", no_wrap=True, overflow="ellipsis", ratio=1)
+        now = time.monotonic()
+        for row in (*self.phases, *(row for _, row in sorted(self.rows.items()))):
+            table.add_row(
+                Text(sanitize_line(row.agent, 24)),  # Text keeps brackets from being read as markup
+                Text(row.state, style=_STYLES.get(row.state, "")),
+                row.format_elapsed(now),
+                row.test_summary,
+                Text(sanitize_line(row.activity)),
+            )
+        return table
+
+    def finish(self) -> None:
+        """Stop the live display and release the terminal."""
+        self.live.stop()
+
+
+def _format_event_lines(event: Event) -> Iterator[str]:
+    message, command = event.message or "", sanitize_line(event.command or "", 100)
+    if event.event == "tests":
+        yield f"tests: {command} ({sanitize_line(message)})"
+    elif event.event == "set_up":
+        yield f"setup: {command}"
+    elif event.event == "output":
+        yield from (f"    {sanitize_line(row)}" for row in message.splitlines())
+        yield f"full output: {event.log}"
+    elif event.event == "page":
+        yield f"watch in the browser: {message}"
+    elif event.event == "warning":
+        yield f"note: {sanitize_line(message, 1000)}"
+    elif event.slot is None:
+        yield sanitize_line(message) or event.event
+    else:
+        yield f"{event.agent}: {' '.join(_describe_agent_event(event))}"
+
+
+def _describe_agent_event(event: Event) -> Iterator[str]:
+    if event.event == "check":
+        yield "passes" if event.exit == 0 else "fails"
+        yield sanitize_line(event.command or "", 100)
+        return
+    if event.event == "planned" and event.status:
+        yield f"previously {event.status}"
+        return
+    yield {"ended": event.status, "checkpoint": "saved", "checking": "running tests"}.get(
+        event.event, event.event
+    ) or "ended"
+    if event.n is not None:
+        yield f"({event.size} bytes)"
+    if event.message:
+        yield sanitize_line(event.message)
+
+
+def print_plain_event(event: Event) -> None:
+    for row in _format_event_lines(event):
+        print_line(replace_control_chars(row))
+
+
+def create_race_listener() -> tuple[Callable[[Event], None], Callable[[], None]]:
+    """Return an event listener suited to stdout, and the function that finishes it."""
+    console = Console()
+    if not console.is_terminal:
+        return print_plain_event, lambda: None
+    table = LiveTable(console)
+    return table.handle_event, table.finish

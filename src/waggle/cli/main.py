@@ -1,0 +1,383 @@
+"""The `waggle` command: parse the command line, run the command and print its result.
+
+Simple command lines are parsed without click, which takes longer to import than most commands take
+to run.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec import Struct
+
+from waggle import space, system
+from waggle.commands import parameters
+from waggle.commands.context import Context
+from waggle.commands.operation import COMPLETION_VARIABLE, AnyOperation, encode_result
+from waggle.commands.parameters import ParsedCommand
+from waggle.errors import WaggleError, wrap_unexpected_error
+from waggle.store.config import format_unknown_settings
+from waggle.system import forward_output, print_line
+from waggle.utils.files import is_unwritable_error
+from waggle.utils.process import get_termination_signals, reset_signals_for_children
+from waggle.utils.text import escape_json_controls, replace_control_chars, sanitize_line, wrap_line
+
+if TYPE_CHECKING:
+    from waggle.agents.events import Event
+
+ContextFactory = Callable[..., Context]
+"""Creates a command's context from the common options (`space`, `key`, `acting` and so on)."""
+
+
+def _create_local_context(**options: Any) -> Context:  # noqa: ANN401 - passed on to Context
+    """Create a context in the current directory, for a process that exits after the command."""
+    context = Context(
+        cwd=system.get_cwd(), environ=os.environ, runtime=system.create_runtime(), **options
+    )
+    context.exits_after = True
+    return context
+
+
+def main(argv: Sequence[str]) -> int:
+    for signal_number in get_termination_signals():
+        signal.signal(signal_number, signal.default_int_handler)
+    reset_signals_for_children()
+    if COMPLETION_VARIABLE in os.environ:
+        from waggle.cli import click_app, completion
+
+        return completion.handle_completion_request(click_app.build_root_group(), os.environ)
+    return run_command_line(argv)
+
+
+def run_command_line(
+    argv: Sequence[str], open_context: ContextFactory = _create_local_context
+) -> int:
+    """Run a command line in a context from `open_context`, and return the exit status."""
+    try:
+        parsed: ParsedCommand | int | None = parameters.parse_fast(argv)
+        if parsed is None:
+            from waggle.cli import click_app
+
+            parsed = click_app.parse_with_click(argv)
+        return parsed if isinstance(parsed, int) else run_command(parsed, open_context)
+    except WaggleError as error:
+        return report_error(error, as_json="--json" in argv)
+    except KeyboardInterrupt:
+        message = "interrupted; the command may already have completed"
+        interrupted = WaggleError(
+            "interrupted", message, "Run it again. Use --key to make a write safe to repeat."
+        )
+        return report_error(interrupted, as_json="--json" in argv)
+    except BrokenPipeError:
+        # The reader closed the pipe (`| head`). That is not an error, and nobody is reading.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return 0
+    except Exception as error:  # noqa: BLE001 - report a bug like any other error
+        reported = wrap_unexpected_error(
+            error,
+            "Please report this bug: run `waggle bug` and include its report and this output.",
+        )
+        if reported.code == "internal":
+            import traceback
+
+            traceback.print_exc()
+        return report_error(reported, as_json="--json" in argv)
+
+
+class SessionOptions(Struct, frozen=True, kw_only=True):
+    """The session consistency options of one command; see log/session_token.py."""
+
+    after: tuple[str, ...] = ()
+    """Tokens whose entries must be in the view before the command reads it."""
+    wait: float = 0.0
+    """The maximum time to wait for them, in seconds."""
+    wants_token: bool = False
+
+    def wait_for_tokens(self, context: Context) -> None:
+        """Wait for all tokens. Raise `invalid` for a malformed one and `behind` on timeout."""
+        deadline = system.monotonic_s() + min(self.wait, context.max_wait_s)
+        for token in self.after:
+            remaining_s = max(0.0, deadline - system.monotonic_s())
+            space.wait_for_token(
+                context.space, token, remaining_s, system.monotonic_s, system.sleep_s
+            )
+
+    def create_token(self, context: Context, operation: AnyOperation) -> str | None:
+        """Return the session token to print: always for a write, and on request for a read.
+
+        A write command that opened no space, such as `race --list-agents`, wrote nothing.
+        """
+        if self.wants_token:
+            return space.get_view_token(context.space)
+        return (
+            space.get_write_token(context.space)
+            if operation.writes and context.has_open_space
+            else None
+        )
+
+
+def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
+    operation, values = parsed.operation, dict(parsed.values)
+    as_json = bool(values.pop("as_json"))
+    request_fields = operation.request_type.__struct_fields__
+    names = {"space", "key", "acting", "model", "vendor"}.difference(request_fields)
+    common = {name: values.pop(name, None) for name in names}
+    session_values = {
+        name: values.pop(name) for name in SessionOptions.__struct_fields__ if operation.reads
+    }
+    session = SessionOptions(**session_values)
+    on_event, finish = _create_event_listener(operation, as_json=as_json)
+    context = open_context(listen=on_event, **common)
+    if not as_json:
+        context.on_output = forward_output
+    if not as_json and sys.stdin.isatty() and sys.stderr.isatty():
+
+        def prompt_choice(question: str, maximum: int) -> int | None:
+            finish()  # a live display would hide the question
+            return _prompt_digit(question, maximum)
+
+        context.interactive, context.confirm, context.prompt_choice = (
+            True,
+            _prompt_confirmation,
+            prompt_choice,
+        )
+
+    def execute_command() -> tuple[Struct, str | None]:
+        session.wait_for_tokens(context)
+        return context.execute(operation, operation.request_type(**values)), session.create_token(
+            context, operation
+        )
+
+    try:
+        try:
+            result, token = execute_command()
+        except WaggleError as error:
+            if not (operation.reads and is_unwritable_error(error)):
+                raise
+            context.switch_to_memory_copy()
+            result, token = execute_command()
+            sys.stderr.write(
+                "waggle: the read succeeded, but the store is not writable. Is the disk full?\n"
+            )
+    except WaggleError as error:
+        finish()
+        return report_error(error, as_json=as_json)
+    except UnicodeEncodeError as error:
+        finish()
+        return report_error(_build_encoding_error(error), as_json=as_json)
+    finally:
+        unknown_settings = context.space.config.unknown if context.has_open_space else ()
+        context.close()
+    finish()
+    if unknown_settings and not as_json:
+        sys.stderr.write(
+            replace_control_chars(
+                f"waggle: config.toml: {format_unknown_settings(unknown_settings)}"
+            )
+            + "\n"
+        )
+    _print_result(operation, result, token, as_json=as_json)
+    return operation.status(result)
+
+
+def _prompt_confirmation(question: str) -> bool:
+    """Ask a yes/no question on the terminal. The default is no."""
+    import click  # imported lazily because few commands prompt
+
+    rows = "\n".join(map(replace_control_chars, question.splitlines()))
+    try:
+        return click.confirm(rows, default=False, err=True)
+    except click.Abort as error:
+        raise KeyboardInterrupt from error
+
+
+def _prompt_digit(question: str, maximum: int) -> int | None:
+    """Read one key from the terminal. Return its digit if in range, and None otherwise."""
+    import click
+
+    for row in question.splitlines():
+        click.echo(replace_control_chars(row), err=True)
+    key = click.getchar(echo=False)
+    return int(key) if key.isdecimal() and 1 <= int(key) <= maximum else None
+
+
+def _build_encoding_error(error: UnicodeEncodeError) -> WaggleError:
+    """Return the error for an argument with invalid UTF-8, which Python passes as surrogates."""
+    preceding_text = error.object[max(0, error.start - 20) : error.start]
+    return WaggleError(
+        "invalid",
+        f"the text contains invalid UTF-8 after {preceding_text!r}",
+        "Pass the text as UTF-8; nothing was written.",
+    )
+
+
+def _print_result(
+    operation: AnyOperation, result: Struct, token: str | None, *, as_json: bool
+) -> None:
+    if as_json:
+        print_line(escape_json_controls(encode_result(result, token).decode()))
+        return
+    _print_rows(operation, map(replace_control_chars, operation.show(result)))
+    if token is not None and not operation.writes:
+        print_line(token)
+
+
+def _print_rows(operation: AnyOperation, rows: Iterable[str]) -> None:
+    """Print `rows`. On a terminal, page a diff as git does and wrap other output to fit."""
+    if not sys.stdout.isatty() or operation.output_style == "as it is":
+        for row in rows:
+            print_line(row)
+    elif operation.output_style == "diff":
+        page_diff(rows)
+    else:
+        import shutil  # imported lazily because it loads every compression module
+
+        columns = shutil.get_terminal_size().columns
+        for row in rows:
+            print_line("\n".join(wrap_line(row, columns)))
+
+
+def _create_event_listener(
+    operation: AnyOperation, *, as_json: bool
+) -> tuple[Callable[[Event], None], Callable[[], None]]:
+    """Return an event listener (JSON lines, live table or plain lines) and its finalizer."""
+    if operation.progress_style == "events" and not as_json:
+        return _print_event, lambda: None
+    if operation.progress_style == "progress" and not as_json and sys.stderr.isatty():
+        return _print_progress, lambda: None
+    if operation.progress_style in {"nothing", "progress"}:
+        return (lambda _event: None), (lambda: None)
+    if as_json:
+
+        def print_json_event(event: Event) -> None:
+            print_line(escape_json_controls(msgspec.json.encode(event).decode()))
+
+        return print_json_event, lambda: None
+    from waggle.cli.live_table import create_race_listener
+
+    return create_race_listener()
+
+
+_NOISY_EVENTS = frozenset({"doing", "checkpoint", "checking", "check"})
+"""Step-by-step agent activity, which is too verbose to print for a whole queue run."""
+
+
+def _print_event(event: Event) -> None:
+    """Print one line for an event of the sync daemon or a queue run."""
+    if event.event in _NOISY_EVENTS:
+        return
+    if event.event == "page":
+        print_line(event.message or "")
+        return
+    label = _describe_outcome(event) if event.event == "ended" else event.event
+    # The test output below a failure's first line is meant for the next agent.
+    message = (
+        (event.message or "").partition("\n")[0] if event.verdict == "failed" else event.message
+    )
+    parts = (event.agent, event.title and sanitize_line(event.title, 60), message)
+    details = ": ".join(filter(None, parts))
+    print_line(
+        replace_control_chars(
+            f"{system.format_clock_time()}  {label.replace('_', ' '):<8} {details}"
+        )
+    )
+
+
+def _describe_outcome(event: Event) -> str:
+    """Return a one-word label for how an agent's run ended."""
+    if event.question:
+        return "question"
+    if event.status == "paused":
+        return "paused"
+    is_good = event.verdict != "failed" if event.verdict else not event.message
+    return "done" if event.status == "done" and is_good else "failed"
+
+
+def _print_progress(event: Event) -> None:
+    """Print a progress message to stderr, leaving stdout for output that programs read."""
+    sys.stderr.write(replace_control_chars(f"{event.message or ''}") + "\n")
+
+
+def report_error(error: WaggleError, *, as_json: bool) -> int:
+    """Print `error` as JSON on stdout or as text on stderr, and return its exit status."""
+    if as_json:
+        body = {"ok": False, "error": error.to_dict()}
+        print_line(escape_json_controls(msgspec.json.encode(body).decode()))
+    else:
+        lines = (
+            replace_control_chars(f"waggle: {error.message}.{error.doubt}"),
+            replace_control_chars(error.next_step),
+        )
+        sys.stderr.write("\n".join(lines) + "\n")
+    return error.kind.status
+
+
+# On a terminal, diffs are colored and paged according to the user's git settings: GIT_PAGER,
+# `pager.diff`, `core.pager`, PAGER, `color.diff` and `color.ui`.
+
+_DIFF_COLORS = {"meta": "bold", "frag": "cyan", "old": "red", "new": "green"}
+"""Git's color slots for a diff, with git's default colors."""
+_RESET = "\x1b[m"
+
+
+def page_diff(rows: Iterable[str]) -> None:
+    """Show a diff in the user's pager, and return when the pager exits."""
+    if _read_git_setting("config", "--get-colorbool", "color.diff", "true") == "true":
+        rows = _colorize_diff(rows)
+    pager = _find_pager()
+    if not pager:
+        for row in rows:
+            print_line(row)
+        return
+    import subprocess  # imported lazily to keep commands such as `vote` fast
+
+    # Like git, treat the pager setting as a shell command.
+    environ = {"LESS": "FRX", "LV": "-c", **os.environ}
+    with subprocess.Popen(["sh", "-c", pager], stdin=subprocess.PIPE, env=environ) as process:
+        previous_handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the pager handles Ctrl-C
+        try:
+            process.communicate("".join(f"{row}\n" for row in rows).encode(errors="replace"))
+        finally:
+            signal.signal(signal.SIGINT, previous_handler)
+
+
+def _read_git_setting(*arguments: str) -> str:
+    """Run git with `arguments` and return its output, which is empty for an unset value."""
+    import subprocess  # imported lazily, as above
+
+    process = subprocess.run(["git", *arguments], capture_output=True, text=True, check=False)
+    return process.stdout.strip("\n")
+
+
+def _find_pager() -> str:
+    """Return the pager command, or an empty string if the user has disabled paging."""
+    diff_pager = _read_git_setting("config", "--get", "pager.diff")
+    if diff_pager.lower() in {"false", "no", "off", "0"}:
+        return ""
+    is_command = diff_pager.lower() not in {"", "true", "yes", "on", "1"}
+    pager = (
+        diff_pager
+        if is_command and "GIT_PAGER" not in os.environ
+        else _read_git_setting("var", "GIT_PAGER")
+    )
+    return "" if pager == "cat" else pager
+
+
+def _colorize_diff(rows: Iterable[str]) -> Iterator[str]:
+    colors = {
+        slot: _read_git_setting("config", "--get-color", f"color.diff.{slot}", default)
+        for slot, default in _DIFF_COLORS.items()
+    }
+    in_hunk = False
+    for row in rows:
+        if row.startswith("diff --git "):
+            in_hunk = False
+        in_hunk = in_hunk or row.startswith("@@ ")
+        slot = {"@": "frag", "-": "old", "+": "new"}.get(row[:1], "") if in_hunk else "meta"
+        color = colors.get(slot, "")
+        yield f"{color}{row}{_RESET}" if color else row

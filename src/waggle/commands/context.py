@@ -1,0 +1,569 @@
+"""The context in which a command runs: directory, environment, caller and open space."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Callable, Coroutine, Mapping
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.git.locate import (
+    Repository,
+    find_repository,
+    find_store_repository,
+    is_owned_by_other_user,
+)
+from waggle.log.entry import Agent, Body, decode_envelope, get_body_fields
+from waggle.log.line import (
+    format_caller_key,
+    hash_request,
+    make_key_reused_error,
+    validate_caller_key,
+)
+from waggle.space import Draft, LocalSpace, Runtime
+from waggle.store.identity import is_race_agent, resolve_agent_fields
+from waggle.store.journal import JOURNAL_FILE, Written
+from waggle.utils.ids import normalize_id_prefix
+from waggle.utils.model import Model
+from waggle.utils.text import shorten_id
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+    from waggle.agents.events import Event, EventName
+    from waggle.commands.operation import AnyOperation
+    from waggle.state.tasks import Task
+
+B = TypeVar("B", bound=Body)
+R = TypeVar("R")
+DEFAULT_SPACE = "main"
+"""The space used when none is specified."""
+AGENT_NAME_CHARS_MAX = 40
+_DERIVED_FIELDS = frozenset(
+    {"base", "made", "n", "operator", "over", "signature", "size", "supersedes"}
+)
+"""Entry fields that are derived from the current state rather than supplied by the caller."""
+
+
+def _get_caller_fields(body: Body) -> dict[str, object]:
+    """Return the fields of `body` that the caller supplied."""
+    return {
+        name: value for name, value in get_body_fields(body).items() if name not in _DERIVED_FIELDS
+    }
+
+
+def _wrap_error_after_write(error: WaggleError, last_write: Written) -> WaggleError:
+    """Return the error to report when a local failure follows a successful write."""
+    if error.code not in {"environment", "busy"}:
+        return error
+    return WaggleError(
+        "unfinished",
+        f"the change was recorded as {last_write.id}, but the command did not finish: "
+        f"{error.message.partition(';')[0]}",
+        "Do not repeat the command: `waggle log` shows the entry. Run `waggle doctor` and free "
+        "some disk space.",
+    )
+
+
+class Durable(Model, frozen=True, kw_only=True):
+    """Where a write has been stored durably."""
+
+    journal: bool = True
+    frame: bool = False
+
+
+def get_worktrees_dir(environ: Mapping[str, str]) -> str:
+    """Return the directory for agent and test worktrees, which may not exist yet."""
+    home = environ.get("HOME") or os.path.expanduser("~")
+    cache = environ.get("XDG_CACHE_HOME") or os.path.join(home, ".cache")
+    configured = environ.get("WAGGLE_WORKTREES")
+    return os.path.abspath(configured or os.path.join(cache, "waggle", "worktrees"))
+
+
+class Context:
+    """The state of one invocation of a command."""
+
+    max_wait_s: float = math.inf
+    """The longest time that the command may wait for data that has not arrived yet."""
+    exits_after: bool = False
+    """Whether the process exits after this command."""
+
+    def __init__(  # noqa: PLR0913 - each argument is an independent setting
+        self,
+        *,
+        cwd: str,
+        environ: Mapping[str, str],
+        runtime: Runtime,
+        space: str | None = None,
+        key: str | None = None,
+        acting: str | None = None,
+        model: str | None = None,
+        vendor: str | None = None,
+        session: str | None = None,
+        on_event: Callable[[Event], None] = lambda _event: None,
+    ) -> None:
+        self.cwd = cwd
+        self.environ = environ
+        self.runtime = runtime
+        self.key = validate_caller_key(key)
+        self.on_event = on_event
+        """Receives progress events, which the interface displays."""
+        self.confirm: Callable[[str], bool] = lambda _question: False
+        """Asks the user a yes/no question. Without a terminal, the answer is no."""
+        self.prompt_choice: Callable[[str, int], int | None] = lambda _question, _most: None
+        """Lets the user choose a number from 1 to a maximum with one key press."""
+        self.on_output: Callable[[int, bytes], None] = lambda _stream, _piece: None
+        """Receives a subprocess's output as it is produced: stream 1 is stdout, 2 is stderr."""
+        self.ask_secret: Callable[[str], str] | None = None
+        """Prompts for a secret without echoing it. If None, the terminal is used."""
+        self.interactive = False
+        """Whether a user is at a terminal and can answer `confirm` and `prompt_choice`."""
+        self.explicit_agent = acting
+        """The agent name passed explicitly with this invocation."""
+        self.has_shared_name = False
+        """Whether several agents behind one client may share the agent name."""
+        self.render_command: Callable[[str], str] = str
+        """Formats a command line for the caller. Interfaces without a shell replace it."""
+        self.register_stop: Callable[[Callable[[], object]], object] = lambda _stop: None
+        """Receives a function that stops the running command from another thread."""
+        self.requested_space = space or environ.get("WAGGLE_SPACE")
+        """The space that the caller specified, if any."""
+        self._acting = acting
+        self._model = model
+        self._vendor = vendor
+        self._session = session
+        self._request_digest = ""
+        """A digest of the request; see log/line.py."""
+        self._space: LocalSpace | None = None
+        self._space_is_borrowed = False
+
+    def borrow_space(self, space: LocalSpace) -> None:
+        """Use a space that is already open, and leave it open afterwards."""
+        self._space, self._space_is_borrowed = space, True
+
+    def execute(self, operation: AnyOperation, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
+        """Run a command. All interfaces use this, so that a restricted context can refuse it.
+
+        Raises the command's errors, and `invalid` if the idempotency key was used for another
+        request.
+        """
+        if operation.writes and self.key is not None:
+            self._request_digest = self._digest_request(operation, request)
+            if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
+                _ = (
+                    self.previous_write
+                )  # Check the key first, because a command may have many side effects.
+        previous_write = self._last_write
+        try:
+            return operation.run(self, request)
+        except WaggleError as error:
+            last_write = self._last_write
+            if (
+                last_write is None
+                or last_write is previous_write
+                or operation.progress_style == "race"
+            ):
+                raise
+            raise _wrap_error_after_write(error, last_write) from error
+
+    @property
+    def _last_write(self) -> Written | None:
+        """The most recent write through the space, if the space is open."""
+        return None if self._space is None else self._space.last_written
+
+    def _digest_request(self, operation: AnyOperation, request: Struct) -> str:
+        arguments = {
+            field.name: msgspec.to_builtins(value)
+            for field in msgspec.structs.fields(request)
+            if (value := getattr(request, field.name)) != field.default
+        }
+        if "task" not in arguments and "task" in request.__struct_fields__:
+            arguments["task"] = self.environ.get("WAGGLE_TASK")
+        return hash_request(operation.name, arguments)
+
+    def run_async(self, coroutine: Coroutine[Any, Any, R]) -> R:
+        """Run `coroutine` on a new event loop; raise CancelledError if it is stopped."""
+        import asyncio
+
+        async def run_cancellable() -> R:
+            loop, current_task = asyncio.get_running_loop(), asyncio.current_task()
+            assert current_task is not None  # noqa: S101 - this runs inside an event loop
+            self.register_stop(
+                lambda: loop.is_closed() or loop.call_soon_threadsafe(current_task.cancel)
+            )
+            return await coroutine
+
+        return asyncio.run(run_cancellable())
+
+    def emit(
+        self, event: EventName, message: str, task: str = "", command: str | None = None
+    ) -> None:
+        """Send a progress event to the listener."""
+        from waggle.agents.events import Event
+
+        self.on_event(Event(event=event, task=task, message=message, command=command))
+
+    def emit_web_link(self, task: str = "") -> None:
+        """Send the URL of the web UI to the listener, if the web UI is running."""
+        from waggle.store.web_url import get_running_web_url
+
+        link = get_running_web_url(self.repository.store_dir)
+        if link is not None:
+            self.emit("page", f"{link}{f'race/{task}' if task else ''}", task)
+
+    def read_file(self, path: str) -> bytes:
+        """Return the content of a file that the caller named; raise `not_found`."""
+        path = os.path.join(self.cwd, path)
+        try:
+            with open(path, "rb") as file:
+                return file.read()
+        except OSError as error:
+            raise WaggleError(
+                "not_found",
+                f"cannot read {path}: {error.strerror}",
+                "Specify a readable file.",
+            ) from error
+
+    def expand_file_argument(self, text: str) -> str:
+        """Return `text`, or the file's content if it is `@FILE`; raise `not_found`, `invalid`."""
+        if not text.startswith("@") or any(map(str.isspace, text)):
+            return text
+        try:
+            return self.read_file(text[1:]).decode()
+        except UnicodeDecodeError as error:
+            raise WaggleError(
+                "invalid",
+                f"{text[1:]} is not UTF-8 text",
+                "Nothing was started. Specify a text file.",
+            ) from error
+
+    @property
+    def subdirectory(self) -> str:
+        """The current directory relative to the working tree's root; "" at the root."""
+        root = self.current_repository.work_tree
+        relative = (
+            os.path.relpath(os.path.realpath(self.cwd), os.path.realpath(root)) if root else ""
+        )
+        return "" if relative == os.curdir or relative.startswith(os.pardir) else relative
+
+    def make_command_portable(self, command: str, directory: str = "") -> str:
+        """Rewrite `command` so that any device can run it in `directory`; raise `invalid`."""
+        from waggle.testrunner.command_paths import make_command_portable
+
+        roots = self.repository.work_tree, self.current_repository.work_tree
+        home = self.environ.get("HOME") or os.path.expanduser("~")
+        up = os.path.relpath(os.curdir, directory or os.curdir)
+        return make_command_portable(command, tuple(filter(None, roots)), home, relative_root=up)
+
+    def resolve_typed_command(self, command: str) -> str:
+        """Make a command typed in the current directory portable; raise `invalid`."""
+        if not self.subdirectory:
+            return self.make_command_portable(command)
+        from waggle.testrunner.relative_paths import infer_command_dir, prepend_cd
+
+        directory = infer_command_dir(
+            command, self.current_repository.work_tree or "", self.subdirectory
+        )
+        return prepend_cd(directory, self.make_command_portable(command, directory))
+
+    def resolve_globs(self, patterns: tuple[str, ...]) -> tuple[str, ...]:
+        """Return `patterns` relative to the repository root."""
+        if not patterns or not self.subdirectory:
+            return patterns
+        from waggle.testrunner.relative_paths import rebase_glob_to_root
+
+        return tuple(
+            rebase_glob_to_root(pattern, self.current_repository.work_tree or "", self.subdirectory)
+            for pattern in patterns
+        )
+
+    def snapshot_work_tree(self, base: str) -> str:
+        """Return a tree id for the current content of the caller's working tree."""
+        from waggle.worktree import capture
+
+        return capture.snapshot_work_tree(self.repository, base)
+
+    def format_command(self, arguments: str) -> str:
+        """Return a follow-up command for the caller, including the agent name that it gave.
+
+        A long name is left for the caller to add, because it would dominate the output.
+        """
+        if self.explicit_agent and len(self.explicit_agent) <= AGENT_NAME_CHARS_MAX:
+            from shlex import quote
+
+            arguments = f"{arguments} --as {quote(self.explicit_agent)}"
+        return self.render_command(f"waggle {arguments}")
+
+    @property
+    def repository(self) -> Repository:
+        """The repository that holds the store, with the caller's working tree."""
+        return self._require_trusted(find_store_repository(self.cwd, self.environ))
+
+    @property
+    def current_repository(self) -> Repository:
+        """The repository that contains the current directory, which may be an agent's clone."""
+        return self._require_trusted(find_repository(self.cwd, self.environ))
+
+    def _require_trusted(self, repository: Repository) -> Repository:
+        """Return `repository`; raise `environment` if git refuses to work in it."""
+        if is_owned_by_other_user(repository, self.environ):
+            from waggle.git.subprocess_git import check_safe_directory
+
+            check_safe_directory(repository.work_tree or repository.git_dir, self.environ)
+        return repository
+
+    @property
+    def space(self) -> LocalSpace:
+        if self._space is None:
+            self._space = self.open_space()
+        return self._space
+
+    @property
+    def in_race(self) -> bool:
+        """Whether the caller is an agent in a race."""
+        return is_race_agent(self.environ)
+
+    @property
+    def is_authenticated(self) -> bool:
+        """Whether the caller's identity is verified, which only a race's broker can do."""
+        return False
+
+    @property
+    def may_run_commands(self) -> bool:
+        """Whether the caller may specify a program for waggle to run."""
+        return True
+
+    @property
+    def has_open_space(self) -> bool:
+        """Whether this context has opened its space for reading or writing."""
+        return self._space is not None
+
+    def open_space(self, name: str | None = None, *, copy: bool = False) -> LocalSpace:
+        """Open a space, for another thread or under another name. The caller must close it."""
+        from waggle.state.registry import FOLDS
+
+        return LocalSpace(self.repository, name or self.space_name, FOLDS, self.runtime, copy=copy)
+
+    def switch_to_memory_copy(self) -> None:
+        """Continue with a read-only copy of the space in memory, because the disk is full."""
+        if self._space is not None and not self._space_is_borrowed:
+            self._space.close()  # An open space would keep its locks.
+        self._space = self.open_space(copy=True)
+
+    @property
+    def space_name(self) -> str:
+        return self.requested_space or DEFAULT_SPACE
+
+    @property
+    def spaces_to_sync(self) -> tuple[str, ...]:
+        """The requested space, or else the configured spaces, or else all local spaces."""
+        if self.requested_space:
+            return (self.requested_space,)
+        local_spaces = dict.fromkeys((DEFAULT_SPACE, *self.space.journal.list_spaces()))
+        return self.space.config.spaces or tuple(local_spaces)
+
+    @cached_property
+    def agent(self) -> Agent:
+        """The acting agent: from `--as`, WAGGLE_AGENT or the user name."""
+        identity = self._acting, self._model, self._vendor, self._session
+        return Agent(**resolve_agent_fields(self.environ, *identity))
+
+    def load_operator_key(self) -> Ed25519PrivateKey:
+        """Return the key for signing decisions; raise if this device cannot act as operator."""
+        from waggle.store.operator_key import load_authorized_key
+
+        return load_authorized_key(self.environ, self.space.config.operators, self.ask_secret)
+
+    @property
+    def writer(self) -> str:
+        """The acting agent as entries record it: `replica/agent`."""
+        return f"{self.space.replica}/{self.agent.name}"
+
+    def resolve_task(self, prefix: str | None, *, with_candidates: bool = False) -> Task:
+        """Return the task with this id prefix, or else WAGGLE_TASK, or else the newest task.
+
+        The newest task is taken from this device and those it trusts, if they have any.
+        `with_candidates` prefers the newest task that has candidates. A task that an agent added
+        during a race resolves to the race's task.
+        """
+        from waggle.state.tasks import find_default_task, find_task
+
+        db = self.space.refresh_view()
+        requested = prefix or self.environ.get("WAGGLE_TASK")
+        if requested:
+            return find_task(db, normalize_id_prefix(requested))
+        from waggle.state.runs import find_race_task
+        from waggle.view.trust import get_trusted_replicas
+
+        predicate = None
+        if with_candidates:
+            from waggle.ranking.candidates import exist_for_task
+
+            predicate = partial(exist_for_task, db)
+        trusted = get_trusted_replicas(db, self.space.replica)
+        task = (predicate and find_default_task(db, trusted, predicate)) or find_default_task(
+            db, trusted
+        )
+        if task is not None:
+            race = find_race_task(db, task.by, task.at)
+            return find_task(db, race) if race else task
+        raise WaggleError(
+            "not_found", "there are no tasks yet", "Add one with `waggle task add TITLE`."
+        )
+
+    def resolve_task_or_candidate(
+        self, name: str | None, *, newest: bool = False
+    ) -> tuple[Task, str | None]:
+        """Return the task that `name` identifies, or the candidate it identifies and its task.
+
+        Without `name`, return the newest task that has candidates. See `resolve_candidate` for
+        `newest`.
+        """
+        from waggle.ranking.candidates import get_task_id
+
+        try:
+            return self.resolve_task(name, with_candidates=True), None
+        except WaggleError as error:
+            if error.code not in {"not_found", "invalid"} or name is None:
+                raise
+            candidate = self.resolve_candidate(name, newest=newest)
+            return self.resolve_task(get_task_id(self.space.refresh_view(), candidate)), candidate
+
+    def resolve_candidate(
+        self,
+        name: str,
+        task: str | None = None,
+        *,
+        newest: bool = False,
+        newest_race: bool = False,
+    ) -> str:
+        """Return the full id of a candidate, given an id prefix or its agent's name.
+
+        An agent name means that agent's candidate for `task`, or for the default task. Raises
+        `ambiguous` if the name could also mean a candidate of another task, unless `newest` is set:
+        only commands that decide nothing may guess. With `newest_race`, the name is ambiguous only
+        among queue tasks.
+        """
+        from waggle.ranking import candidates
+        from waggle.ranking.ballot import find_candidate_by_agent
+
+        try:
+            return candidates.resolve_id(self.space.refresh_view(), normalize_id_prefix(name))
+        except WaggleError as error:
+            if error.code == "ambiguous":
+                raise
+            task_id = task or self.resolve_task(None, with_candidates=True).id
+            candidate_id = find_candidate_by_agent(
+                self.space.refresh_view(), task_id, name, self.space.replica
+            )
+            if candidate_id is None and error.code == "invalid":
+                raise WaggleError(
+                    "invalid",
+                    f"{name!r} is neither an id nor the name of an agent with a candidate for "
+                    f"task {shorten_id(task_id)}",
+                    f"`waggle show {shorten_id(task_id)}` lists that task's candidates. For a "
+                    "candidate of another task, use its id.",
+                ) from error
+            if candidate_id is None:
+                raise
+            if not (task or newest or self.in_race or self.environ.get("WAGGLE_TASK")):
+                from waggle.commands.agent_names import refuse_ambiguous_name
+
+                refuse_ambiguous_name(self.space, name, candidate_id, newest_race=newest_race)
+            return candidate_id
+
+    @property
+    def worktrees_dir(self) -> str:
+        """The directory for worktrees: in the user's cache, outside every repository.
+
+        Raises `environment` if it cannot be created.
+        """
+        directory = get_worktrees_dir(self.environ)
+        try:
+            os.makedirs(directory, exist_ok=True)
+        except OSError as error:
+            raise WaggleError(
+                "environment",
+                f"cannot create {directory} for agent and test worktrees: {error.strerror}",
+                "Nothing was started. Set WAGGLE_WORKTREES to a writable directory.",
+            ) from error
+        return directory
+
+    def owns_task(self, task: Task) -> bool:
+        """Return whether `task` was added on this device. Only such tasks' commands run here."""
+        return task.by.startswith(f"{self.space.replica}/")
+
+    def append(
+        self, body: B, *extra_bodies: Body, content: Mapping[str, bytes] | None = None
+    ) -> tuple[Written, B]:
+        """Append `body` and `extra_bodies` in one transaction; return the position and body.
+
+        The files in `content` are stored with the entry.
+
+        A repeated idempotency key appends nothing and returns the first write. Raises `invalid` if
+        that write had different content, and otherwise the errors of the space's `append_all`.
+        """
+        written = self.previous_write if extra_bodies else None  # The extra entries have no key.
+        if written is None:
+            first_draft = Draft(body=body, key=self.get_journal_key(), content=content or {})
+            drafts = [first_draft, *(Draft(body=extra) for extra in extra_bodies)]
+            written = self.space.append_all(drafts, self.agent)[0]
+        if written.fresh:
+            return written, body
+        recorded = self.read_recorded_body(written, type(body))
+        if _get_caller_fields(recorded) != _get_caller_fields(
+            body
+        ):  # same arguments, but another tree or candidate
+            raise make_key_reused_error(self.key or "", written.id)
+        return written, recorded
+
+    def get_journal_key(self, part: str = "") -> str | None:
+        """Return the idempotency key as the journal stores it; `part` tells entries apart.
+
+        Earlier versions stored the key unchanged, shared by all agents. Such a key belongs to the
+        caller if the caller wrote its entry.
+        """
+        if self.key is None:
+            return None
+        legacy_key = f"{self.key}/{part}" if part else self.key
+        previous_write = self.space.journal.find_by_key(self.space.name, legacy_key)
+        if previous_write is not None:
+            line = self.space.updater.reader.find_written_line(
+                previous_write.seq, previous_write.id
+            )
+            if line is None or decode_envelope(line).by.name == self.agent.name:
+                return legacy_key
+        return format_caller_key(self.agent.name, self.key, self._request_digest, part)
+
+    @property
+    def previous_write(self) -> Written | None:
+        """The earlier write with this idempotency key; None if the key is new or absent.
+
+        Raises `invalid` if the key was used for another request. Only commands that read before
+        they write need this; the journal handles all other cases.
+        """
+        key = self.get_journal_key()
+        return self.space.journal.find_by_key(self.space.name, key) if key else None
+
+    def read_recorded_body(self, written: Written, kind: type[B]) -> B:
+        """Return the stored body of an entry. For a repeated key, it is the first call's.
+
+        Raises `invalid` if the key belongs to another kind of entry.
+        """
+        line = self.space.updater.reader.find_written_line(written.seq, written.id)
+        if line is not None and decode_envelope(line).kind == kind.KIND:
+            return msgspec.json.decode(line, type=kind)
+        raise make_key_reused_error(self.key or "", written.id)
+
+    def close(self) -> None:
+        if self._space is None or self._space_is_borrowed:
+            return
+        if self.exits_after:
+            self._space.defer_close()
+        else:
+            self._space.close()

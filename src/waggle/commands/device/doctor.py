@@ -1,0 +1,264 @@
+"""The `doctor` command, which reports problems with this device or a remote and how to fix them.
+
+The checks are read-only: they change, repair and lock nothing. Each one is a function that yields
+findings. A check that yields none is reported as `ok`, so the user can see that it ran. No
+suggested step destroys data; at most it moves a file away.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sqlite3
+from collections.abc import Callable, Iterator, Mapping
+from typing import Annotated
+
+import msgspec
+
+from waggle.commands.context import Context
+from waggle.commands.device import doctor_checks
+from waggle.commands.device.doctor_checks import (
+    DeviceState,
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_ok,
+    make_warning,
+)
+from waggle.commands.device.host_probe import clean_up_probe, probe_host
+from waggle.commands.device.sync import TIMEOUT_S, format_withheld_candidates
+from waggle.commands.operation import operation, opt
+from waggle.errors import ERROR_KINDS, WaggleError
+from waggle.git.locate import Repository
+from waggle.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
+from waggle.git.remote_errors import FailureKind, Trouble, make_remote_failure
+from waggle.git.transport import PrefixSupport, Transport, probe_ref_prefixes
+from waggle.logstore.tips import get_verified_seq
+from waggle.space import LocalSpace, Runtime
+from waggle.store.journal import JOURNAL_FILE
+from waggle.store.unpushed import list_withheld_commits, summarize_withheld
+from waggle.sync.replication_status import load_remote_statuses
+from waggle.utils.model import Model
+
+
+def run_checks(
+    repository: Repository, environ: Mapping[str, str], runtime: Runtime
+) -> list[Diagnosis]:
+    """Run all applicable checks and return their findings. Problems are never raised."""
+    device = DeviceState(repository, environ, runtime)
+    try:
+        return [
+            finding for check in _select_checks(device) for finding in _run_check(device, check)
+        ]
+    finally:
+        device.close()
+
+
+_Check = Callable[[DeviceState], Diagnoses]
+
+
+def _select_checks(device: DeviceState) -> tuple[_Check, ...]:
+    """Return the checks that apply. Most need git and a store."""
+    always: tuple[_Check, ...] = (
+        doctor_checks.check_git,
+        doctor_checks.check_ssh_keygen,
+        doctor_checks.check_medium,
+        doctor_checks.check_disk,
+        doctor_checks.check_store,
+    )
+    if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
+        return always
+    local: tuple[_Check, ...] = (
+        doctor_checks.check_config,
+        doctor_checks.check_journal,
+        doctor_checks.check_shared_files,
+    )
+    if shutil.which("git", path=device.environ.get("PATH")) is None:
+        return always + local
+    return (
+        *always,
+        doctor_checks.check_format,
+        doctor_checks.check_filters,
+        *local,
+        doctor_checks.check_key,
+        doctor_checks.check_clock,
+        doctor_checks.check_unsealed,
+        doctor_checks.check_ref,
+        doctor_checks.check_mirror,
+        doctor_checks.check_objects,
+        doctor_checks.check_lock,
+        doctor_checks.check_temporary,
+        doctor_checks.check_held,
+        doctor_checks.check_view,
+        doctor_checks.check_worktree,
+    )
+
+
+def _run_check(device: DeviceState, check: _Check) -> list[Diagnosis]:
+    code, ok_message = check.__name__.removeprefix("check_").replace("_", "-"), check.__doc__ or ""
+    try:
+        findings = list(check(device))
+    except WaggleError as caught:
+        return [make_error(code, caught.message, caught.next_step)]
+    except sqlite3.Error as caught:
+        hint = "Do not change the file: it may hold entries that are not in git yet."
+        return [make_error(code, f"the journal cannot be read: {caught}", hint)]
+    except OSError as caught:
+        hint = "Make it readable for this user, then run `waggle doctor` again."
+        return [make_error(code, f"{caught.filename}: {caught.strerror}", hint)]
+    return findings or [make_ok(code, f"{ok_message[:1].lower()}{ok_message[1:-1]}")]
+
+
+class Examined(Model, frozen=True, kw_only=True):
+    """The findings of all checks."""
+
+    healthy: bool
+    diagnoses: list[Diagnosis]
+
+
+def _format_diagnoses(result: Examined) -> Iterator[str]:
+    for finding in result.diagnoses:
+        yield f"{finding.severity:<8} {finding.what}"
+        if finding.next_step:
+            yield f"         {finding.next_step}"
+    if not result.healthy:
+        yield "problems found; see the errors above"
+    elif any(finding.severity == "warning" for finding in result.diagnoses):
+        yield "no errors; see the warnings above"
+    else:
+        yield "no problems found"
+
+
+@operation(
+    "doctor",
+    example="waggle doctor --remote origin",
+    show=_format_diagnoses,
+    progress_style="progress",
+    status=lambda result: 0 if result.healthy else ERROR_KINDS["damaged"].status,
+)
+def doctor(
+    context: Context,
+    *,
+    remote: Annotated[
+        tuple[str, ...],
+        opt("also probe which refs this remote accepts (repeatable)", "NAME"),
+    ] = (),
+    minutes: Annotated[
+        float,
+        opt(
+            "test the remote with concurrent writes for N minutes, to see if it can host the "
+            "ledger",
+            "N",
+            minimum=0,
+        ),
+    ] = 0,
+) -> Examined:
+    """Check for problems and suggest fixes."""
+    findings = run_checks(context.repository, context.environ, context.runtime)
+    is_healthy = all(item.severity != "error" for item in findings)
+    if remote or (
+        is_healthy and os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
+    ):
+        findings += clean_up_probe(context)
+        findings += _check_remotes(context, remote)
+    if minutes:
+        for item in context.space.resolve_remotes(remote, context.cwd):
+            findings += probe_host(context, item, minutes * 60) if item.can_push else ()
+    return Examined(healthy=all(item.severity != "error" for item in findings), diagnoses=findings)
+
+
+def _check_remotes(context: Context, remote_names: tuple[str, ...]) -> Diagnoses:
+    """Check the sync state: live for the named remotes, otherwise as of the last sync."""
+    space = context.space
+    transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+    try:
+        remotes = space.resolve_remotes(remote_names, context.cwd)
+    except WaggleError as caught:
+        if remote_names:
+            raise
+        if caught.code != "environment":  # Having no remotes is not a problem.
+            yield make_error("remote", caught.message, caught.next_step)
+        return
+    last_syncs = load_remote_statuses(space)
+    for remote in filter(lambda candidate: candidate.can_push, remotes):
+        if remote_names:
+            layouts = probe_ref_prefixes(transport, space.objects, remote, context.runtime.entropy)
+            yield from diagnose_ref_layouts(remote, layouts)
+            remote_refs = transport.list_refs(remote, [remote.get_ref_dir(space.name)])
+            if isinstance(remote_refs, Trouble):
+                continue  # The probe has already reported this.
+            remote_tips = select_refs_under(remote.get_ref_dir(space.name), remote_refs)
+        elif remote.name not in last_syncs:
+            continue
+        else:
+            mirror = load_mirror(space.store_dir, remote, space.name)
+            remote_tips = mirror.get_refs_under(remote.get_ref_dir(space.name))
+            yield from _diagnose_last_sync(remote, last_syncs[remote.name].trouble, mirror.waiting)
+        yield _diagnose_own_log(space, remote, remote_tips.get(space.journal.replica))
+    withheld = summarize_withheld(space.objects, list_withheld_commits(space.objects, space.name))
+    if withheld is not None:
+        hint = "To publish those commits, push them or run `waggle sync --unpushed`."
+        yield make_warning("remote", f"not sent: {format_withheld_candidates(withheld)}", hint)
+
+
+def _diagnose_last_sync(remote: Remote, kind: str | None, skipped_refs: int) -> Diagnoses:
+    """Report a failed last sync, and more refs from untrusted devices than one sync reads."""
+    if kind == "refused":
+        message = f"{remote.name} has copies of known logs that fail verification"
+        hint = "`waggle sync` lists them. To repair one, sync on the device that writes it."
+        yield make_warning("remote", message, hint)
+    elif kind is not None:
+        failure = make_remote_failure(msgspec.convert(kind, FailureKind), "")
+        make_finding = make_warning if failure.again else make_error
+        yield make_finding(
+            "remote", f"the last sync with {remote.name} failed: {kind}", failure.next_step
+        )
+    if skipped_refs:
+        total = skipped_refs + UNKNOWN_REFS_MAX
+        message = f"{remote.name} has {total} refs from untrusted devices under {remote.prefix}"
+        hint = (
+            f"Each sync reads only {UNKNOWN_REFS_MAX}. If they are junk, delete them on the remote."
+        )
+        yield make_warning("remote", message, hint)
+
+
+def _diagnose_own_log(space: LocalSpace, remote: Remote, oid: str | None) -> Diagnosis:
+    """Report how much of this replica's log `remote` has."""
+    log, committed = (
+        (space.name, space.journal.replica),
+        space.journal.get_committed_seq(space.name),
+    )
+    on_remote = get_verified_seq(space.journal, space.objects, log, oid) if oid else 0
+    if on_remote == committed:
+        return make_ok(
+            "remote", f"{remote.name} has all {on_remote} of this device's committed entries"
+        )
+    if oid and not on_remote:
+        message = f"{remote.name} has something other than this device's log at its ref"
+        return make_warning("remote", message, "`waggle sync` restores the log.")
+    message = f"{remote.name} has {on_remote} of this device's {committed} committed entries"
+    return make_warning("remote", message, "`waggle sync` pushes the rest.")
+
+
+def diagnose_ref_layouts(remote: Remote, layouts: list[PrefixSupport]) -> Diagnoses:
+    """Compare the ref prefixes that `remote` accepts with the configured one."""
+    accepted = [layout.prefix for layout in layouts if layout.failure is None]
+    first_error = layouts[0].failure
+    if not accepted and first_error is not None:
+        yield make_error(
+            "remote",
+            f"{remote.name}: {first_error.kind}: {first_error.text}",
+            first_error.next_step,
+        )
+    elif remote.prefix in accepted:
+        yield make_ok("remote", f"{remote.name} accepts logs under {remote.prefix}")
+    else:
+        message = (
+            f"{remote.name} rejects logs under {remote.prefix}, but accepts them under "
+            f"{accepted[0]}"
+        )
+        hint = f'Set `prefix = "{accepted[0]}"` in .git/waggle/config.toml, on every device.'
+        yield make_error("remote", message, hint)
+    for ref in (layout.leftover_ref for layout in layouts if layout.leftover_ref is not None):
+        message = f"{remote.name} does not allow deleting refs, so the probe ref {ref} remains"
+        yield make_warning("remote", message, "Delete that ref in the host's web interface.")

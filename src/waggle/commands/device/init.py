@@ -1,0 +1,210 @@
+"""The `init` command, which creates the store, adds remotes and sets up agents."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Annotated
+
+import psutil
+
+from waggle.commands.context import Context
+from waggle.commands.operation import operation, opt
+from waggle.errors import WaggleError
+from waggle.git.libgit2 import Objects
+from waggle.git.locate import Repository
+from waggle.git.remote import find_remotes
+from waggle.log.sshsig import format_public_key
+from waggle.logstore.commit import write_allowed_signers
+from waggle.logstore.segments import collect_diverged_entries
+from waggle.onboarding.installer import Change, find_presets, plan_edits
+from waggle.space import Runtime
+from waggle.store import config, identity, operator_key
+from waggle.store.identity import Identity
+from waggle.store.journal import JOURNAL_FILE, Journal
+from waggle.utils.files import hold_lock, translate_write_errors
+from waggle.utils.model import Model
+
+UNSAFE_FILESYSTEMS = frozenset(
+    {"nfs", "nfs4", "cifs", "smb", "smb2", "smb3", "smbfs", "9p", "afs", "afpfs", "ceph", "lustre",
+     "glusterfs", "fuse.glusterfs", "fuse.sshfs", "sshfs", "vboxsf", "prl_fs", "virtiofs",
+     "fuse.vmhgfs-fuse", "drvfs", "webdav", "davfs"}
+)  # fmt: skip
+"""File systems on which SQLite's write-ahead log is unsafe between machines."""
+
+
+def get_filesystem_type(path: str) -> str:
+    """Return the type of the file system that holds `path`, or `unknown`."""
+    real_path = os.path.realpath(path)
+    best = ("", "unknown")
+    for mount in psutil.disk_partitions(all=True):
+        mount_point = mount.mountpoint
+        is_inside = real_path == mount_point or real_path.startswith(
+            mount_point.rstrip(os.sep) + os.sep
+        )
+        if is_inside and len(mount_point) >= len(best[0]):
+            best = (mount_point, mount.fstype.lower())
+    return best[1]
+
+
+def _parse_operator_key(text: str) -> str:
+    try:
+        return config.parse_operator_key(text)
+    except ValueError as error:
+        raise WaggleError(
+            "invalid", str(error), "Pass the single line from the operator's .pub file."
+        ) from error
+
+
+def initialize_store(
+    repository: Repository, runtime: Runtime, operators: tuple[str, ...] = ()
+) -> tuple[Identity, bool]:
+    """Create or complete the store. Return its identity and whether that is new.
+
+    Raises `environment` if the file system is unsafe or read-only, or if libgit2 cannot open the
+    repository (SHA-256 objects). Raises `invalid` if an operator is not a public key.
+    """
+    operators = tuple(map(_parse_operator_key, operators))
+    filesystem = get_filesystem_type(repository.common_dir)
+    if filesystem in UNSAFE_FILESYSTEMS:
+        raise WaggleError(
+            "environment",
+            f"{repository.common_dir} is on {filesystem}, where SQLite's write-ahead log is unsafe",
+            "Use a clone on a local disk. Clones exchange everything through git.",
+        )
+    objects = Objects(repository.common_dir)
+    _ = objects.library  # Fail now rather than create a store that can never commit.
+    store_dir = repository.store_dir
+    with translate_write_errors(store_dir):
+        os.makedirs(store_dir, exist_ok=True)
+    journal = Journal(store_dir)
+    try:
+        with hold_lock(store_dir, "seal"):
+            journal.reload_replica()
+            owner = identity.load_current_identity(store_dir, journal)
+            created = owner is None
+            if owner is None:
+                committed = {
+                    name: collect_diverged_entries(objects, journal, name)
+                    for name in journal.list_spaces()
+                }
+                owner = identity.rotate_identity(
+                    store_dir, journal, runtime.entropy, runtime.now_ms(), committed
+                )
+            settings = config.load_config(store_dir)
+            all_operators = tuple(dict.fromkeys((*settings.operators, *operators)))
+            path = os.path.join(store_dir, config.CONFIG_FILE)
+            if all_operators != settings.operators or not os.path.exists(path):
+                config.update_config(store_dir, operators=all_operators)
+            public_key = owner.get_private_key().public_key().public_bytes_raw()
+            write_allowed_signers(store_dir, {owner.replica: format_public_key(public_key)})
+    finally:
+        journal.close()
+    return owner, created
+
+
+class Initialised(Model, frozen=True, kw_only=True):
+    """The state of the store after `init`."""
+
+    replica: str | None = None
+    """None with `--remove`, which neither needs nor creates a store."""
+    created: bool = False
+    store: str
+    operator: str | None = None
+    remotes: tuple[str, ...] = ()
+    """The remotes that `waggle sync` uses; empty means git's `origin`."""
+    files: list[Change]
+    """The changes made to agent configuration files in the working tree."""
+    notes: tuple[str, ...]
+    """Remaining manual steps for those agents, and anything that was left unchanged."""
+
+
+def _format_init(result: Initialised) -> Iterator[str]:
+    if result.replica is not None:
+        status = "made" if result.created else "already exists"
+        yield f"{status}: {result.store} (device {result.replica[:12]})"
+    for file in result.files:
+        yield f"{file.action}: {file.path}{f' ({file.note})' if file.note else ''}"
+    yield from (f"note: {note}" for note in result.notes)
+    if result.replica is None:
+        return
+    if result.remotes:
+        yield f"syncs with: {', '.join(result.remotes)}"
+        yield "next: waggle sync"
+        return
+    if result.files:
+        yield "next: review and commit these files, so that every worktree has them"
+        return
+    yield 'next: waggle race "make the tests pass" --agent claude --test "python -m pytest -q"'
+    yield "agents working in this repository should start with `waggle prime`"
+
+
+@operation(
+    "init", example="waggle init", show=_format_init, race_refusal="waggle is already set up"
+)
+def init(
+    context: Context,
+    *,
+    remote: Annotated[
+        tuple[str, ...], opt("a git remote, URL or path to sync with (repeatable)", "URL")
+    ] = (),
+    agent: Annotated[
+        tuple[str, ...],
+        opt("set up claude, codex, gemini, cursor, opencode or copilot (repeatable)", "NAME"),
+    ] = (),
+    remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False,
+) -> Initialised:
+    """Set up waggle in this repository.
+
+    Creates waggle's store under .git. It is safe to run again.
+    """
+    if remove and (remote or not agent):
+        raise WaggleError(
+            "usage",
+            "--remove requires --agent and cannot be combined with --remote",
+            "Use `waggle init --agent NAME --remove`.",
+        )
+    repository = context.repository
+    # Plan before writing, so that a refusal leaves everything unchanged.
+    agent_plan = (
+        plan_edits(repository.work_tree, find_presets(agent), remove=remove) if agent else None
+    )
+    if agent_plan and remove:
+        files = agent_plan.apply()
+        return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
+    public_key = (
+        None
+        if context.in_race
+        else operator_key.ensure_public_key(context.environ, context.runtime.entropy(32))
+    )
+    owner, created = initialize_store(
+        repository, context.runtime, (public_key,) if public_key else ()
+    )
+    return Initialised(
+        replica=owner.replica,
+        created=created,
+        store=repository.store_dir,
+        operator=public_key,
+        remotes=_add_remotes(context, remote),
+        files=agent_plan.apply() if agent_plan else [],
+        notes=agent_plan.notes if agent_plan else (),
+    )
+
+
+def ensure_store(context: Context) -> None:
+    """Run `init` if this repository has no store yet."""
+    if not os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)):
+        init(context)
+
+
+def _add_remotes(context: Context, new_remotes: tuple[str, ...]) -> tuple[str, ...]:
+    """Add remotes to the settings, and return all configured remotes."""
+    store_dir = context.repository.store_dir
+    settings = config.load_config(store_dir)
+    if not new_remotes:
+        return settings.remotes
+    resolved = find_remotes(context.space.objects.git, new_remotes, settings.prefix, context.cwd)
+    names = (remote.location for remote in resolved if remote.name in new_remotes)
+    combined = tuple(dict.fromkeys((*settings.remotes, *names)))
+    config.update_config(store_dir, remotes=combined)
+    return combined

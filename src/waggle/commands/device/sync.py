@@ -1,0 +1,298 @@
+"""The `sync` command, which exchanges logs with git remotes and reports what is stored where."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+import msgspec
+
+from waggle.commands.context import Context
+from waggle.commands.device.lfs_warning import LargeContent, find_unsent_lfs_content
+from waggle.commands.operation import Tool, arg, operation, opt
+from waggle.commands.shared_files.scan import sync_shared_files
+from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.git.remote import Remote
+from waggle.git.transport import Transport
+from waggle.space import LocalSpace
+from waggle.store.unpushed import Waiting, summarize_withheld
+from waggle.sync.git_sync import Exchanged, First, GitSync, Report, publish_withheld_commits
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    format_count,
+    format_size,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+
+UNPUSHED_HINT = (
+    "To publish those commits, run `git push` or `waggle sync --unpushed`. This is the user's "
+    "decision."
+)
+TIMEOUT_S = 120
+RemotesArg = Annotated[
+    tuple[str, ...],
+    arg("[REMOTE]...", "git remotes or URLs (default: the configured remotes, or origin)"),
+]
+TimeoutOpt = Annotated[float, opt("seconds to wait for an unresponsive remote", "S", minimum=1)]
+
+
+class SpaceSynced(Model, frozen=True, kw_only=True):
+    """The result of syncing one space."""
+
+    report: Report
+    admitted: dict[str, int]
+    """The number of accepted entries in each log."""
+    held_back: dict[str, int]
+    """The number of entries in each log that are verified but not accepted (yet)."""
+    begun: list[First]
+    """Remotes that received this replica's log for the first time, and how much they got."""
+    waiting: Waiting | None = None
+    """Candidates whose files were not sent, because that would publish unpushed commits."""
+    large: LargeContent | None = None
+    """Git LFS content of candidates, which sync does not transfer."""
+    doubles: list[str] = msgspec.field(default_factory=list)
+    """Tasks removed as duplicates, because another device imported the same lines earlier."""
+
+
+class Synced(Model, frozen=True, kw_only=True):
+    """The result of a sync, for each space."""
+
+    spaces: list[SpaceSynced]
+
+    @property
+    def whole(self) -> bool:
+        """Whether every remote has all local entries and supplied all it has of known logs."""
+        remotes = [remote for space in self.spaces for remote in space.report.remotes]
+        return not any(remote.trouble or remote.untaken for remote in remotes)
+
+
+def _format_sync(result: Synced) -> Iterator[str]:
+    for space in result.spaces:
+        if len(result.spaces) > 1:
+            yield f"space {space.report.space}"
+        yield from _format_space(space)
+
+
+@operation(
+    "sync",
+    example="waggle sync",
+    show=_format_sync,
+    progress_style="progress",
+    status=lambda result: 0 if result.whole else EXIT_PARTIAL,
+    tool=Tool("Sync with the git remotes."),
+    race_refusal="only the user who started the race decides what leaves this device",
+)
+def sync(
+    context: Context,
+    remotes: RemotesArg = (),
+    *,
+    timeout: TimeoutOpt = TIMEOUT_S,
+    unpushed: Annotated[
+        bool, opt("also publish your unpushed commits if candidates are based on them")
+    ] = False,
+) -> Synced:
+    """Exchange logs with git remotes.
+
+    Runs one fetch, and one push of what the remotes lack. It is safe to repeat.
+    """
+    reachable = context.space.resolve_remotes(remotes, context.cwd)
+    sync_shared_files(context, wait_until_stable=True)
+    results: list[SpaceSynced] = []
+    for name in context.spaces_to_sync:
+        with context.open_space(name) as space:
+            withheld = publish_withheld_commits(
+                space,
+                reachable,
+                lambda refs: unpushed or _confirm_unpushed_commits(context, space, refs),
+            )
+            synced = _sync_space(context, space, reachable, timeout, withheld)
+        results.append(synced)
+        # Try an unreachable remote only once, not once per space.
+        unreachable = {
+            exchanged.remote
+            for exchanged in synced.report.remotes
+            if exchanged.trouble and not exchanged.fetched
+        }
+        reachable = [remote for remote in reachable if remote.name not in unreachable]
+        if not reachable:
+            raise _build_unreachable_error(results)
+    _refresh_integration_branch(context)
+    sync_shared_files(context, wait_until_stable=True)
+    return Synced(spaces=results)
+
+
+def _refresh_integration_branch(context: Context) -> None:
+    """Rebuild `waggle/next` with the new entries, if this device has that branch."""
+    if not os.path.exists(os.path.join(context.repository.store_dir, "work.json")):
+        return
+    from waggle.commands.landing.land import (
+        refresh_queue_snapshot,  # imported lazily: rarely needed
+    )
+
+    try:
+        refresh_queue_snapshot(context)
+    except WaggleError as error:
+        context.emit("warning", f"waggle/next was not updated: {error.message}")
+
+
+def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequence[str]) -> bool:
+    """Ask the user whether commits that were never pushed may be published."""
+    withheld = summarize_withheld(space.objects, refs) if context.interactive else None
+    return withheld is not None and context.confirm(
+        f"{format_withheld_candidates(withheld)}.\nLog entries are sent either way. Publish these "
+        "commits under refs/waggle too?"
+    )
+
+
+def format_withheld_candidates(withheld: Waiting) -> str:
+    """Describe the candidates whose files are not sent, and why."""
+    subject = (
+        "1 candidate is based"
+        if withheld.results == 1
+        else f"{withheld.results} candidates are based"
+    )
+    commits = "a commit" if withheld.commits == 1 else f"{withheld.commits} commits"
+    return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has"
+
+
+def _sync_space(
+    context: Context,
+    space: LocalSpace,
+    remotes: Sequence[Remote],
+    timeout_s: float,
+    withheld: Sequence[str],
+) -> SpaceSynced:
+    transport = Transport(context.repository.common_dir, context.environ, timeout_s)
+    context.register_stop(transport.cancel)
+    first_pushes: list[First] = []
+
+    def report_first_push(first_push: First) -> None:
+        first_pushes.append(first_push)
+        context.emit("remote", f"{space.name}: {_format_first_push(first_push)}")
+
+    exchange = GitSync(
+        space, transport, hidden=space.get_distrusted_replicas(), on_first_push=report_first_push
+    )
+
+    def report_exchange(exchanged: Exchanged) -> None:
+        received = format_count(sum(exchanged.received.values()), "new entry")
+        summary = exchanged.trouble.text if exchanged.trouble else received
+        context.emit("remote", f"{space.name}: {exchanged.remote}: {summary}")
+
+    report = exchange.sync(remotes, report_exchange)
+    # A trust decision applies wherever it is in a log, so all new entries must be read before
+    # reporting which logs are accepted. Folding does that, and here it does not delay a reader.
+    space.refresh_view()
+    admitted, held_back = space.count_entries()
+    duplicates = []
+    if len(admitted) > 1:
+        from waggle.workqueue.duplicate_tasks import (
+            remove_duplicate_tasks,  # imported lazily: rarely needed
+        )
+
+        duplicates = remove_duplicate_tasks(space, context.agent)
+    reached = [exchanged.remote for exchanged in report.remotes if exchanged.fetched]
+    return SpaceSynced(
+        report=report,
+        admitted=admitted,
+        held_back=held_back,
+        begun=first_pushes,
+        waiting=summarize_withheld(space.objects, withheld),
+        large=find_unsent_lfs_content(space, reached[0]) if reached else None,
+        doubles=duplicates,
+    )
+
+
+def _build_unreachable_error(results: Sequence[SpaceSynced]) -> WaggleError:
+    """Return the error for a sync in which no remote could be reached."""
+    report = results[-1].report
+    exchanged, error = next(
+        (exchanged, exchanged.trouble)
+        for exchanged in report.remotes
+        if exchanged.trouble is not None
+    )
+    return WaggleError(
+        "unreachable",
+        f"{exchanged.remote}: {error.text}; {report.head} entries are stored safely, but only on "
+        "this device",
+        error.next_step,
+    )
+
+
+def _format_first_push(first_push: First) -> str:
+    size = f"{format_count(first_push.entries, 'entry')}, {format_size(first_push.bytes)}"
+    return (
+        f"sending this device's log to {sanitize_line(first_push.remote, 80)} for the first time: "
+        f"{size}"
+    )
+
+
+def _format_space(result: SpaceSynced) -> Iterator[str]:
+    report = result.report
+    if report.was is not None:
+        yield (
+            "this store's log was changed or truncated elsewhere, so it continues as device "
+            f"{shorten_id(report.replica)} (was {shorten_id(report.was)}); nothing was lost "
+            "locally"
+        )
+    yield (
+        f"committed {format_count(report.sealed, 'new entry')}; {report.head} in this device's log"
+    )
+    yield from map(_format_first_push, result.begun)
+    for exchanged in report.remotes:
+        yield from _format_remote(exchanged, report)
+    for replica, count in result.held_back.items():
+        yield (
+            f"not accepted: {format_count(count, 'entry')} from {shorten_id(replica)}; see "
+            "`waggle members`"
+        )
+    if result.waiting is not None:
+        yield f"not sent: {format_withheld_candidates(result.waiting)}"
+        yield f"  {UNPUSHED_HINT}"
+    if result.doubles:
+        from waggle.workqueue.duplicate_tasks import describe_removed_duplicates
+
+        yield describe_removed_duplicates(result.doubles)
+    if result.large is not None:
+        yield f"not sent: the Git LFS content of {format_truncated_list(result.large.files, 3)}"
+        yield f"  Other devices need it to apply the candidates. Run `{result.large.command}`"
+
+
+def _format_remote(exchanged: Exchanged, report: Report) -> Iterator[str]:
+    name = sanitize_line(exchanged.remote, 80)
+    if exchanged.fetched:
+        received = sum(exchanged.received.values())
+        relayed_count = len([replica for replica in exchanged.pushed if replica != report.replica])
+        relayed = (
+            f", and {format_count(relayed_count, 'other log')} relayed" if relayed_count else ""
+        )
+        push_summary = f"it has {exchanged.own} of {report.head} local entries{relayed}"
+        if not exchanged.takes:
+            push_summary = "fetch only: waggle pushes to git's push URL"
+        devices = format_count(len(exchanged.received), "device")
+        yield f"{name}: {format_count(received, 'new entry')} from {devices}; {push_summary}"
+    if exchanged.trouble is not None:
+        yield f"{name}: {exchanged.trouble.kind}: {sanitize_line(exchanged.trouble.text)}"
+        yield f"  {exchanged.trouble.next_step}"
+    for replica in exchanged.untaken:
+        yield (
+            f"{name}: its copy of the log of {shorten_id(replica)} failed verification and was "
+            "ignored"
+        )
+        yield (
+            "  To repair it, sync on the device that writes it. If you do not know that device, "
+            f"exclude it with `waggle members distrust {shorten_id(replica)}`."
+        )
+    for replica, reason in exchanged.beats.refused.items():
+        yield f"heartbeats rejected: {sanitize_line(replica, 12)}: {sanitize_line(reason)}"
+    if exchanged.beats.trouble is not None:
+        yield (
+            f"{name}: heartbeats: {exchanged.beats.trouble.kind}: "
+            f"{sanitize_line(exchanged.beats.trouble.text)}"
+        )
+    for finding in exchanged.findings:
+        location = f"{finding.replica[:12]} seq {finding.seq}: " if finding.replica else ""
+        yield f"{finding.kind}: {location}{sanitize_line(finding.what)}"

@@ -1,0 +1,206 @@
+"""The `combine` command, which merges two candidates and tests the result."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated
+
+from waggle.agents.publish import Claims, publish_commit
+from waggle.agents.task_verdicts import TaskJudge
+from waggle.commands import sandbox_options
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import arg, operation, opt
+from waggle.commands.results import lookup
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.log.entry import format_writer
+from waggle.merge.tree_diff import FileEntry
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathChange, write_commits
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
+from waggle.state.tasks import Task, read_work_paths
+from waggle.testrunner import runner
+from waggle.testrunner.gate import record_verdict
+from waggle.testrunner.runner import TestPlan, TestRun
+from waggle.testrunner.verdict import Evidence
+from waggle.utils.model import Model
+from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.worktree import commits, run_dirs
+
+
+class Combined(Model, frozen=True, kw_only=True):
+    """A new candidate that was made by merging two others."""
+
+    candidate: str
+    task: str
+    of: tuple[str, str]
+    passed: bool
+    """Whether it passed the task's tests."""
+    failing: list[str]
+    """The commands that failed."""
+    verdict: Verdict | None = None
+    durable: Durable = Durable()
+
+
+def _format_combined(result: Combined) -> Iterator[str]:
+    first, second = map(shorten_id, result.of)
+    status = "passes its tests" if result.passed else "did not pass"
+    status = f"fails {format_truncated_list(result.failing, 3)}" if result.failing else status
+    yield f"candidate {shorten_id(result.candidate)} (merge of {first} and {second}): {status}"
+    if result.verdict is not None:
+        yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+    name = shorten_id(result.candidate)
+    yield f"View it with `waggle diff {name}`, or rank it first with `waggle approve {name}`."
+
+
+@operation(
+    "combine",
+    example="waggle combine claude codex --take README.md=codex",
+    show=_format_combined,
+    writes=True,
+    progress_style="progress",
+    status=lambda result: 0 if result.passed else EXIT_FAILED,
+    race_refusal="it would reveal the other agents' candidates",
+)
+def combine(
+    context: Context,
+    first: Annotated[str, arg("RESULT", "candidate A: an agent's name or a candidate id")],
+    second: Annotated[str, arg("RESULT", "candidate B, whose change is merged into A")],
+    *,
+    take: Annotated[
+        tuple[str, ...], opt("which version of a file to use if both changed it", "PATH=A|B")
+    ] = (),
+) -> Combined:
+    """Merge two candidates and test the result."""
+    candidate_a, candidate_b = (
+        lookup.load_candidate(context, first),
+        lookup.load_candidate(context, second),
+    )
+    task = context.resolve_task(context.resolve_task_or_candidate(candidate_a.id)[0].id)
+    for candidate in (candidate_a, candidate_b):
+        if candidate.commit is None or candidate.base is None:
+            raise WaggleError(
+                "invalid",
+                f"{shorten_id(candidate.id)} is not a commit",
+                "Only candidates that are commits can be combined. Nothing was created.",
+            )
+    lookup.require_candidate_files(context.space, candidate_a, candidate_b)
+    commit = _merge_candidates(
+        context, candidate_a, candidate_b, _parse_take_options(take, first, second)
+    )
+    test_runs, verdict = context.run_async(
+        _test_combined(context, task, task.body.base or candidate_a.base, commit)
+    )
+    authors = " and ".join(
+        format_writer(candidate.author, context.space.replica)
+        for candidate in (candidate_a, candidate_b)
+    )
+    written = publish_commit(
+        context.space,
+        task,
+        commit,
+        context.agent,
+        claims=Claims(summary=f"merge of the candidates by {authors}"),
+        key=context.get_journal_key(),
+    )
+    if written is None:
+        raise WaggleError(
+            "invalid",
+            "the merge is identical to your latest candidate",
+            "Nothing was added. View that candidate with `waggle show`.",
+        )
+    record_verdict(context.space, written.id, verdict)
+    for test_run in test_runs:
+        runner.record_check(context.space, task.id, written.id, test_run)
+    failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
+    return Combined(
+        candidate=written.id,
+        task=task.id,
+        of=(candidate_a.id, candidate_b.id),
+        passed=bool(test_runs) and not failing and verdict.kind != "failed",
+        failing=failing,
+        verdict=verdict,
+    )
+
+
+def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[str, bool]:
+    """Parse `--take`, and return for each path whether to use the first candidate's version."""
+    use_first = {}
+    for option in take:
+        path, _, side = option.rpartition("=")
+        if not path or side not in {"A", "B", first, second}:
+            raise WaggleError(
+                "usage",
+                f"--take {option} must have the form PATH=A or PATH=B",
+                f"For example, `--take README.md=B`. A is {first} and B is {second}.",
+            )
+        use_first[os.path.normpath(path)] = side in {"A", first}
+    return use_first
+
+
+def _merge_candidates(
+    context: Context, first: BallotCandidate, second: BallotCandidate, use_first: Mapping[str, bool]
+) -> str:
+    """Merge the second candidate's change into the first, and return the new commit."""
+    repository = context.repository
+    ours, base, theirs = first.commit or "", second.base or "", second.commit or ""
+    remaining_commit = commits.revert_paths(repository, base, theirs, [*use_first])
+    changes = MergeCache(repository).open_tree(ours).merge(base, remaining_commit)
+    if isinstance(changes, MergeConflict):
+        raise WaggleError(
+            "failed",
+            f"the candidates conflict in {format_truncated_list(changes.paths, 5)}; nothing was "
+            "created",
+            f"Choose a version with `--take {changes.paths[0]}=A` or `=B`.",
+        )
+    chosen = [
+        PathChange(
+            path=file.path, file=None if file.is_deleted else FileEntry(file.mode, file.blob)
+        )
+        for file in commits.list_file_changes(repository, ours, theirs)
+        if use_first.get(file.path) is False
+    ]
+    new_commit = NewCommit(
+        changes=(*changes, *chosen),
+        message="two results combined\n",
+        name="candidate",
+        email="candidate@waggle.invalid",
+        at_s=0,
+    )
+    return write_commits(repository, ours, [new_commit])[0].commit
+
+
+async def _test_combined(
+    context: Context, task: Task, base: str | None, commit: str
+) -> tuple[list[TestRun], Verdict]:
+    """Test and judge `commit` like a candidate of a race."""
+    directory = os.path.join(
+        context.worktrees_dir, context.space.replica[:12], f"combine-{commit[:12]}"
+    )
+    logs = context.space.get_run_path(task.id, f"combined-{commit[:12]}")
+    os.makedirs(os.path.dirname(logs), exist_ok=True)
+    plan = TestPlan(
+        base=base or "",
+        commit=commit,
+        tests=task.body.tests,
+        work_paths=read_work_paths(context.space.refresh_view(), task),
+        report_globs=task.body.results,
+        timeout_s=task.body.timeout_s or runner.DEFAULT_TEST_TIMEOUT_S,
+    )
+    environments = sandbox_options.build_environments(context, task, directory)
+    judge = TaskJudge(context.space, task.id, environments, plan, directory)
+    test_runs: list[TestRun] = []
+    try:
+        if plan.tests:
+            test_env = await judge.find_environment(commit, await environments.prepare(plan.base))
+            case_store, checkout_dir = (
+                runner.load_baseline(context.space, task.id),
+                os.path.join(directory, "candidate"),
+            )
+            test_runs = await runner.run_against_baseline(
+                case_store, test_env, plan, checkout_dir, logs
+            )
+        return test_runs, await judge.judge_commit(commit, test_runs, Evidence())
+    finally:
+        await asyncio.to_thread(run_dirs.remove_run_dir, directory)

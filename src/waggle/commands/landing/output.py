@@ -1,0 +1,289 @@
+"""Result types and text output that describe the integration branch and its tasks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from waggle.commands import verdict_text
+from waggle.log.entry import format_writer
+from waggle.ranking.verdicts import Verdict
+from waggle.space import LocalSpace
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    format_count,
+    format_local_time,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.workqueue.snapshot import Snapshot
+
+SHOWN_MAX = 10
+STATES = ("failed", "needs_input", "review", "running", "ready", "waiting", "done", "dropped")
+_STATE_NAMES = {"review": "in review", "needs_input": "with a question"}
+
+
+class TaskStanding(Model, frozen=True, kw_only=True):
+    """The state of a task in the queue."""
+
+    task: str
+    title: str
+    state: str
+    why: str
+    """What it is waiting for, who is working on it, or why it or its last attempt failed."""
+    result: str | None
+    agent: str | None
+    """The agent that made the candidate."""
+    base: str | None = None
+    """The commit that the candidate is based on."""
+    commit: str | None = None
+    stands_on: tuple[str, ...] = ()
+    """For a task on the integration branch: the tasks on that branch that it depends on."""
+    verdict: Verdict | None = None
+    """The verdict on `result`."""
+    waits_for: tuple[str, ...] = ()
+    """The tasks that have to be done or approved first."""
+
+
+class NotFitting(Model, frozen=True, kw_only=True):
+    """An accepted candidate that is not on the integration branch, and the reason."""
+
+    result: str
+    task: str
+    title: str
+    why: str
+    verdict: Verdict | None = None
+
+
+class BranchShape(Model, frozen=True, kw_only=True):
+    """The integration branch: what would land, and whether it passes the tests."""
+
+    onto: str
+    """The name of the target branch."""
+    base: str
+    tip: str
+    tested: bool
+    """Whether all its candidates passed the tests together."""
+    results: list[TaskStanding]
+    """What would land, in order."""
+    taken_back: list[str]
+    """Landed candidates that it reverts."""
+    unfit: list[NotFitting]
+    stuck: str
+    tasks: list[TaskStanding]
+    """All tasks that are neither done nor dropped."""
+    counts: dict[str, int]
+    """The number of tasks in each state."""
+    tests_fail: bool = False
+    """Whether it was tested, and tests fail that do not fail on the target."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on it and are excused because the target fails them too."""
+    verdicts: dict[str, int] = msgspec.field(default_factory=dict)
+    """What would land, counted by verdict."""
+    in_review: list[TaskStanding] = msgspec.field(default_factory=list)
+    """Tasks whose candidates wait for approval, in the order of `waggle/review`."""
+    held: list[TaskStanding] = msgspec.field(default_factory=list)
+    """Finished tasks that stay on `waggle/review` until those in `waits_for` are approved."""
+    review_tip: str | None = None
+    """The last commit of `waggle/review`."""
+
+
+def describe_branch(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
+    """Describe the branches and tasks of `snapshot` for text and JSON output."""
+    work, branch, scheduled = snapshot.queue, snapshot.branch, snapshot.tasks
+    placed = [work.candidates[candidate].task for candidate in branch.candidates]
+    results = [_describe_task(space, snapshot, task, placed) for task in placed]
+    counts = Counter[str](task.state for task in scheduled.values())
+    unfinished = [
+        _describe_task(space, snapshot, task.task, placed)
+        for task in scheduled.values()
+        if task.state not in {"done", "dropped"}
+    ]
+    unfinished.sort(key=lambda task: (STATES.index(task.state), work.tasks[task.task].at))
+    order = {candidate: n for n, candidate in enumerate(snapshot.review_branch.candidates)}
+    finished = [task for task in unfinished if task.result]
+    finished.sort(key=lambda task: order.get(task.result or "", len(order)))
+    return BranchShape(
+        onto=snapshot.target.name,
+        base=snapshot.target.commit,
+        tip=snapshot.tip,
+        tested=snapshot.is_tested,
+        results=results,
+        taken_back=list(branch.reverted),
+        unfit=_list_conflicting_candidates(snapshot),
+        stuck=branch.blocked_reason,
+        tasks=unfinished,
+        counts={state: counts[state] for state in STATES if counts[state]},
+        tests_fail=snapshot.trees[-1] in work.failing,
+        already_failing=snapshot.already_failing,
+        verdicts=verdict_text.count_labels(task.verdict for task in results),
+        in_review=[task for task in finished if task.state == "review"],
+        held=[task for task in finished if task.state == "waiting"],
+        review_tip=snapshot.review_tips[-1],
+    )
+
+
+def _describe_task(
+    space: LocalSpace, snapshot: Snapshot, task: str, placed: Sequence[str]
+) -> TaskStanding:
+    work, scheduled = snapshot.queue, snapshot.tasks[task]
+    candidate = work.candidates.get(scheduled.candidate or "")
+    reason = scheduled.reason
+    if scheduled.state == "running":
+        reason = format_writer(reason, space.replica)
+    elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
+        reason = f"retrying at {format_local_time(scheduled.ready_ms)}: {reason}"
+    elif scheduled.state == "waiting" and not reason:
+        titles = [work.tasks[other].title for other in scheduled.waits_for if other in work.tasks]
+        reason = f"for {format_truncated_list(titles, 3)}"
+    return TaskStanding(
+        task=task,
+        title=work.tasks[task].title,
+        state=scheduled.state,
+        why=reason,
+        result=scheduled.candidate,
+        agent=format_writer(candidate.author, space.replica) if candidate else None,
+        base=candidate.base if candidate else None,
+        commit=candidate.commit if candidate else None,
+        stands_on=tuple(other for other in work.tasks[task].depends if other in placed),
+        verdict=candidate.verdict if candidate else None,
+        waits_for=scheduled.waits_for,
+    )
+
+
+def _list_conflicting_candidates(snapshot: Snapshot) -> list[NotFitting]:
+    """Return the candidates of unfinished tasks that merge into neither branch, oldest first."""
+    work, reasons = snapshot.queue, snapshot.review_branch.excluded
+    conflicting = sorted(
+        (work.candidates[candidate] for candidate in reasons), key=lambda candidate: candidate.at
+    )
+    return [
+        NotFitting(
+            result=candidate.id,
+            task=candidate.task,
+            title=work.tasks[candidate.task].title,
+            why=reasons[candidate.id],
+            verdict=candidate.verdict,
+        )
+        for candidate in conflicting
+        if snapshot.tasks[candidate.task].state != "done"
+        if snapshot.tasks[candidate.task].candidate is None
+    ]
+
+
+def list_unfinished_tasks(branch: BranchShape) -> list[tuple[TaskStanding, NotFitting | None]]:
+    """Return each task that is on neither branch, with its latest conflicting candidate."""
+    on_review_branch = {task.task for task in (*branch.in_review, *branch.held)}
+    latest = {candidate.task: candidate for candidate in branch.unfit}
+    return [
+        (task, latest.get(task.task)) for task in branch.tasks if task.task not in on_review_branch
+    ]
+
+
+def format_branch(branch: BranchShape) -> Iterator[str]:
+    """Yield what would land, what waits for approval, and every other open task once."""
+    yield from _format_integration_branch(branch)
+    yield from _format_review_branch(branch)
+    yield from _format_unfinished_tasks(branch)
+
+
+def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
+    if branch.results or branch.taken_back:
+        verdicts = f" ({verdict_text.format_counts(branch.verdicts)})" if branch.verdicts else ""
+        candidates = format_count(len(branch.results), "candidate")
+        yield f"{candidates} on waggle/next{verdicts}, {_format_test_state(branch)}"
+    elif not branch.stuck:
+        yield f"nothing to land: {branch.onto} is up to date"
+    if branch.already_failing:
+        yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
+    # Always list unproven changes, which could otherwise be mistaken for finished features.
+    latest = {task.task for task in branch.results[-SHOWN_MAX:]}
+    shown = [
+        task
+        for task in branch.results
+        if task.task in latest or verdict_text.format_caveat(task.verdict)
+    ]
+    for task in shown:
+        yield _format_candidate(task)
+        yield from _format_accepted_verdict(task.verdict)
+    if len(shown) < len(branch.results):
+        yield f"  and {len(branch.results) - len(shown)} more: see `waggle next --json`"
+    if branch.taken_back:
+        yield (
+            "reverted: "
+            f"{format_truncated_list([shorten_id(candidate) for candidate in branch.taken_back], 5)}"
+        )
+    if branch.stuck:
+        yield f"nothing can land: {branch.stuck}"
+
+
+def _format_test_state(branch: BranchShape) -> str:
+    if branch.tested:
+        return f"tested together: {'no new failures' if branch.already_failing else 'they pass'}"
+    return "tested together: tests fail" if branch.tests_fail else "not tested together yet"
+
+
+def _format_candidate(task: TaskStanding) -> str:
+    agent = sanitize_line(task.agent or "", 40)
+    return f"  {shorten_id(task.result or '')}  {sanitize_line(task.title, 60)}  ({agent})"
+
+
+def _format_accepted_verdict(verdict: Verdict | None) -> Iterator[str]:
+    lines = verdict_text.format_verdict_lines(verdict, accepted=True, brief=True)
+    yield from (f"      {line}" for line in lines)
+
+
+def _format_review_branch(branch: BranchShape) -> Iterator[str]:
+    if not branch.in_review and not branch.held:
+        return
+    if branch.in_review:
+        held = f", {len(branch.held)} held" if branch.held else ""
+        yield f"on waggle/review: {len(branch.in_review)} in review{held}"
+    else:
+        yield f"{len(branch.held)} finished and held"
+    for task in branch.in_review:
+        yield _format_candidate(task)
+        yield from verdict_text.format_with_reason("      needs review", task.why)
+        if task.verdict and not task.verdict.awaits_review:  # A policy requires it, not the tests.
+            yield from _format_accepted_verdict(task.verdict)
+        else:
+            evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
+            yield from (f"      {line}" for line in evidence)
+    names = {task.task: shorten_id(task.result or task.task) for task in branch.tasks}
+    for task in branch.held:
+        behind = format_truncated_list(
+            [names.get(other, shorten_id(other)) for other in task.waits_for], 5
+        )
+        yield f"{_format_candidate(task)}  held behind {behind}"
+        yield from _format_accepted_verdict(task.verdict)
+    if branch.in_review:
+        candidates = [task.result or "" for task in branch.in_review]
+        yield f"read the changed tests: `waggle show {shorten_id(candidates[0])}`"
+        yield f"approve all: `{verdict_text.format_approve_command(candidates)}`"
+
+
+def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
+    counts = {**branch.counts, "held": len(branch.held)}
+    counts["waiting"] = counts.get("waiting", 0) - len(branch.held)
+    named = {_STATE_NAMES.get(state, state): count for state, count in counts.items() if count}
+    yield f"tasks: {verdict_text.format_counts(named)}" if named else "no tasks"
+    unfinished = list_unfinished_tasks(branch)
+    shown = max(SHOWN_MAX, sum(task.state in {"failed", "needs_input"} for task, _ in unfinished))
+    for task, conflicting in unfinished[:shown]:
+        state = "question" if task.state == "needs_input" else task.state
+        heading = f"{state:<8} {shorten_id(task.task)}  {sanitize_line(task.title, 50)}"
+        if task.state == "needs_input":
+            yield heading
+            yield from verdict_text.format_question(task.task, task.why)
+            continue
+        yield from verdict_text.format_with_reason(heading, task.why)
+        if conflicting is not None and not task.why.endswith(conflicting.why):
+            yield (
+                f"  {shorten_id(conflicting.result)} cannot be merged: "
+                f"{sanitize_line(conflicting.why, len(conflicting.why))}"
+            )
+    if len(unfinished) > shown:
+        yield f"and {len(unfinished) - shown} more: see `waggle next --json`"

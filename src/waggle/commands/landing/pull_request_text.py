@@ -1,0 +1,78 @@
+"""The Markdown text for a pull request: what each candidate does, and the evidence for it.
+
+Titles, prompts, test names and reasons are other people's and agents' text, so they are escaped.
+"""
+
+from __future__ import annotations
+
+import html
+import re
+from collections.abc import Iterator, Sequence
+
+from waggle.commands.context import Context
+from waggle.commands.results import lookup
+from waggle.log.entry import format_writer
+from waggle.ranking.verdicts import NAMES_MAX, format_verdict, list_evidence
+from waggle.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.workqueue.model import QueuedCandidate, QueueState
+
+_MARKDOWN_SYNTAX = re.compile(r"[\\`*\[\]~|$]|(?<![^\W_])_|_(?![^\W_])|#(?!\d)")
+"""Underscores within a word and references such as #12 have no effect on the layout."""
+
+
+def build_pull_request_text(
+    context: Context,
+    work: QueueState,
+    candidates: Sequence[str],
+    reverted: Sequence[str],
+    test_summary: str,
+) -> str:
+    """Return the text for a branch that adds `candidates` and reverts the ones in `reverted`."""
+    paragraphs = [escape_markdown(test_summary)]
+    for candidate in reverted:
+        task = work.tasks.get(work.candidates[candidate].task)
+        title = escape_markdown(task.title if task else "")
+        paragraphs.append(f"## Revert {shorten_id(candidate)}: {title}")
+    for candidate in candidates:
+        paragraphs += _describe_candidate(context, work.candidates[candidate])
+    return "\n\n".join(paragraphs) + "\n"
+
+
+def summarize_tests(already_failing: Sequence[str], *, tested: bool) -> str:
+    """Return one sentence about the tests of a tree that was accepted for landing."""
+    if not tested:
+        return "No tests were run because the project has no test command."
+    if already_failing:
+        return (
+            "No new test failures. Already failing: "
+            f"{format_truncated_list(already_failing, NAMES_MAX)}."
+        )
+    return "All tests pass."
+
+
+def escape_markdown(text: str) -> str:
+    """Return `text` as one line without live HTML, images, link labels or mentions."""
+    line = html.escape(sanitize_line(text, len(text) + 1), quote=False)
+    return re.sub(r"(?<!\w)@(?=\w)", "@&#8203;", _MARKDOWN_SYNTAX.sub(r"\\\g<0>", line))
+
+
+def _describe_candidate(context: Context, candidate: QueuedCandidate) -> Iterator[str]:
+    task = context.resolve_task(candidate.task)
+    yield f"## {escape_markdown(task.body.title)}"
+    if task.body.prompt:
+        yield "\n".join(f"> {escape_markdown(line)}" for line in task.body.prompt.splitlines())
+    facts = ["verdict: none recorded"]
+    if candidate.verdict is not None:
+        facts = [f"verdict: {format_verdict(candidate.verdict)}", *list_evidence(candidate.verdict)]
+    if candidate.approved or candidate.rejected:
+        facts.append(f"{'approved' if candidate.approved else 'rejected'} by the operator")
+    elif candidate.awaits_review:
+        facts.append("still awaiting review")
+    facts.append(
+        f"candidate {shorten_id(candidate.id)} by "
+        f"{format_writer(candidate.author, context.space.replica)}"
+    )
+    outcome = lookup.rank_candidates(context.space, task.id)
+    if others := len(outcome.places) - 1:
+        facts.append(f"{format_count(others, 'other candidate')}; {outcome.said}")
+    yield "\n".join(f"- {escape_markdown(fact)}" for fact in facts)

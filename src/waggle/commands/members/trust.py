@@ -1,0 +1,381 @@
+"""The `members` commands, which list devices and decide whose logs are accepted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Any
+
+from msgspec.structs import replace
+
+from waggle.commands.context import Context, Durable
+from waggle.commands.members.output import AgentShape, format_agent, list_agents
+from waggle.commands.operation import ReasonOpt, arg, operation, opt
+from waggle.errors import WaggleError
+from waggle.log import statements
+from waggle.state.replicas import Replica
+from waggle.state.replicas import list_replicas as known_members
+from waggle.utils.ids import is_replica_id, normalize_id_prefix, require_unique_match
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    escape_confusables,
+    format_count,
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.view import trust
+from waggle.view.trust import Admit, Distrust, Hear, Trust, TrustDecision
+
+RECENT_ENTRIES = 50
+"""How many of a device's newest entries are searched for agent activity."""
+MAX_AGENTS_SHOWN = 6
+
+
+class DecreeShape(Model, frozen=True, kw_only=True):
+    """The trust decision that currently applies to a log."""
+
+    trusted: bool
+    last: int | None
+    """The last accepted seq, if the log is distrusted."""
+    reason: str
+    made: str
+    operator: str
+
+
+class MemberShape(Model, frozen=True, kw_only=True):
+    """A replica, and how much of its log is accepted."""
+
+    id: str
+    own: bool
+    entries: int
+    """The number of entries that are stored here and verified."""
+    admitted: int
+    """How many of them are accepted."""
+    held_back: str | None
+    """Why the rest are not: `unlisted`, `distrusted`, `future` or `forked`."""
+    decree: DecreeShape | None
+    forked: str
+    future: str | None
+    """The timestamp of the first entry that is dated in the future."""
+    last: str | None
+    """When its last entry was written."""
+    last_id: str | None
+    agents: tuple[str, ...]
+
+
+class MemberList(Model, frozen=True, kw_only=True):
+    """All known replicas, starting with this one, and the agents that have joined."""
+
+    members: list[MemberShape]
+    agents: list[AgentShape]
+
+
+def _build_member_model(replica: Replica) -> MemberShape:
+    decision = None
+    if replica.decision is not None:
+        trusted = replica.decision.limit == trust.UNLIMITED_SEQ
+        decision = DecreeShape(
+            trusted=trusted,
+            last=None if trusted else replica.decision.limit,
+            reason=replica.decision.reason,
+            made=format_epoch_ms(replica.decision.made_ms),
+            operator=replica.decision.operator,
+        )
+    return MemberShape(
+        id=replica.replica,
+        own=replica.own,
+        entries=replica.entries,
+        admitted=replica.admitted,
+        held_back=replica.held_back,
+        decree=decision,
+        forked=replica.forked,
+        future=format_timestamp(replica.future) if replica.future else None,
+        last=format_timestamp(replica.at) if replica.at else None,
+        last_id=replica.last or None,
+        agents=replica.agents,
+    )
+
+
+def _format_members(result: MemberList) -> Iterator[str]:
+    for member in result.members:
+        count = format_count(member.entries, "entry")
+        if member.admitted < member.entries:
+            count = f"{member.admitted} of {format_count(member.entries, 'entry')} accepted"
+        agent_names = format_truncated_list(
+            [*map(escape_confusables, member.agents)], MAX_AGENTS_SHOWN, 20
+        )
+        own_marker = "  (this device)" if member.own else ""
+        yield (
+            f"{shorten_id(member.id)}  {count:<28} {member.last or 'nothing yet':<20}  "
+            f"{agent_names}{own_marker}"
+        )
+        yield from (f"          {note}" for note in _format_member_notes(member))
+        for agent in result.agents:
+            if agent.replica == member.id:
+                yield f"          {format_agent(agent, member.id)}"
+    member_ids = {member.id for member in result.members}
+    for agent in result.agents:
+        if agent.replica not in member_ids:
+            yield f"{shorten_id(agent.replica)}  no log here yet: {format_agent(agent)}"
+
+
+@operation("members", example="waggle members", show=_format_members, reads=True)
+def members(context: Context) -> MemberList:
+    """List known devices and their trust status.
+
+    Shows how much of each device's log is accepted, and why.
+    """
+    replicas = sorted(known_members(context.space), key=lambda item: (not item.own, item.replica))
+    agents = [_update_last_seen(context, item) for item in list_agents(context)]
+    return MemberList(members=[_build_member_model(item) for item in replicas], agents=agents)
+
+
+def _update_last_seen(context: Context, agent: AgentShape) -> AgentShape:
+    """Update an expired agent's last activity from its log entries, which also show life."""
+    if agent.state != "lapsed":
+        return agent
+    links = context.space.get_accepted_entries().read_latest(agent.replica, RECENT_ENTRIES)
+    timestamps = [link.envelope.at for link in links if link.envelope.by.name == agent.name]
+    last_write = format_timestamp(max(timestamps)) if timestamps else ""
+    return replace(agent, seen=last_write) if last_write > (agent.seen or "") else agent
+
+
+def _format_member_notes(member: MemberShape) -> Iterator[str]:
+    """Yield notes on a log's trust state, forks and future timestamps."""
+    if member.own and not member.entries:
+        yield (
+            "other devices see this one after its first write; to trust it earlier, use its id: "
+            f"{member.id}"
+        )
+    if member.held_back == "unlisted":
+        yield "not trusted; accept its entries with `waggle members trust`"
+    if member.decree is not None:
+        text = "trusted" if member.decree.trusted else "distrusted"
+        if member.decree.last:
+            text += f" after entry {member.decree.last}"
+        yield f"{text} since {member.decree.made}: {sanitize_line(member.decree.reason)}"
+    if member.forked == "open":
+        yield "forked: it wrote two histories and is accepted up to the fork; see `waggle verify`"
+    if member.forked == "settled":
+        yield "forked: it wrote two histories, and the operator accepted one of them"
+    if member.forked == "heard":
+        yield (
+            "forked: it signed two histories, and the one received through git is accepted; see "
+            "`waggle verify`"
+        )
+    if member.future is not None:
+        text = f"`waggle members admit {shorten_id(member.id)} {shorten_id(member.last_id or '')}`"
+        yield (
+            f"entries dated {member.future} or later are deferred until then; to accept them now: "
+            f"{text}"
+        )
+
+
+class Decreed(Model, frozen=True, kw_only=True):
+    """A recorded trust decision and its effect on this device."""
+
+    decree: str
+    """The id of its entry."""
+    kind: str
+    member: MemberShape
+    notes: list[str]
+    durable: Durable = Durable()
+
+
+def _resolve_replica(context: Context, text: str) -> str:
+    """Return a replica's full id. An unknown replica must be specified in full."""
+    prefix = text.lower()
+    if is_replica_id(prefix):
+        return prefix
+    normalize_id_prefix(prefix)
+    matches = [
+        member.replica
+        for member in known_members(context.space)
+        if member.replica.startswith(prefix)
+    ]
+    hint = (
+        "See `waggle members`. A device that has not written anything is not listed: run `waggle "
+        "members` on it, and use its full id."
+    )
+    return require_unique_match(prefix, matches, "replica", hint)
+
+
+def _resolve_entry(context: Context, replica: str, text: str) -> str:
+    """Return the full id of an entry in any of a log's histories."""
+    prefix = normalize_id_prefix(text)
+    matches = {
+        link.id
+        for history in context.space.updater.reader.read_histories(replica)
+        for link in history
+        if link.id.startswith(prefix)
+    }
+    hint = "See `waggle log`; `waggle verify` shows both entries of a fork."
+    return require_unique_match(prefix, matches, "entry in that log", hint)
+
+
+def _record_trust_decision(
+    context: Context,
+    kind: type[TrustDecision],
+    replica: str,
+    reason: str,
+    *,
+    include_operator: bool = False,
+    **extra_fields: str | int,
+) -> Decreed:
+    """Sign and append a trust decision. `include_operator` also trusts the device's operator."""
+    space = context.space
+    key = context.load_operator_key()
+    replica = _resolve_replica(context, replica)
+    if "entry" in extra_fields:
+        extra_fields["entry"] = _resolve_entry(context, replica, str(extra_fields["entry"]))
+    fields: dict[str, Any] = {
+        "replica": replica,
+        "reason": reason,
+        "made": space.next_decision_time(
+            trust.get_last_decision_time(space.refresh_view(), replica)
+        ),
+        "operator": "",
+        "signature": "",
+    }
+    unsigned = [kind(**{**fields, **extra_fields})]
+    if include_operator:
+        unsigned.append(
+            Hear(**fields, signer=trust.get_first_signer(space.refresh_view(), replica))
+        )
+    try:
+        body, *extra_bodies = [
+            statements.sign_statement(key, item, item.said(space.name)) for item in unsigned
+        ]
+    except UnicodeEncodeError as error:
+        raise WaggleError(
+            "invalid", f"the reason is not valid Unicode: {error.reason}", "Write it in UTF-8."
+        ) from error
+    written, body = context.append(body, *extra_bodies)
+    space.commit_journal()
+    (member,) = (item for item in known_members(space) if item.replica == body.replica)
+    own_operators = frozenset(space.config.operators)
+    operator_pending = include_operator and not trust.get_delegated_operators(
+        space.refresh_view(), own_operators
+    ).get(replica)
+    return Decreed(
+        decree=written.id,
+        kind=body.KIND,
+        member=_build_member_model(member),
+        notes=[
+            *_list_decision_notes(body, member, space.get_distrusted_replicas()),
+            *([_NO_OPERATOR_ENTRIES_NOTE] if operator_pending else []),
+        ],
+        durable=Durable(frame=True),
+    )
+
+
+_NO_OPERATOR_ENTRIES_NOTE = (
+    "nothing signed by its operator has been synced yet; it will be accepted when it arrives"
+)
+_DECISION_LABELS = {
+    Trust.KIND: "trusted",
+    Distrust.KIND: "distrusted",
+    Admit.KIND: "admitted",
+    Hear.KIND: "its operator is trusted",
+}
+"""The text that is printed for each kind of trust decision."""
+
+
+def _list_decision_notes(
+    body: TrustDecision, member: Replica, distrusted: frozenset[str]
+) -> Iterator[str]:
+    """Yield notes on consequences that the operator may not expect."""
+    if isinstance(body, Admit) and member.held_back in {"unlisted", "distrusted"}:
+        yield f"the log is {member.held_back}, so this changes nothing until you trust it"
+    if isinstance(body, Trust) and member.forked == "open":
+        yield "the log is forked: use `waggle members admit` on an entry of the history to keep"
+    if member.own and member.replica in distrusted:
+        yield (
+            "other devices no longer fetch this store's log: make further trust decisions in "
+            "another clone"
+        )
+    if member.decision is not None and member.decision.made_ms > body.made:
+        yield "a later trust decision about this device takes precedence"
+
+
+def _format_trust_decision(result: Decreed) -> Iterator[str]:
+    member = result.member
+    label = _DECISION_LABELS.get(result.kind, result.kind)
+    yield (
+        f"{label}: {member.admitted} of {format_count(member.entries, 'entry')} from "
+        f"{shorten_id(member.id)} now accepted"
+    )
+    yield from (f"note: {note}" for note in result.notes)
+
+
+ReplicaArg = Annotated[str, arg("DEVICE", "the device id or a unique prefix")]
+
+
+@operation(
+    "members trust",
+    example='waggle members trust 8c1d22aa --operator --reason "my laptop"',
+    show=_format_trust_decision,
+    writes=True,
+)
+def members_trust(
+    context: Context,
+    replica: ReplicaArg,
+    *,
+    reason: ReasonOpt = "",
+    operator_: Annotated[
+        bool, opt("also accept what its operator signs (for your own other devices)")
+    ] = False,
+) -> Decreed:
+    """Trust a device and accept its log.
+
+    This applies here and on every device that has you as its operator.
+    """
+    if not (reason or operator_):
+        raise WaggleError(
+            "usage", "a reason is required", "Add --reason TEXT. Other members can read it."
+        )
+    return _record_trust_decision(context, Trust, replica, reason, include_operator=operator_)
+
+
+@operation(
+    "members distrust",
+    example='waggle members distrust 8c1d22aa --after 120 --reason "the key was stolen"',
+    show=_format_trust_decision,
+    writes=True,
+)
+def members_distrust(
+    context: Context,
+    replica: ReplicaArg,
+    *,
+    reason: ReasonOpt,
+    after: Annotated[
+        int, opt("the last entry to keep accepting (0 for none)", "SEQ", minimum=0)
+    ] = 0,
+) -> Decreed:
+    """Stop accepting a device's log.
+
+    Entries up to --after stay accepted. Nothing is deleted, and `waggle members trust` undoes this.
+    """
+    return _record_trust_decision(context, Distrust, replica, reason, last=after)
+
+
+@operation(
+    "members admit",
+    example='waggle members admit 8c1d22aa 3f2a91c4 --reason "its clock ran ahead"',
+    show=_format_trust_decision,
+    writes=True,
+)
+def members_admit(
+    context: Context,
+    replica: ReplicaArg,
+    entry: Annotated[str, arg("ENTRY", "the entry id or a unique prefix")],
+    *,
+    reason: ReasonOpt,
+) -> Decreed:
+    """Accept a log up to a given entry.
+
+    Use this for entries dated in the future, or to choose one history of a forked log.
+    """
+    return _record_trust_decision(context, Admit, replica, reason, entry=entry)

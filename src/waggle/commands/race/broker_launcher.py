@@ -1,0 +1,176 @@
+"""Starts the broker, through which a race's agents reach waggle.
+
+The broker holds the device key outside the agents' sandboxes.
+"""
+
+from __future__ import annotations
+
+import array
+import contextlib
+import json
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from waggle.git.locate import BROKER_LINK_NAME
+
+if TYPE_CHECKING:
+    from waggle.commands.context import Context
+    from waggle.log.entry import Agent
+    from waggle.state.runs import Run
+
+
+MAX_CONNECTIONS = 32
+"""The most concurrent connections per run."""
+
+
+PATH_BYTES_MAX = 100
+"""Operating systems limit a socket's path to between 104 and 108 bytes."""
+MESSAGE_BYTES_MAX = 64 * 1024
+
+
+SHUTDOWN_TIMEOUT_S = 5.0
+"""How long the broker may take to exit before it is killed."""
+
+
+class BrokerLauncher:
+    """Manages a race's broker process and one socket per run. Thread-safe."""
+
+    def __init__(self, context: Context, task: str) -> None:
+        self._context = context
+        self._task = task
+        self._notes = context.space.get_run_path(task)
+        self._directory = _make_socket_dir()
+        self._process: subprocess.Popen[bytes] | None = None
+        self._control_socket: socket.socket | None = None
+        self._start_lock = threading.Lock()
+        """Agents start concurrently, and only one of them may start the broker."""
+
+    def open(self, run: Run, by: Agent, tree: str) -> str:
+        """Create the broker socket for a run that works in `tree`, and return its path.
+
+        Connections are accepted immediately, even if the broker is still starting.
+        """
+        path = os.path.join(self._directory, str(run.slot))
+        with contextlib.suppress(FileNotFoundError):  # The run had no socket yet.
+            os.remove(path)
+        fields = {
+            "common_dir": self._context.repository.common_dir,
+            "top": self._context.repository.work_tree,
+            "tree": tree,
+            "space": self._context.space.name,
+            "task": self._task,
+            "slot": run.slot,
+            "run": run.label,
+            "by": by.fields(),
+            "notes": self._notes,
+        }
+        _link_socket(tree, path)
+        registration = {"guest": fields, "expected": _has_mcp_config(tree)}
+        with socket.socket(socket.AF_UNIX) as listening:
+            listening.bind(path)
+            listening.listen(MAX_CONNECTIONS)
+            with self._start_lock:
+                try:
+                    self._send_socket(registration, listening)
+                except OSError:  # The broker has exited, closing the other sockets. Restart it.
+                    self._stop_process()
+                    self._send_socket(registration, listening)
+        return path
+
+    def has_seen_candidates(self, run: Run) -> bool:
+        """Return whether a run has seen other candidates, which may influence its later work."""
+        return os.path.exists(get_viewed_marker_path(self._notes, run.label))
+
+    def close(self) -> None:
+        """Close all sockets, letting calls in progress finish."""
+        self._stop_process()
+        shutil.rmtree(self._directory, ignore_errors=True)
+
+    def _send_socket(self, registration: Mapping[str, object], listening: socket.socket) -> None:
+        control_socket = self._control_socket or self._start_process()
+        handles = array.array("i", [listening.fileno()])
+        rights = (socket.SOL_SOCKET, socket.SCM_RIGHTS, handles)
+        control_socket.sendmsg([json.dumps(registration).encode()], [rights])
+
+    def _start_process(self) -> socket.socket:
+        """Start the broker in its own session, so that Ctrl-C does not reach it."""
+        os.makedirs(self._notes, exist_ok=True)
+        parent_end, child_end = socket.socketpair()
+        with child_end, open(os.path.join(self._notes, "door.log"), "ab") as log:
+            self._process = subprocess.Popen(
+                [sys.executable, "-P", "-m", "waggle.broker.server"],
+                stdin=child_end.fileno(),
+                stdout=log,
+                stderr=log,
+                cwd=self._notes,
+                env={k: v for k, v in self._context.environ.items() if not k.startswith("WAGGLE_")},
+                start_new_session=True,
+            )
+        self._control_socket = parent_end
+        return parent_end
+
+    def _stop_process(self) -> None:
+        if self._control_socket is None or self._process is None:
+            return
+        self._control_socket.close()
+        self._control_socket = None
+        try:
+            self._process.wait(SHUTDOWN_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
+
+
+def get_viewed_marker_path(notes: str, run: str) -> str:
+    """Return the file that records that a run has seen other candidates."""
+    return os.path.join(notes, f"{run}.looked")
+
+
+def _link_socket(tree: str, path: str) -> None:
+    """Put a link to the broker socket into the worktree's `.git` directory.
+
+    Without a sandbox, the socket has no fixed path. The link lets clients find it even if they do
+    not pass on their environment, as with the MCP servers that codex starts.
+    """
+    try:
+        git_dir_fd = os.open(
+            os.path.join(tree, ".git"), os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
+        )
+    except OSError:
+        return  # The agent removed or replaced `.git`, so it has to rely on WAGGLE_DOOR.
+    try:
+        with contextlib.suppress(FileNotFoundError):  # There was no link yet.
+            os.remove(BROKER_LINK_NAME, dir_fd=git_dir_fd)
+        os.symlink(path, BROKER_LINK_NAME, dir_fd=git_dir_fd)
+    finally:
+        os.close(git_dir_fd)
+
+
+def _has_mcp_config(tree: str) -> bool:
+    """Return whether `tree` configures waggle's MCP server for any client."""
+    from waggle.onboarding.installer import MCP_SERVER_NAME, PRESETS
+
+    for path in {path for preset in PRESETS.values() for path in preset.server_files}:
+        try:
+            with open(os.path.join(tree, path), "rb") as file:
+                if MCP_SERVER_NAME.encode() in file.read(MESSAGE_BYTES_MAX):
+                    return True
+        except OSError:
+            continue  # Most worktrees have none of these files.
+    return False
+
+
+def _make_socket_dir() -> str:
+    """Create a private directory whose path is short enough for sockets."""
+    directory = tempfile.mkdtemp(prefix="waggle-")
+    if len(os.fsencode(directory)) + len("/9999") <= PATH_BYTES_MAX:
+        return directory
+    os.rmdir(directory)
+    return tempfile.mkdtemp(prefix="waggle-", dir="/tmp")

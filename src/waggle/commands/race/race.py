@@ -1,0 +1,382 @@
+"""The `race` command, from the request to the ranking."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+from collections.abc import Callable, Collection, Iterator
+from datetime import UTC, datetime
+from typing import TypeAlias
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import acp, clients
+from waggle.agents import race as racing
+from waggle.agents.attempt import AGENT_TIMEOUT_S, RaceOptions
+from waggle.agents.event_log import wrap_with_event_log
+from waggle.agents.events import Event
+from waggle.agents.race import Race
+from waggle.agents.submission import Publish
+from waggle.commands import sandbox_options
+from waggle.commands.context import Context
+from waggle.commands.device.init import ensure_store
+from waggle.commands.operation import operation
+from waggle.commands.race import request as entering
+from waggle.commands.race.broker_launcher import BrokerLauncher
+from waggle.commands.race.output import MAX_RANKS_SHOWN, RaceResult, RunShape, format_race
+from waggle.commands.race.request import RaceRequest
+from waggle.commands.results import choose, last_shown, lookup
+from waggle.commands.results.question import QuestionShape, ask_questions
+from waggle.commands.tasks.output import build_claim_release
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.ranking.outcome import Outcome
+from waggle.ranking.verdicts import format_verdict
+from waggle.sandbox.backend import describe_isolation
+from waggle.space import Draft
+from waggle.state.runs import Run, list_runs
+from waggle.state.task_entries import TaskRemove
+from waggle.state.tasks import Task
+from waggle.testrunner import runner
+from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, has_baseline
+from waggle.testrunner.untested import describe_untested_parts
+from waggle.utils.process import get_termination_signals, schedule_on_signal
+from waggle.utils.text import shorten_id
+from waggle.worktree import commits, run_dirs
+from waggle.worktree.diff import format_change_size
+
+RaceEnvironments: TypeAlias = tuple[TestEnvironment, racing.HiddenTests | None]
+"""The environment for agents and tests, and the hidden tests, if any."""
+
+
+class ClientShape(Struct, frozen=True, kw_only=True):
+    """A client that can be used as an agent."""
+
+    name: str
+    command: str
+    source: str
+    note: str
+
+
+class ClientList(Struct, frozen=True, kw_only=True):
+    """The known clients."""
+
+    agents: list[ClientShape]
+
+
+def _build_race_result(
+    context: Context, task: Task, touched: list[str], race: Race, questions: list[QuestionShape]
+) -> RaceResult:
+    """Return the result of a race. If it has no winner and no pending run, release its task."""
+    outcome = lookup.rank_candidates(context.space, task.id)
+    choice = choose.build_choice(context, task, outcome)
+    finished_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    winner = outcome.winner
+    if winner is not None:
+        last_shown.record_leader(context, task.id, winner.id)
+    elif not any(run.is_pending for run in finished_runs):
+        release = build_claim_release(context, task.id)
+        if release:
+            context.space.append(Draft(body=release), context.agent)
+    unfinished = [error.message for error in race.unfinished]
+    return RaceResult(
+        task=task.id,
+        status=choice.status,
+        winner=choice.winner,
+        rivals=list(choice.rivals),
+        why=choice.why,
+        runs=[_build_run_model(run) for run in finished_runs],
+        failures=race.failures,
+        touched=touched,
+        unfinished=unfinished,
+        kept=race.kept_dirs,
+        equals=len(outcome.equals),
+        tied=bool(outcome.equals),
+        brought=race.distinguishing_tests,
+        untested=describe_untested_parts(context.space, task.id, task.body.base)
+        if task.body.base
+        else [],
+        changes=_describe_change_sizes(context, outcome),
+        questions=questions,
+        choice=choice,
+        passed=winner is not None
+        and bool(winner.checks.passed)
+        and not winner.checks.failed
+        and not unfinished
+        and (bool(winner.checks.tests) or not runner.is_baseline_empty(context.space, task.id)),
+    )
+
+
+def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]:
+    """Return a description of the size of each top candidate's change."""
+    sizes = {}
+    for place in outcome.places[:MAX_RANKS_SHOWN]:
+        candidate = place.candidate
+        if candidate.commit and context.space.objects.is_readable(candidate.commit):
+            sizes[candidate.id] = format_change_size(
+                context.repository, candidate.base, candidate.commit
+            )
+    return sizes
+
+
+def _build_run_model(run: Run) -> RunShape:
+    until = None
+    if run.status == "paused" and run.until is not None:
+        until = datetime.fromtimestamp(run.until / 1000, UTC).astimezone().strftime("%a %H:%M")
+    return RunShape(
+        slot=run.slot,
+        agent=run.name,
+        status=run.status or "unfinished",
+        duration_ms=run.duration_ms,
+        candidate=run.candidate,
+        note=run.note,
+        until=until,
+        tokens=run.tokens,
+        cost_microusd=run.cost_microusd,
+        model=run.used_model,
+    )
+
+
+def _is_successful(result: RaceResult) -> bool:
+    """Return whether nothing failed, which also holds for a race without tests."""
+    winner = result.winner
+    return winner is not None and not winner.checks["failed"] and not result.unfinished
+
+
+def format_race_or_clients(result: RaceResult | ClientList) -> Iterator[str]:
+    """Yield the outcome of a race, or the list of clients."""
+    if isinstance(result, RaceResult):
+        yield from format_race(result)
+        return
+    for client in result.agents:
+        name_has_command = client.name.endswith(client.command)
+        yield client.name if name_has_command else f"{client.name:<10} {client.command}"
+        yield f"           {client.note}"
+        yield f"           {client.source}"
+
+
+@operation(
+    "race",
+    example='waggle race "make the tests pass" --agent claude --agent codex',
+    show=format_race_or_clients,
+    progress_style="race",
+    writes=True,
+    status=lambda result: (
+        0
+        if isinstance(result, ClientList) or (_is_successful(result) and not result.not_landed)
+        else EXIT_FAILED
+    ),
+    race_refusal="an agent in a race cannot start another race",
+)
+def race(context: Context, request: RaceRequest) -> RaceResult | ClientList:
+    """Run several agents on one task and rank their changes.
+
+    The agents work in parallel. waggle keeps every candidate, tests it, and shows the best.
+    """
+    if request.list_agents:
+        return _list_clients()
+    if request.judge:
+        entering.require_runnable_agent(context, [request.judge])
+    ensure_store(context)
+    current_request, resumed_task = (
+        request,
+        entering.prepare_resume(context, request) if request.resume else None,
+    )
+    if resumed_task is not None:
+        request = entering.merge_saved_request(context, resumed_task, current_request)
+    environments = build_race_environments(context, request)
+    is_new = not (current_request.resume or current_request.task or context.previous_write)
+    task = resumed_task or entering.create_race(context, request)
+    entering.save_request(context, task, request)
+    try:
+        running_race, touched = run_race(context, task, request, environments)
+    except WaggleError as error:
+        if is_new and error.code != "interrupted":
+            _discard_unstarted_race(context, task, get_race_dir(context, task))
+        raise
+    questions = _ask_tiebreak_questions(context, task, running_race.test_env, request.judge)
+    running_race.remove_run_dirs()  # Only now, because questions need the prepared environment.
+    result = _build_race_result(context, task, touched, running_race, questions)
+    return _land_winner(context, task, result) if request.land else result
+
+
+def get_race_dir(context: Context, task: Task) -> str:
+    """Return the directory that holds the worktrees of a race's runs."""
+    return os.path.join(context.worktrees_dir, context.space.replica[:12], task.id[:16])
+
+
+def run_race(
+    context: Context,
+    task: Task,
+    request: RaceRequest,
+    environments: RaceEnvironments,
+    only: Collection[int] = (),
+    publish: Callable[[Run], Publish] | None = None,
+) -> tuple[Race, list[str]]:
+    """Run a race's unfinished runs, or `only` some; return it and the repository's changes.
+
+    `publish` is passed on to `Race`. Raises `interrupted` if the race is stopped.
+    """
+    test_env, hidden_tests = environments
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    all_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    planned = [item for item in all_runs if not only or item.slot in only]
+    options = RaceOptions(
+        directory=get_race_dir(context, task),
+        jobs=request.jobs or min(len(planned), 8) or 1,
+        checkpoint_s=request.checkpoint_every,
+        timeout_s=request.timeout or AGENT_TIMEOUT_S,
+        test_timeout_s=request.timeout or DEFAULT_TEST_TIMEOUT_S,
+        chain_bytes_max=request.max_size,
+        session=context.environ.get("WAGGLE_SESSION"),
+    )
+    if test_env.box.kind != "box":
+        context.emit("warning", describe_isolation(test_env.box), task.id)
+    context.emit_web_link(task.id)
+    context.on_event = wrap_with_event_log(context.space, context.on_event)
+    broker = BrokerLauncher(context, task.id)
+    running_race = Race(
+        context.space, task, options, test_env, broker, context.on_event, hidden_tests
+    )
+    running_race.only_slots, running_race.publish = only, publish
+    try:
+        for run in planned:
+            fields = {"slot": run.slot, "agent": run.name, "status": run.status}
+            context.on_event(Event(event="planned", task=task.id, **fields))  # type: ignore[arg-type]
+        return running_race, context.run_async(_run_until_signal(running_race))
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
+        context.space.commit_journal()
+        raise WaggleError(
+            "interrupted",
+            f"the race for task {shorten_id(task.id)} was stopped; the agents' work was saved",
+            f"Resume it with `waggle race --resume --task {shorten_id(task.id)}`, or inspect it "
+            f"with `waggle show {shorten_id(task.id)}`.",
+        ) from error
+    finally:
+        broker.close()
+
+
+def _land_winner(context: Context, task: Task, result: RaceResult) -> RaceResult:
+    """Land the winner on the user's branch, if the tests single it out."""
+    from waggle.commands.landing.land import land_race_candidate
+
+    reason = None
+    if result.winner is None or not result.passed:
+        reason = "no candidate passed all tests"
+    elif (
+        verdict := lookup.load_candidate(context, result.winner.id).verdict
+    ) and not verdict.is_accepted:
+        reason = f"{format_verdict(verdict)}; review it, then run `waggle apply`"
+    elif result.equals:
+        reason = f"{result.equals} different candidates pass all tests"
+    else:
+        try:
+            landed = land_race_candidate(context, task, result.winner.id)
+            return msgspec.structs.replace(result, landed=landed.commit)
+        except WaggleError as error:
+            reason = f"{error.message}. {error.next_step}"
+    return msgspec.structs.replace(result, not_landed=reason)
+
+
+def _discard_unstarted_race(context: Context, task: Task, directory: str) -> None:
+    """Remove the task and directory of a race that started no agent."""
+    if not has_baseline(context.space, task.id):
+        context.space.append(Draft(body=TaskRemove(task=task.id)), context.agent)
+        run_dirs.remove_run_dir(directory)
+
+
+def _ask_tiebreak_questions(
+    context: Context, task: Task, test_env: TestEnvironment, judge: str | None
+) -> list[QuestionShape]:
+    """Ask questions to break a tie. If this is interrupted, the race's result still stands."""
+    questions: list[QuestionShape] = []
+    is_tied = len(lookup.rank_candidates(context.space, task.id).equals) > 1
+    if not is_tied:
+        return questions
+    try:
+        questions.extend(ask_questions(context, task, test_env, judge))
+    except WaggleError as error:
+        context.emit("warning", error.message, task.id)
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
+        context.emit("warning", message, task.id)
+    return questions
+
+
+def build_race_environments(context: Context, request: RaceRequest) -> RaceEnvironments:
+    """Return the environment for agents and tests, and the hidden tests, if any."""
+    sandbox_settings = sandbox_options.SandboxOptions(
+        writable=request.writable,
+        readable=request.readable,
+        ports=request.port,
+        enabled=not request.no_box,
+    )
+    hidden_tests = _prepare_hidden_tests(context, request, sandbox_settings)
+    if hidden_tests:
+        sandbox_settings = msgspec.structs.replace(
+            sandbox_settings, hidden=(hidden_tests.directory,)
+        )
+    return sandbox_options.build_test_environment(context, sandbox_settings), hidden_tests
+
+
+def _prepare_hidden_tests(
+    context: Context, request: RaceRequest, sandbox_settings: sandbox_options.SandboxOptions
+) -> racing.HiddenTests | None:
+    """Return the hidden tests, if any; raise `usage` if agents could read them."""
+    if not request.exam:
+        if request.exam_files is None:
+            return None
+        raise WaggleError(
+            "usage",
+            "--exam-files requires a test command",
+            "Nothing was started. Add --exam CMD.",
+        )
+    files = os.path.realpath(os.path.join(context.cwd, request.exam_files or ""))
+    if request.exam_files is None or not os.path.isdir(files):
+        raise WaggleError(
+            "usage",
+            "--exam requires --exam-files DIR, the directory that holds the hidden tests",
+            "Nothing was started. Put the hidden tests in their own untracked directory.",
+        )
+    if commits.is_tracked_or_ignored(context.repository, files):
+        raise WaggleError(
+            "usage",
+            f"agents could read {request.exam_files}, because git tracks or ignores it",
+            "Nothing was started. Agents can read git history and ignored files, so move the "
+            "directory out of the repository.",
+        )
+    return racing.HiddenTests(
+        tests=request.exam,
+        directory=files,
+        test_env=sandbox_options.build_test_environment(context, sandbox_settings),
+    )
+
+
+async def _run_until_signal(running_race: Race) -> list[str]:
+    """Run a race. A termination signal or a closed terminal stops it like Ctrl-C."""
+    future = asyncio.ensure_future(running_race.run())
+    with schedule_on_signal(get_termination_signals(), future.cancel):
+        return await future
+
+
+def _list_clients() -> ClientList:
+    builtin = [
+        ClientShape(
+            name=client.name,
+            command=shlex.join(clients.build_preset_argv(client)),
+            source=client.source,
+            note=client.note,
+        )
+        for client in clients.CLIENTS
+    ]
+    acp_agents = [
+        ClientShape(
+            name=f"{acp.PREFIX}{client.command}",
+            command=client.command,
+            source=client.source,
+            note=f"Uses the Agent Client Protocol. To install it: {client.install}",
+        )
+        for client in acp.AGENTS
+    ]
+    return ClientList(agents=[*builtin, *acp_agents])

@@ -1,0 +1,355 @@
+"""The options of a race, and how its task is created, reused or resumed."""
+
+from __future__ import annotations
+
+import math
+import os
+import shlex
+import shutil
+from collections.abc import Sequence
+from difflib import get_close_matches
+from typing import Annotated
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import clients, prompts, run_planning
+from waggle.agents import race as racing
+from waggle.agents.attempt import CHAIN_BYTES_MAX
+from waggle.commands.context import Context
+from waggle.commands.operation import arg, opt
+from waggle.commands.results import lookup
+from waggle.commands.results.check import detect_test_commands
+from waggle.commands.results.question import JudgeOption
+from waggle.commands.sandbox_options import (
+    SECONDS_MAX,
+    NoSandboxOpt,
+    PortOpt,
+    ReadableOpt,
+    TimeoutOpt,
+    WritableOpt,
+)
+from waggle.commands.tasks import edit
+from waggle.errors import WaggleError
+from waggle.ranking.rules import DEFAULT_RULE
+from waggle.sandbox.symlinks import is_package_environment
+from waggle.space import Draft
+from waggle.state.runs import list_runs
+from waggle.state.tasks import Task, TaskAdd, read_work_paths
+from waggle.testrunner import runner
+from waggle.utils.files import write_private_file
+from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.worktree import commits
+
+
+class RaceRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle race`."""
+
+    prompt: Annotated[
+        str | None, arg("[PROMPT]", f"the task for the agents{edit.FROM_FILE_HELP}")
+    ] = None
+    agent: Annotated[
+        tuple[str, ...],
+        opt(
+            "a client (claude, codex:MODEL, ...), a command line or acp:COMMAND (repeatable)", "CMD"
+        ),
+    ] = ()
+    n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
+    test: Annotated[
+        tuple[str, ...], opt("the test command (default: detected from the project)", "CMD")
+    ] = ()
+    exam: Annotated[
+        tuple[str, ...], opt("a hidden test command that uses the files in --exam-files", "CMD")
+    ] = ()
+    exam_files: Annotated[
+        str | None,
+        opt("an untracked directory with the hidden tests, which agents cannot see", "DIR"),
+    ] = None
+    setup: Annotated[
+        str | None, opt("command to run once before the tests, with network access", "CMD")
+    ] = None
+    work: edit.WorkOpt = ()
+    protect: edit.ProtectOpt = ()
+    results: edit.ResultsOpt = ()
+    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
+    base: edit.BaseOpt = None
+    task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
+        None
+    )
+    resume: Annotated[bool, opt("resume a race that was stopped, killed or paused")] = False
+    jobs: Annotated[
+        int | None, opt("the number of concurrent runs (default: all, up to 8)", "J", minimum=1)
+    ] = None
+    timeout: TimeoutOpt = None
+    writable: WritableOpt = ()
+    readable: ReadableOpt = ()
+    port: PortOpt = ()
+    no_box: NoSandboxOpt = False
+    checkpoint_every: Annotated[
+        float,
+        opt(
+            "seconds between checkpoints of an agent's work",
+            "S",
+            minimum=0.001,
+            maximum=SECONDS_MAX,
+        ),
+    ] = 5.0
+    max_size: Annotated[
+        int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
+    ] = CHAIN_BYTES_MAX
+    judge: JudgeOption = None
+    land: Annotated[
+        bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
+    ] = False
+    list_agents: Annotated[bool, opt("list the known clients and exit")] = False
+
+
+_REQUEST_FILE = "asked.json"
+_IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
+"""Task fields that cannot change once they are set."""
+
+
+def create_race(context: Context, request: RaceRequest) -> Task:
+    """Add a race's task, or use the specified one, and plan its runs."""
+    if not request.agent or not (request.prompt or request.task):
+        raise WaggleError(
+            "usage",
+            "a race needs a prompt and at least one --agent",
+            'For example: `waggle race "make the tests pass" --agent claude --agent codex`',
+        )
+    if request.prompt and request.task:
+        raise WaggleError(
+            "usage",
+            "a prompt cannot be combined with --task, because the task has its own",
+            "Omit one of them. To change a task's prompt, use `waggle task edit`.",
+        )
+    if request.task:
+        task = run_planning.require_raceable_task(context.space, context.resolve_task(request.task))
+        lookup.require_base_commit(context.space, task)
+        return _race_existing_task(context, task, request)
+    prompt = context.expand_file_argument(request.prompt or "")
+    title = next((row for row in prompt.splitlines() if row.strip()), "a task").strip()[:200]
+    full_prompt = "" if title == prompt else prompt
+    task_request = edit.TaskAddRequest(
+        title=title,
+        prompt=prompts.truncate_for_entry(full_prompt),
+        base=request.base,
+        rule=request.rule,
+        test=request.test,
+        setup=request.setup,
+        work=request.work,
+        protect=request.protect,
+        results=request.results,
+    )
+    body = edit.build_task_body(context, task_request)
+    if not body.tests:
+        body = msgspec.structs.replace(
+            body, tests=detect_test_commands(context, context.subdirectory, body.setup)
+        )
+    if request.timeout is not None:
+        body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
+    if body.base is None:
+        commits.resolve_head_commit(
+            context.current_repository
+        )  # Raises an error that explains what to do.
+    agents = _plan_agent_commands(context, body.base, request)
+    content, key = prompts.build_prompt_attachment(full_prompt), context.get_journal_key()
+    task = context.resolve_task(
+        run_planning.create_race_task(
+            context.space, body, agents, context.agent, key=key, content=content
+        )
+    )
+    prompts.cache_long_prompt(context.space, task.id, full_prompt)
+    return task
+
+
+def _race_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
+    """Plan runs on an existing task, applying any new options from `request`.
+
+    If the request is rejected, nothing is appended.
+    """
+    merged_body = _merge_task_options(context, task, request)
+    agents = _plan_agent_commands(context, merged_body.base, request) if request.agent else []
+    old_bounds = read_work_paths(context.space.refresh_view(), task)
+    if merged_body != task.body or request.work or request.protect:
+        task = msgspec.structs.replace(task, body=merged_body)
+        body = edit.build_task_bounds(
+            context, task, old_bounds, work=request.work, protect=request.protect
+        )
+        context.space.append(Draft(body=body), context.agent)
+    if agents:
+        run_planning.plan_runs(
+            context.space, task.id, agents, context.agent, context.get_journal_key()
+        )
+    return task
+
+
+def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> TaskAdd:
+    """Return the task's body, with its unset fields filled in from `request`.
+
+    Raises `usage` if the request contradicts the task, because all of its candidates, including
+    those that other devices have already made, are compared on the task's terms.
+    """
+    body = task.body
+    task_request = edit.TaskAddRequest(
+        title=body.title,
+        base=request.base,
+        rule=request.rule,
+        test=request.test,
+        setup=request.setup,
+        results=request.results,
+    )
+    requested = edit.build_task_body(context, task_request)
+    values = {name: getattr(requested, name) for name in _IMMUTABLE_FIELDS}
+    if body.base and not request.base:
+        values["base"] = body.base
+    for name, value in values.items():
+        current = getattr(body, name) or (DEFAULT_RULE if name == "rule" else None)
+        if value and current and value != current:
+            option = "test" if name == "tests" else name
+            current_text = "; ".join(current) if isinstance(current, tuple) else current
+            raise WaggleError(
+                "usage",
+                f"--{option} must match the value that task {shorten_id(task.id)} already has: "
+                f"{current_text}",
+                "Nothing was started. All of a task's candidates are compared on the same terms. "
+                f"Omit --{option}, or start a new task with `waggle race PROMPT --{option} ...`.",
+            )
+    if not (body.tests or values["tests"] or request.resume):
+        values["tests"] = detect_test_commands(
+            context, context.subdirectory, body.setup or requested.setup
+        )
+    if values["tests"] and not body.tests:
+        runner.discard_baseline(context.space, task.id)
+    values["folder"] = requested.folder
+    additions = {
+        name: new_value
+        for name, new_value in values.items()
+        if new_value and not getattr(body, name)
+    }
+    return msgspec.structs.replace(body, **additions)
+
+
+def _plan_agent_commands(context: Context, base: str | None, request: RaceRequest) -> list[str]:
+    """Return a command line for each run, and warn about uncommitted changes."""
+    specs = [
+        run_planning.anchor_command_paths(spec, context.repository, base or "", context.cwd)
+        for spec in request.agent
+    ]
+    require_runnable_agent(context, specs, base)
+    agent_paths = {
+        os.path.realpath(word) for spec in specs for word in spec.split() if os.path.isabs(word)
+    }
+    root = os.path.realpath(context.current_repository.work_tree or context.cwd)
+    changed = [
+        path
+        for path in commits.list_uncommitted_paths(context.current_repository)
+        if (full_path := os.path.join(root, path.rstrip(os.sep))) not in agent_paths
+        and not is_package_environment(full_path)  # Agents do get virtual environments.
+    ]
+    if changed and not request.base:
+        examples = format_truncated_list(changed, 3)
+        message = (
+            f"agents start from your last commit, without your uncommitted changes: {examples}"
+        )
+        context.emit("warning", message)
+    return [spec for spec in specs for _ in range(request.n)]
+
+
+def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
+    """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
+    programs = dict.fromkeys(clients.resolve_agent_spec(spec).argv[0] for spec in specs)
+    missing = [program for program in programs if not _is_program_available(context, program, base)]
+    if len(missing) < len(programs):
+        if missing:
+            context.emit(
+                "warning",
+                f"cannot start {format_truncated_list(missing, 3)}; the other agents will run",
+            )
+        return
+    if not_executable := next(
+        filter(None, (_find_program_file(context, item) for item in programs)), None
+    ):
+        path = shlex.quote(os.path.join(os.curdir, os.path.relpath(not_executable, context.cwd)))
+        raise WaggleError(
+            "environment",
+            f"no agent can start: {path} is not an executable program",
+            f"Nothing was started. Specify an interpreter, as in --agent 'sh {path}', or run "
+            f"`chmod +x {path}` and pass it as {path}.",
+        )
+    client_names = [item.name for item in clients.CLIENTS]
+    similar = [
+        match
+        for item in programs
+        for match in get_close_matches(item, client_names, 1)
+        if match != item
+    ]
+    suggestion = f"Did you mean --agent {similar[0]}? " if similar else ""
+    raise WaggleError(
+        "environment",
+        f"no agent can start: {', '.join(programs)} not found on this machine",
+        f"{suggestion}Install it, or give its full path. `waggle race --list-agents` lists the "
+        "known clients. Nothing was started.",
+    )
+
+
+def _is_program_available(context: Context, program: str, base: str | None) -> bool:
+    if os.sep not in program:
+        return shutil.which(program, path=context.environ.get("PATH")) is not None
+    if path := _find_program_file(context, program):
+        return os.access(path, os.X_OK)
+    return commits.commit_has_path(context.repository, base, program)
+
+
+def _find_program_file(context: Context, program: str) -> str | None:
+    """Return the file at `program`, relative to the current directory or the repository root."""
+    paths = (
+        os.path.join(parent, program)
+        for parent in (context.cwd, context.current_repository.work_tree or context.cwd)
+    )
+    return next(filter(os.path.isfile, paths), None)
+
+
+def prepare_resume(context: Context, request: RaceRequest) -> Task:
+    """Return the task of the race to resume, and add any newly specified agents to it."""
+    if request.task:
+        task = context.resolve_task(request.task)
+    else:
+        unfinished_races = racing.list_unfinished_races(context.space)
+        if not unfinished_races and not request.agent:
+            raise WaggleError(
+                "not_found",
+                "there is no unfinished race in this repository",
+                "Start one with `waggle race`, or use --task to run a finished race's missing "
+                "checks.",
+            )
+        task = unfinished_races[0] if unfinished_races else context.resolve_task(None)
+    # A trusted device's task has local runs if one of its candidates was sent back to an agent.
+    was_raced = bool(list_runs(context.space.refresh_view(), task.id, context.space.replica))
+    run_planning.require_raceable_task(context.space, task, allow_trusted=was_raced)
+    with racing.lock_race(context.space, task.id):  # Do not plan runs while the race is running.
+        return _race_existing_task(context, task, request)
+
+
+def save_request(context: Context, task: Task, request: RaceRequest) -> None:
+    """Save a race's options so that it can be resumed."""
+    os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
+    write_private_file(
+        context.space.get_run_path(task.id, _REQUEST_FILE), msgspec.json.encode(request).decode()
+    )
+
+
+def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> RaceRequest:
+    """Return the options that the race started with, overridden by those in `request`."""
+    path = context.space.get_run_path(task.id, _REQUEST_FILE)
+    if not os.path.exists(path):
+        return request
+    with open(path, "rb") as file:
+        saved = msgspec.json.decode(file.read())
+    # Decode without a type: msgspec does not support bounds on optional numbers.
+    lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
+    original = RaceRequest(**{**saved, **lists})
+    defaults = msgspec.structs.asdict(RaceRequest())
+    current = msgspec.structs.asdict(request)
+    overrides = {name: value for name, value in current.items() if value != defaults[name]}
+    return msgspec.structs.replace(original, **overrides)

@@ -1,0 +1,400 @@
+"""The `approve` and `reject` commands, which record the operator's decisions on candidates."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import ReasonOpt, arg, operation
+from waggle.commands.results import last_shown, lookup
+from waggle.commands.results.apply import find_leading_candidate
+from waggle.commands.results.choose import (
+    Ruled,
+    find_landed_rival,
+    format_landed_rival,
+    sign_ruling,
+)
+from waggle.commands.status_refresh import refresh_snapshot, take_snapshot
+from waggle.commands.verdict_text import format_with_reason
+from waggle.errors import WaggleError
+from waggle.log import statements
+from waggle.ranking import candidates, rulings
+from waggle.ranking.rulings import Rejection
+from waggle.ranking.verdicts import Verdict
+from waggle.state.fields import get_result_candidate
+from waggle.state.task_entries import TaskEdit
+from waggle.state.tasks import read_task_fields
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    format_count,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.workqueue import status_cache
+
+if TYPE_CHECKING:
+    from waggle.workqueue.snapshot import Snapshot
+
+TITLE_BYTES_MAX = 120
+
+
+class Decision(Model, frozen=True, kw_only=True):
+    """A candidate that was approved or rejected, and the effect on its task."""
+
+    candidate: str
+    task: str
+    title: str
+    agent: str
+    verdict: Verdict | None
+    state: str | None = None
+    """The task's current queue state; None if the candidate did not come from the queue."""
+    why: str = ""
+    waits_for: tuple[str, ...] = ()
+    landed: str | None = None
+    """Another candidate of the task that has landed, and stays until it is rejected."""
+
+
+def _describe_decision(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
+    summary = lookup.load_candidate(context, candidate)
+    task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate))
+    queued = snapshot.tasks.get(task.id) if snapshot and _is_queued(context, candidate) else None
+    return Decision(
+        candidate=candidate,
+        task=task.id,
+        title=task.body.title,
+        agent=summary.name,
+        verdict=summary.verdict,
+        state=queued.state if queued else None,
+        why=queued.reason if queued else "",
+        waits_for=queued.waits_for if queued else (),
+        landed=find_landed_rival(context, task.id, candidate),
+    )
+
+
+def _format_decision(verb: str, decision: Decision) -> str:
+    task = f"task {shorten_id(decision.task)} {quote_untrusted(decision.title, TITLE_BYTES_MAX)}"
+    return (
+        f"{verb} {shorten_id(decision.candidate)} by {sanitize_line(decision.agent, 40)} for {task}"
+    )
+
+
+def _is_queued(context: Context, candidate: str) -> bool:
+    """Return whether a queue worker produced `candidate`."""
+    return bool(candidates.get_origin(context.space.refresh_view(), candidate).worked)
+
+
+# --- approve -------------------------------------------------------------------------------------
+
+
+class Approvals(Ruled, frozen=True, kw_only=True):
+    """The approved candidates. The inherited fields describe the first one."""
+
+    approved: list[Decision]
+    released: list[str]
+    """Finished tasks that were held for this approval and are now on `waggle/next`."""
+    in_review: int = 0
+    """The number of candidates that still need approval."""
+    to_land: int = 0
+    """The number of candidates that `waggle land` would land now."""
+
+
+def _format_approvals(result: Approvals) -> Iterator[str]:
+    for decision in result.approved:
+        yield _format_decision("approved", decision)
+        if decision.landed:
+            yield f"  {format_landed_rival(decision.landed)}"
+        if decision.state == "waiting" and decision.waits_for:
+            yield (
+                "  waiting for task "
+                f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
+            )
+        elif decision.state not in {None, "done"}:
+            heading = f"  not on waggle/next; its task is {decision.state}"
+            yield from format_with_reason(heading, decision.why)
+    if all(decision.state is None for decision in result.approved):
+        return
+    yield f"released {format_count(len(result.released), 'held dependent')}"
+    if result.in_review:
+        yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next`"
+    if result.to_land:
+        yield f"next: `waggle land` lands {format_count(result.to_land, 'candidate')}"
+
+
+@operation(
+    "approve",
+    example='waggle approve 8c1d22aa 3fa2b1c0 --reason "the new expectations are right"',
+    show=_format_approvals,
+    writes=True,
+    race_refusal="only the operator can approve candidates",
+)
+def approve(
+    context: Context,
+    result: Annotated[
+        tuple[str, ...],
+        arg("RESULT...", "candidate ids or agent names; a task id means its candidate in review"),
+    ],
+    *,
+    reason: ReasonOpt = "",
+) -> Approvals:
+    """Approve candidates that are waiting for review.
+
+    Only the operator can approve. Either all of the candidates are approved or none, and tasks that
+    were held for them are released. No agents or tests are run. Approving also undoes a rejection.
+    """
+    if not result:
+        raise WaggleError(
+            "usage",
+            "no candidate was specified",
+            "Run `waggle next` to see the candidates in review.",
+        )
+    key = context.load_operator_key()
+    chosen, before = _resolve_approvals(context, result)
+    bodies = [
+        sign_ruling(context, key, task, candidate, reason) for task, candidate in chosen.items()
+    ]
+    written, _ = context.append(*bodies)
+    context.space.commit_journal()
+    for task, candidate in chosen.items():
+        last_shown.record_leader(context, task, candidate)
+    after = refresh_snapshot(context)
+    decisions = [_describe_decision(context, candidate, after) for candidate in chosen.values()]
+    return Approvals(
+        ruling=written.id,
+        task=decisions[0].task,
+        title=decisions[0].title,
+        candidate=decisions[0].candidate,
+        landed=decisions[0].landed,
+        durable=Durable(frame=True),
+        approved=decisions,
+        released=_list_released_tasks(before, after, chosen) if before and after else [],
+        in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
+        to_land=len(after.branch.candidates) if after else 0,
+    )
+
+
+def _resolve_approvals(
+    context: Context, names: Sequence[str]
+) -> tuple[dict[str, str], Snapshot | None]:
+    """Return the candidate to approve for each task, and a snapshot if the queue is involved."""
+    chosen: dict[str, str] = {}
+    snapshot = None
+    for name in names:
+        task, candidate = context.resolve_task_or_candidate(name)
+        ballot = lookup.load_ballot(context.space, task.id)
+        if snapshot is None and any(_is_queued(context, entry.id) for entry in ballot.candidates):
+            snapshot = take_snapshot(context)
+        candidate = candidate or _find_in_review(context, task.id, snapshot)
+        if snapshot is not None:
+            _refuse_outdated(snapshot, candidate)
+        if chosen.setdefault(task.id, candidate) != candidate:
+            raise WaggleError(
+                "invalid",
+                f"{shorten_id(chosen[task.id])} and {shorten_id(candidate)} are both candidates "
+                f"of task {shorten_id(task.id)}, which can accept only one",
+                "Nothing was approved. Repeat the command with one of them.",
+            )
+    return chosen, snapshot
+
+
+def _find_in_review(context: Context, task: str, snapshot: Snapshot | None) -> str:
+    """Return the candidate of `task` that is in review; raise `not_found` or `ambiguous`."""
+    ballot = lookup.load_ballot(context.space, task)
+    if snapshot is not None and task in snapshot.tasks:
+        results = snapshot.queue.candidates
+        current = results.get(snapshot.tasks[task].candidate or "")
+        if current is not None and current.awaits_review:
+            return current.id
+        if current is None:  # It may conflict, which `_refuse_outdated` explains.
+            waiting = [
+                result
+                for result in results.values()
+                if result.task == task and result.awaits_review
+            ]
+            if waiting:
+                return max(waiting, key=lambda result: result.at).id
+    in_review = [
+        candidate.id
+        for candidate in ballot.current
+        if candidate.verdict and candidate.verdict.awaits_review and candidate.rejected is None
+        if not candidate.ruled and not _is_queued(context, candidate.id)
+    ]
+    if len(in_review) == 1:
+        return in_review[0]
+    if not in_review and ballot.rulings and ballot.rulings[0].candidate:
+        return ballot.rulings[0].candidate  # Repeating an approval changes nothing.
+    raise WaggleError(
+        "ambiguous" if in_review else "not_found",
+        f"task {shorten_id(task)} has several candidates in review: "
+        f"{format_truncated_list([*map(shorten_id, in_review)], 10)}"
+        if in_review
+        else f"task {shorten_id(task)} has no candidate in review",
+        f"Nothing was approved. Name a candidate's id: `waggle show {shorten_id(task)}` lists "
+        "them.",
+    )
+
+
+def _refuse_outdated(snapshot: Snapshot, candidate: str) -> None:
+    """Raise `invalid` if `candidate` conflicts with accepted work or has been rebased."""
+    work = snapshot.queue
+    result = work.candidates.get(candidate)
+    if result is None or result.breaks or result.task not in snapshot.tasks:
+        return  # Approval is how the operator clears the blame for failing branch tests.
+    scheduled = snapshot.tasks[result.task]
+    conflict = snapshot.review_branch.excluded.get(candidate)
+    was_rebased = any(attempt.rebases == candidate for attempt in work.attempts)
+    if conflict is None and (not was_rebased or scheduled.candidate == candidate):
+        return
+    name, task = shorten_id(candidate), shorten_id(result.task)
+    replacement = work.candidates.get(scheduled.candidate or "")
+    if replacement is not None and replacement.id != candidate:
+        new = shorten_id(replacement.id)
+        hint = (
+            f"Read `waggle show {new}`, then run `waggle approve {new}`."
+            if replacement.awaits_review
+            else f"{new} needs no approval: see `waggle show {new}`."
+        )
+        message = f"{name} is outdated: candidate {new} replaces it for task {task}"
+        raise WaggleError("invalid", message, f"Nothing was approved. {hint}")
+    if conflict is None:
+        return
+    hint = "Run `waggle work` to have an agent rebase it, then approve the new candidate."
+    if scheduled.state == "failed":
+        hint = (
+            f"No agent could rebase it: `waggle task edit {task} --note TEXT` allows new attempts."
+        )
+    raise WaggleError(
+        "invalid",
+        f"{name} of task {task} conflicts with other changes and needs a rebase: {conflict}",
+        f"Nothing was approved. {hint}",
+    )
+
+
+def _list_released_tasks(before: Snapshot, after: Snapshot, approved: Collection[str]) -> list[str]:
+    """Return the tasks that were held in `before` and are done in `after`."""
+    return [
+        task
+        for task, scheduled in before.tasks.items()
+        if scheduled.state == "waiting" and task not in approved
+        if task in after.tasks and after.tasks[task].state == "done"
+    ]
+
+
+# --- reject --------------------------------------------------------------------------------------
+
+
+class Rejected(Model, frozen=True, kw_only=True):
+    """The rejected candidates."""
+
+    results: list[str]
+    instead: dict[str, str | None]
+    """The new top candidate of each task; None if no candidate is left."""
+    landed: list[str] = msgspec.field(default_factory=list)
+    """Rejected candidates that have already landed. The next landing reverts them."""
+    durable: Durable = Durable()
+    rejected: list[Decision] = msgspec.field(default_factory=list)
+
+
+def _format_rejections(result: Rejected) -> Iterator[str]:
+    for decision in result.rejected:
+        yield _format_decision("rejected", decision)
+        yield f"  {_format_consequence(decision, result.instead)}"
+    if result.landed:
+        names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
+        yield f"`waggle land` will revert {names} on the target branch"
+    yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
+
+
+def _format_consequence(decision: Decision, instead: Mapping[str, str | None]) -> str:
+    """Describe what happens to the task of a rejected candidate."""
+    if decision.state == "failed":
+        edit = f"waggle task edit {shorten_id(decision.task)} --note TEXT"
+        return f"the task has no attempts left: `{edit}` allows new ones"
+    leader = instead[decision.task]
+    if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
+        return "`waggle work` will retry the task, and its agent will be given your reason"
+    return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"
+
+
+@operation(
+    "reject",
+    example='waggle reject 8c1d22aa --reason "ids must be text"',
+    show=_format_rejections,
+    writes=True,
+    race_refusal="only the operator can reject candidates",
+)
+def reject(
+    context: Context,
+    results: Annotated[
+        tuple[str, ...],
+        arg("RESULT...", "candidate ids; a task id means its queued or top-ranked candidate"),
+    ],
+    *,
+    reason: ReasonOpt,
+) -> Rejected:
+    """Reject candidates.
+
+    Only the operator can reject. The next best candidate takes over, or the task is retried.
+    """
+    space = context.space
+    key = context.load_operator_key()
+    if not results:
+        raise WaggleError(
+            "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
+        )
+    bodies = []
+    for candidate in dict.fromkeys(_resolve_rejection(context, name) for name in results):
+        task = candidates.get_task_id(space.refresh_view(), candidate)
+        timestamp = space.next_decision_time(
+            rulings.get_latest_decision_time(space.refresh_view(), task)
+        )
+        unsigned = Rejection(
+            task=task, candidate=candidate, reason=reason, made=timestamp, operator="", signature=""
+        )
+        bodies.append(statements.sign_statement(key, unsigned, unsigned.said(space.name)))
+    rejected, task_ids = {body.candidate for body in bodies}, {body.task for body in bodies}
+    reopened = [
+        _build_reopen_edit(space.refresh_view(), task, rejected) for task in sorted(task_ids)
+    ]
+    landed = {
+        status_cache.find_accepted_candidate(space.store_dir, task, landed=True)
+        for task in task_ids
+    }
+    context.append(*bodies, *filter(None, reopened))
+    space.commit_journal()
+    snapshot = refresh_snapshot(context)
+    new_leaders = {}
+    for task in dict.fromkeys(body.task for body in bodies):
+        winner = lookup.rank_candidates(space, task).winner
+        new_leaders[task] = winner.id if winner else None
+    return Rejected(
+        results=[body.candidate for body in bodies],
+        instead=new_leaders,
+        landed=sorted(rejected & landed),
+        durable=Durable(frame=True),
+        rejected=[_describe_decision(context, body.candidate, snapshot) for body in bodies],
+    )
+
+
+def _build_reopen_edit(
+    db: sqlite3.Connection, task: str, rejected: Collection[str]
+) -> TaskEdit | None:
+    """Return an edit that reopens `task` if one of the `rejected` candidates completed it."""
+    fields = read_task_fields(db, task)
+    if get_result_candidate(fields) not in rejected:
+        return None
+    return TaskEdit(task=task, over=tuple(head.id for head in fields["state"].heads), state="open")
+
+
+def _resolve_rejection(context: Context, name: str) -> str:
+    """Return the candidate that `name` means; for a task, the one that `status` shows."""
+    task, candidate = context.resolve_task_or_candidate(name)
+    if candidate is not None:
+        return candidate
+    queue_task = status_cache.find_task(context.space.store_dir, task.id)
+    return (queue_task.result if queue_task else None) or find_leading_candidate(context, task).id

@@ -1,0 +1,287 @@
+"""Result types for candidates and rankings, and their text output."""
+
+from __future__ import annotations
+
+import glob
+import os
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Literal
+
+import msgspec
+
+from waggle.commands.context import Context
+from waggle.commands.verdict_text import format_verdict_lines
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.checks import list_failures
+from waggle.ranking.outcome import Status
+from waggle.ranking.rules import (
+    DEFAULT_RULE,
+    count_approvals,
+    count_effective_voters,
+    count_rejections,
+    format_fixed_point,
+    format_test_summary,
+)
+from waggle.ranking.track_records import UNTRUSTED_GROUP
+from waggle.ranking.verdicts import Verdict
+from waggle.utils.model import Model
+from waggle.utils.process import hash_file, read_last_lines
+from waggle.utils.text import (
+    format_timestamp,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.worktree.diff import Obeyed
+
+MAX_PATHS_SHOWN = 5
+QUOTE_BYTES_MAX = 200
+"""How much of an agent's text is shown. It is quoted, to set it apart from waggle's output."""
+
+
+class CandidateShape(Model, frozen=True, kw_only=True):
+    """A candidate as it appears in command results."""
+
+    id: str
+    author: str | None
+    commit: str | None
+    size: int
+    confidence: int | None
+    checks: dict[str, int]
+    """Counts of the task's test commands, by outcome."""
+    tests: dict[str, int]
+    """Counts of individual tests, if the test runner reports them."""
+    tested: str = ""
+    """A short summary of the test results."""
+    breaks_edited: int
+    """The number of tests it breaks in test files that it also edits."""
+    taken_back: tuple[str, ...]
+    """Changed files, other than tests, that were reverted for the test run."""
+    edited_tests: tuple[str, ...]
+    """Test files that it edited. The base commit's versions were run."""
+    answers: dict[str, int]
+    """How many answered questions it gets right and wrong."""
+    votes: dict[str, int | str]
+    flags: tuple[str, ...]
+    summary: str | None
+    at: str
+    verdict: Verdict | None = None
+    """Whether it completes its task, with evidence; None if no trusted device has judged it."""
+    decision: Literal["approved", "rejected"] | None = None
+    """The operator's decision on it."""
+
+
+def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) -> CandidateShape:
+    """Return the result model of a candidate. `blind` hides its author, votes and claims."""
+    votes: dict[str, int | str] = {
+        "up": count_approvals(candidate),
+        "down": count_rejections(candidate),
+        "voters": candidate.vote_count,
+        "effective": format_fixed_point(count_effective_voters(candidate)),
+    }
+    flags = candidate.flags
+    if candidate.group.key == UNTRUSTED_GROUP:  # Trusted devices' flags are written by waggle.
+        flags = tuple(f"self-reported: {quote_untrusted(flag, QUOTE_BYTES_MAX)}" for flag in flags)
+    verdict = candidate.verdict
+    if blind and verdict is not None:
+        verdict = msgspec.structs.replace(
+            verdict, approved_by=""
+        )  # An approval would reveal a vote.
+    return CandidateShape(
+        id=candidate.id,
+        author=None if blind else candidate.name,
+        commit=candidate.commit,
+        size=candidate.size,
+        confidence=None if blind else candidate.confidence,
+        checks={
+            "passed": candidate.checks.passed,
+            "failed": candidate.checks.failed,
+            "flaky": candidate.checks.flaky,
+        },
+        tests={
+            "ran": candidate.checks.tests,
+            "failed": candidate.checks.fails,
+            "mends": candidate.checks.fixes,
+            "breaks": candidate.checks.breaks,
+        },
+        tested=format_test_summary(candidate),
+        breaks_edited=candidate.checks.breaks_edited,
+        taken_back=candidate.checks.restored_paths,
+        edited_tests=candidate.checks.edited_tests,
+        answers={"right": candidate.checks.right_answers, "wrong": candidate.checks.wrong_answers},
+        votes={} if blind else votes,
+        flags=(*flags, format_test_summary(candidate)) if candidate.checks.cheated_test else flags,
+        summary=None if blind else candidate.summary,
+        at=format_timestamp(candidate.at),
+        verdict=verdict,
+        decision=None if blind else find_decision(candidate),
+    )
+
+
+def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"] | None:
+    """Return the operator's decision on a candidate, if there is one."""
+    if candidate.rejected is not None:
+        return "rejected"
+    return "approved" if candidate.ruled > 0 else None
+
+
+def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[str]:
+    """Yield the verdict of `candidate` and its evidence, in full unless `brief`."""
+    approved = candidate.decision == "approved"
+    lines = format_verdict_lines(candidate.verdict, accepted=approved, brief=brief)
+    for number, line in enumerate(lines):
+        is_overruled = number == 0 and candidate.decision == "rejected"
+        yield f"rejected by the operator; it was {line}" if is_overruled else line
+
+
+class PlaceShape(Model, frozen=True, kw_only=True):
+    """One rank: the candidate, the criterion that puts it ahead of the next, and why."""
+
+    rank: int
+    candidate: CandidateShape
+    by: str
+    why: str
+
+
+class Choice(Model, frozen=True, kw_only=True):
+    """The ranking of a task's candidates."""
+
+    task: str
+    title: str
+    status: Status
+    rule: str
+    what_if: bool
+    """Whether a rule other than the task's was requested."""
+    winner: CandidateShape | None
+    rivals: list[CandidateShape]
+    places: list[PlaceShape]
+    why: list[str]
+    said: str
+    """A sentence that explains why the top candidate ranks first."""
+    disagreed: list[str]
+    notes: list[str] = msgspec.field(default_factory=list)
+    obeyed: list[Obeyed] = msgspec.field(default_factory=list)
+    """Files that the winner changes and that the user's tools would load or run."""
+
+
+def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
+    """Return a label for each candidate id: the agent's name, prefixed by the id if needed.
+
+    The first word of each label is a valid command argument that needs no shell quoting.
+    """
+    names = {
+        candidate.id: sanitize_line(candidate.author or "(hidden)", 40) for candidate in candidates
+    }
+    name_counts = Counter(names.values())
+    return {
+        candidate_id: name
+        if name_counts[name] == 1 and _SHELL_SAFE_WORD.fullmatch(name)
+        else f"{shorten_id(candidate_id)}  {name}"
+        for candidate_id, name in names.items()
+    }
+
+
+_SHELL_SAFE_WORD = re.compile(r"[\w@%+=:,./-]+")
+"""Matches words that need no shell quoting."""
+
+
+def format_sensitive_files(files: Iterable[Obeyed]) -> Iterator[str]:
+    """Yield a warning for each file that the user's tools load or run."""
+    for file in files:
+        yield f"! {sanitize_line(file.path)}: {sanitize_line(file.why)}"
+
+
+def format_reverted_files(candidate: CandidateShape) -> Iterator[str]:
+    """Yield warnings about changes that were reverted for the candidate's test run."""
+    if candidate.taken_back:
+        yield (
+            "! reverted for the test run: "
+            f"{format_truncated_list(candidate.taken_back, MAX_PATHS_SHOWN)}"
+        )
+    if candidate.edited_tests and not (candidate.verdict and candidate.verdict.edited_tests):
+        yield (
+            "! edits tests (the original versions were run): "
+            f"{format_truncated_list(candidate.edited_tests, MAX_PATHS_SHOWN)}"
+        )
+
+
+def format_choice(choice: Choice) -> Iterator[str]:
+    yield f"task {shorten_id(choice.task)}  {sanitize_line(choice.title, 60)}  [{choice.status}]"
+    if choice.what_if or choice.rule != DEFAULT_RULE:
+        yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+    yield sanitize_line(choice.said, 300) if choice.places else "no candidates yet"
+    names = build_display_names(place.candidate for place in choice.places)
+    for place in choice.places:
+        candidate = place.candidate
+        votes = candidate.votes
+        details = [candidate.tested]
+        if votes.get("voters"):
+            details.append(f"votes +{votes['up']} -{votes['down']} (weight {votes['effective']})")
+        if candidate.confidence is not None:
+            details.append(f"confidence {candidate.confidence}%")
+        yield f"{place.rank:3}. {names[candidate.id]:<20} {', '.join(details)}"
+        yield from (f"       {line}" for line in format_candidate_verdict(candidate))
+        for flag in candidate.flags:
+            yield f"       ! {sanitize_line(flag)}"
+        yield from (f"       {line}" for line in format_reverted_files(candidate))
+        if place.rank == 1:
+            yield from (f"       {line}" for line in format_sensitive_files(choice.obeyed))
+        if place.why:
+            yield f"       {'' if place.by == 'lot' else f'{place.by}: '}{place.why}"
+    for line in choice.disagreed:
+        yield f"disagreed: {line}"
+    yield from choice.notes
+
+
+# --- failures ------------------------------------------------------------------------------------
+# The output of failed tests: the last lines, and the path of the full log.
+
+
+class FailedCheck(Model, frozen=True, kw_only=True):
+    """A test command that failed in a candidate's most recent run."""
+
+    candidate: str
+    command: str
+    exit: int
+    failing: list[str]
+    """The individual failing tests, if the test runner names them."""
+    tail: str
+    """The end of the output, if the command ran on this device."""
+    log: str | None
+    """The path of the full output, if the command ran on this device."""
+
+
+def list_failed_checks(context: Context, task: str, candidates: Iterable[str]) -> list[FailedCheck]:
+    """Return the test commands that failed in the most recent runs of `candidates`."""
+    directory = context.space.get_run_path(task)
+    failed_checks = []
+    for candidate in candidates:
+        failed_runs = list_failures(context.space.refresh_view(), candidate)
+        logs = glob.glob(os.path.join(glob.escape(directory), f"{candidate[:12]}-*.log"))
+        outputs = {hash_file(log): log for log in sorted(logs)}
+        for command, status, digest, names in failed_runs:
+            log = outputs.get(digest)
+            failed_checks.append(
+                FailedCheck(
+                    candidate=candidate,
+                    command=command,
+                    exit=status,
+                    failing=msgspec.json.decode(names, type=list[str]),
+                    tail=read_last_lines(log) if log else "",
+                    log=log,
+                )
+            )
+    return failed_checks
+
+
+def format_failed_checks(checks: Iterable[FailedCheck], indent: str = "") -> Iterator[str]:
+    """Yield the last lines of output of each check, and the path of its full log."""
+    for check in checks:
+        yield f"{indent}failed (exit {check.exit}): {sanitize_line(check.command, 100)}"
+        lines = check.tail.splitlines() or check.failing
+        yield from (f"{indent}  | {sanitize_line(line)}" for line in lines)
+        if check.log:
+            yield f"{indent}  full output: {check.log}"

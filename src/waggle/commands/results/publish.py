@@ -1,0 +1,278 @@
+"""The `publish` and `checkpoint` commands, which store candidates and work in progress in git."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Annotated
+
+import msgspec
+
+from waggle.agents import publish as publishing
+from waggle.agents.publish import Claims
+from waggle.agents.task_changes import isolate_task_changes
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.commands.results import lookup
+from waggle.commands.results.output import CandidateShape, build_candidate_model
+from waggle.commands.tasks.output import list_own_claims
+from waggle.errors import WaggleError
+from waggle.git.subprocess_git import EMPTY_TREE
+from waggle.log.line import make_key_reused_error
+from waggle.ranking.candidates import Candidate
+from waggle.state.runs import Checkpoint, get_checkpoint_ref, list_latest_checkpoints
+from waggle.state.tasks import Task
+from waggle.store.journal import Written
+from waggle.utils.model import Model
+from waggle.utils.text import format_truncated_list, shorten_id
+from waggle.worktree import commits
+
+OwnTaskArg = Annotated[
+    str | None,
+    arg("[TASK]", "the task id (default: WAGGLE_TASK, the task you claimed, or the newest)"),
+]
+OWN_TASK = Arg("task", "task id; default the one you claimed")
+
+
+def _resolve_current_task(context: Context, prefix: str | None) -> Task:
+    """Return the specified task, or else the caller's claimed task, even if the claim expired."""
+    task_id = prefix or context.environ.get("WAGGLE_TASK")
+    if not task_id:
+        claims = list_own_claims(context)
+        task_id = claims[0].task if claims else None
+    return context.resolve_task(task_id)
+
+
+class Published(Model, frozen=True, kw_only=True):
+    """The published candidate."""
+
+    candidate: CandidateShape
+    task: str
+    left_out: list[str] = msgspec.field(default_factory=list)
+    """Files whose changes were omitted because they were published for other tasks."""
+    durable: Durable = Durable()
+    next: str
+    """The suggested next step."""
+
+
+def _format_published(result: Published) -> Iterator[str]:
+    yield (
+        f"published candidate {shorten_id(result.candidate.id)} for task {shorten_id(result.task)}"
+    )
+    if result.left_out:
+        yield (
+            "omitted changes already published for other tasks: "
+            f"{format_truncated_list(result.left_out, 5)}"
+        )
+        yield "  use `--path .` to include them"
+    yield f"next: {result.next}"
+
+
+@operation(
+    "publish",
+    example='waggle publish 3f2a91c4 --confidence 80 --summary "handles comments"',
+    show=_format_published,
+    writes=True,
+    tool=Tool(
+        "Publish a candidate for a task: the working tree, a commit or text.",
+        arguments=(
+            OWN_TASK,
+            Arg("commit", "instead of the working tree"),
+            Arg("text", "instead of code"),
+            Arg("confidence", "0 to 100"),
+            Arg("summary", "one line on what you did"),
+        ),
+    ),
+    in_race="its task",
+)
+def publish(
+    context: Context,
+    task: OwnTaskArg = None,
+    *,
+    commit: Annotated[
+        str | None, opt("publish this commit (default: the working tree)", "COMMIT")
+    ] = None,
+    path: Annotated[str | None, opt("publish only the changes under this path", "PATH")] = None,
+    text: Annotated[str | None, opt("publish text instead of code", "TEXT")] = None,
+    file: Annotated[
+        tuple[str, ...], opt("publish a file instead of code (repeatable)", "PATH")
+    ] = (),
+    confidence: Annotated[
+        int | None, opt("your confidence, from 0 to 100", "PERCENT", minimum=0, maximum=100)
+    ] = None,
+    summary: Annotated[str | None, opt("a one-line summary of the change", "TEXT")] = None,
+) -> Published:
+    """Publish a candidate for a task.
+
+    A candidate is the working tree (the default), a commit, text or files. Changes in the working
+    tree that were already published for other tasks are omitted, unless this task depends on them.
+    Use `--path .` to include everything.
+    """
+    if sum((commit is not None, path is not None, text is not None or bool(file))) > 1:
+        raise WaggleError(
+            "usage",
+            "--commit, --path and --text/--file cannot be combined",
+            "Nothing was published. Repeat the command with only one of them.",
+        )
+    space, resolved_task = context.space, _resolve_current_task(context, task)
+    written: Written | None
+    claims = Claims(confidence=confidence, summary=summary)
+    omitted: list[str] = []
+    if text is not None or file:
+        files = {os.path.basename(path): context.read_file(path) for path in file}
+        written = publishing.publish_content(
+            space,
+            resolved_task,
+            context.agent,
+            text=text,
+            files=files,
+            claims=claims,
+            key=context.get_journal_key(),
+            raced=context.is_authenticated,
+        )
+        entry, result = written.id, publishing.hash_content(text, files)
+    else:
+        lookup.require_base_commit(space, resolved_task)
+        commit, omitted = _prepare_commit(context, resolved_task, commit, path)
+        origin: publishing.CandidateOrigin = "race" if context.is_authenticated else "freely"
+        published = publishing.publish_commit(
+            space,
+            resolved_task,
+            commit,
+            context.agent,
+            claims=claims,
+            key=context.get_journal_key(),
+            origin=origin,
+        )
+        entry = published.id if published else _find_latest_own_candidate(context, resolved_task.id)
+        written, result = published, commits.get_tree_id(space.repository, commit)
+    if written is not None and not written.fresh:
+        recorded = context.read_recorded_body(written, Candidate)
+        if recorded.result != result:  # same arguments, different content
+            raise make_key_reused_error(context.key or "", written.id)
+        resolved_task = context.resolve_task(recorded.task)
+    return Published(
+        candidate=build_candidate_model(lookup.load_candidate(context, entry)),
+        task=resolved_task.id,
+        left_out=list(map(commits.to_display_path, omitted)),
+        durable=Durable(frame=True),
+        next=_suggest_next_step(context, resolved_task.id),
+    )
+
+
+def _suggest_next_step(context: Context, task: str) -> str:
+    if context.in_race:
+        return (
+            "exit, or keep working and publish again; once you view other candidates, yours is "
+            "final"
+        )
+    choose_command, done_command = (
+        context.render_command(f"waggle choose {shorten_id(task)}"),
+        context.format_command(f"task done {shorten_id(task)}"),
+    )
+    return f"`{choose_command}` shows the ranking; `{done_command}` closes the task"
+
+
+def _find_latest_own_candidate(context: Context, task: str) -> str:
+    candidates = lookup.load_ballot(context.space, task).candidates
+    own_candidates = (
+        candidate
+        for candidate in candidates
+        if candidate.author == context.writer and candidate.raced == context.is_authenticated
+    )
+    return max(own_candidates, key=lambda candidate: candidate.at).id
+
+
+def _prepare_commit(
+    context: Context, task: Task, commit: str | None, path: str | None
+) -> tuple[str, list[str]]:
+    """Return the commit to publish, and the files whose changes for other tasks were omitted."""
+    if commit:
+        return commits.import_revision(context.repository, context.current_repository, commit), []
+    tree, omitted = _capture_work_tree(context, task.body.base, path), list[str]()
+    if path is None and not context.in_race:  # A race worktree has only one task's changes.
+        tree, omitted = isolate_task_changes(context.space, task, tree)
+    return commits.commit_tree(context.repository, tree, task.body.base, "candidate"), omitted
+
+
+def _capture_work_tree(context: Context, base: str | None, path: str | None = None) -> str:
+    """Return a tree of the caller's working tree, or of `path`, without touching the index."""
+    if context.repository.work_tree is None:
+        raise WaggleError(
+            "invalid", "a bare repository has no working tree", "Specify a commit with --commit."
+        )
+    tree = context.snapshot_work_tree(base or EMPTY_TREE)
+    if path is not None:
+        relative_path = os.path.relpath(
+            os.path.join(context.cwd, path), context.repository.work_tree
+        )
+        tree = commits.restrict_changes_to_path(
+            context.repository, base or EMPTY_TREE, tree, relative_path
+        )
+    return tree
+
+
+class CheckpointSaved(Model, frozen=True, kw_only=True):
+    """The saved checkpoint."""
+
+    checkpoint: str
+    commit: str
+    n: int
+    size: int
+    durable: Durable = Durable()
+
+
+def _format_checkpoint(result: CheckpointSaved) -> Iterator[str]:
+    yield f"saved checkpoint {result.n} locally as {result.commit[:12]} ({result.size} bytes)"
+
+
+@operation(
+    "checkpoint",
+    example='waggle checkpoint --note "parser done, tests still red"',
+    show=_format_checkpoint,
+    writes=True,
+    tool=Tool(
+        "Save the working tree so that another agent can resume the task.",
+        arguments=(OWN_TASK, Arg("note", "progress and next steps")),
+    ),
+    in_race="its task",
+)
+def checkpoint(
+    context: Context,
+    task: OwnTaskArg = None,
+    *,
+    note: Annotated[
+        str | None, opt("a note on your progress, for the agent that resumes the task", "TEXT")
+    ] = None,
+) -> CheckpointSaved:
+    """Save work in progress on a task.
+
+    The checkpoint holds your working tree and stays on this device.
+    """
+    space, resolved_task = context.space, _resolve_current_task(context, task)
+    safe_name = "".join(
+        char if char.isalnum() and char.isascii() else "-" for char in context.agent.name
+    )
+    run = context.environ.get("WAGGLE_RUN") or safe_name.lower().strip("-")[:64] or "agent"
+    lookup.require_base_commit(space, resolved_task)
+    tree = _capture_work_tree(context, resolved_task.body.base)
+    commit = commits.commit_tree(context.repository, tree, resolved_task.body.base, "candidate")
+    previous_write = context.previous_write
+    if previous_write is not None:  # The same tree gets a different commit id every second.
+        saved = context.read_recorded_body(previous_write, Checkpoint).commit
+        commit = saved if commits.get_tree_id(context.repository, saved) == tree else commit
+    size = commits.measure_change_size(context.repository, resolved_task.body.base, commit)
+    earlier_numbers = [
+        earlier.n
+        for earlier in list_latest_checkpoints(space.refresh_view(), resolved_task.id)
+        if earlier.run == run and earlier.writer == context.writer
+    ]
+    number = max(earlier_numbers, default=0) + 1
+    body = Checkpoint(task=resolved_task.id, run=run, commit=commit, n=number, size=size, note=note)
+    ref = get_checkpoint_ref(space.name, resolved_task.id, run)
+    if (
+        previous_write is None
+    ):  # Set the ref first, so that an entry never refers to missing content.
+        space.objects.refs.set_ref(ref, commit)
+    written, body = context.append(body)
+    return CheckpointSaved(checkpoint=written.id, commit=body.commit, n=body.n, size=body.size)

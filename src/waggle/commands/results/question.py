@@ -1,0 +1,363 @@
+"""The `question` command, which separates candidates that pass the same tests."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from collections.abc import Iterator, Mapping
+from hashlib import blake2b
+from typing import Annotated
+
+import msgspec
+
+from waggle.agents import judge as judging
+from waggle.agents import prompts, run_planning
+from waggle.agents.task_verdicts import ENVIRONMENTS_DIR
+from waggle.commands import sandbox_options
+from waggle.commands.context import Context
+from waggle.commands.operation import TaskWithCandidatesArg, operation, opt
+from waggle.commands.results import last_shown, lookup
+from waggle.errors import WaggleError
+from waggle.log import statements
+from waggle.log.entry import Agent
+from waggle.ranking.tiebreak import Answer, Question, get_latest_answer_time
+from waggle.space import Draft
+from waggle.state.tasks import Task
+from waggle.testrunner import differential
+from waggle.testrunner.differential import CallComparison, OpenQuestion
+from waggle.testrunner.runner import TestEnvironment
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.model import Model
+from waggle.utils.text import sanitize_line, shorten_id
+from waggle.worktree import run_dirs
+
+MAX_VALUES_SHOWN = 9
+"""One for each digit key."""
+QUESTIONS_MAX = 3
+"""The most questions that are asked in a row while candidates still differ."""
+QUESTION_FILE = "question.json"
+"""The file that stores a task's most recent question."""
+JudgeOption = Annotated[
+    str | None, opt("let an agent answer for you (a client name or a command line)", "CMD")
+]
+
+
+class SideShape(Model, frozen=True, kw_only=True):
+    """A value, and the agents whose candidates return it."""
+
+    value: str
+    agents: list[str]
+
+
+class QuestionShape(Model, frozen=True, kw_only=True):
+    """A question and its answer."""
+
+    call: str
+    answers: list[SideShape]
+    answer: str | None
+    """The correct value."""
+    judge: str | None = None
+    """The agent that answered."""
+    said: str = ""
+    """The judge's explanation."""
+
+
+class Asked(Model, frozen=True, kw_only=True):
+    """The questions that were asked. The last one may be unanswered."""
+
+    task: str
+    questions: list[QuestionShape]
+    leads: str | None
+    """The author of the top candidate."""
+
+
+def _format_asked(result: Asked) -> Iterator[str]:
+    yield from format_questions(result.task, result.questions)
+    if any(asked.answer is not None for asked in result.questions):
+        yield f"{result.leads} ranks first" if result.leads else "no candidate passes all tests now"
+
+
+@operation(
+    "question",
+    example="waggle question",
+    show=_format_asked,
+    progress_style="progress",
+    writes=True,
+    race_refusal="only the user who requested the work can answer",
+)
+def question(
+    context: Context,
+    task: TaskWithCandidatesArg = None,
+    *,
+    answer: Annotated[
+        int | None, opt("the number of the correct value", "N", minimum=1, maximum=9)
+    ] = None,
+    value: Annotated[
+        str | None,
+        opt("the correct value, if none of those shown is (use the same notation)", "TEXT"),
+    ] = None,
+    judge: JudgeOption = None,
+) -> Asked:
+    """Break a tie by answering one question.
+
+    For candidates that pass the same tests, waggle finds the input on which they disagree most and
+    asks which output is correct. Your answer decides the ranking and is kept as a test.
+    """
+    if context.in_race:
+        raise WaggleError(
+            "not_allowed",
+            "an agent in a race cannot answer the question that decides it",
+            "The operator answers. Vote instead with `waggle vote CANDIDATE --up`.",
+        )
+    resolved_task = context.resolve_task(task, with_candidates=True)
+    if answer is None and value is None:
+        questions = list(
+            ask_questions(
+                context, resolved_task, _prepare_test_environment(context, resolved_task), judge
+            )
+        )
+    else:
+        questions = [_answer_last_question(context, resolved_task, answer, value)]
+    winner = lookup.rank_candidates(context.space, resolved_task.id).winner
+    if winner is not None:
+        last_shown.record_leader(context, resolved_task.id, winner.id)
+    return Asked(
+        task=resolved_task.id,
+        questions=questions,
+        leads=_get_author_name(context, winner.id) if winner else None,
+    )
+
+
+def _prepare_test_environment(context: Context, task: Task) -> TestEnvironment:
+    """Return the task's prepared test environment, reusing the race's if it still exists."""
+    directory = os.path.join(
+        context.worktrees_dir, context.space.replica[:12], task.id[:16], ENVIRONMENTS_DIR
+    )
+    return asyncio.run(
+        sandbox_options.build_environments(context, task, directory).prepare(task.body.base or "")
+    )
+
+
+def ask_questions(
+    context: Context, task: Task, test_env: TestEnvironment, judge: str | None
+) -> Iterator[QuestionShape]:
+    """Ask the user or a judge until the candidates agree or a question goes unanswered.
+
+    Raises `not_found`, with the reason, if there is nothing to ask.
+    """
+    comparison = _compare_candidates(context, task, test_env)
+    for _ in range(QUESTIONS_MAX):
+        pending = comparison.find_question(_find_tied_candidates(context, task))
+        if pending is None:
+            return
+        write_cache_file(
+            context.space.get_run_path(task.id, QUESTION_FILE), msgspec.json.encode(pending)
+        )
+        asked = (
+            _ask_judge(context, task, test_env, pending, judge)
+            if judge
+            else _ask_user(context, task, pending)
+        )
+        yield asked
+        if asked.answer is None:
+            return
+
+
+def _find_tied_candidates(context: Context, task: Task) -> Mapping[str, str]:
+    """Return the commits of the distinct candidates that are tied for first place, by id."""
+    tied = lookup.rank_candidates(context.space, task.id).equals
+    return {candidate.id: candidate.commit for candidate in tied if candidate.commit}
+
+
+def _compare_candidates(context: Context, task: Task, test_env: TestEnvironment) -> CallComparison:
+    tied = _find_tied_candidates(context, task)
+    if len(tied) <= 1 or not task.body.base:
+        raise WaggleError(
+            "not_found",
+            "there is nothing to ask: no two different candidates are tied on the tests",
+            "Run `waggle choose` to see the ranking.",
+        )
+
+    def report_progress(message: str) -> None:
+        context.emit("asking", message, task.id)
+
+    directory = tempfile.mkdtemp(prefix="ask-", dir=context.worktrees_dir)
+    logs = context.space.get_run_path(task.id)
+    os.makedirs(logs, exist_ok=True)
+    try:
+        return asyncio.run(
+            differential.compare_candidates(
+                test_env, task, tied, f"{directory}/result", logs, report_progress
+            )
+        )
+    finally:
+        run_dirs.remove_run_dir(directory)
+
+
+def _load_last_question(context: Context, task: Task) -> OpenQuestion:
+    pending = read_cache_file(context.space.get_run_path(task.id, QUESTION_FILE), OpenQuestion)
+    if pending is None:
+        raise WaggleError(
+            "usage",
+            "no question has been asked yet",
+            "Run `waggle question` first to see the numbered values.",
+        )
+    return pending
+
+
+# --- --- answering -----------------------------------------------------------------------------------
+
+
+def _ask_user(context: Context, task: Task, pending: OpenQuestion) -> QuestionShape:
+    shown = _build_question_model(context, pending, None)
+    lines = [
+        *_format_question(shown),
+        "Press the number of the correct value, or any other key to skip.",
+    ]
+    number = context.prompt_choice("\n".join(lines), len(shown.answers))
+    if number is None:
+        return shown
+    correct_value = _get_value_by_number(pending, number)
+    _record_answer(context, task, pending, correct_value, None)
+    return msgspec.structs.replace(shown, answer=correct_value)
+
+
+def _ask_judge(
+    context: Context, task: Task, test_env: TestEnvironment, pending: OpenQuestion, judge: str
+) -> QuestionShape:
+    base = task.body.base or ""
+    shuffle_key = context.runtime.entropy(16)
+    sides = sorted(
+        pending.question.sides,
+        key=lambda side: blake2b(side.value.encode(), key=shuffle_key).digest(),
+    )
+    spec = run_planning.anchor_command_paths(judge, context.repository, base, context.cwd)
+    verdict = asyncio.run(
+        judging.ask_judge(
+            test_env,
+            base,
+            spec,
+            prompts.load_prompt_with_note(context.space, task),
+            Question(pending.question.call, tuple(sides)),
+            tempfile.mkdtemp(prefix="judge-", dir=context.worktrees_dir),
+            context.space.get_run_path(task.id, "judge.log"),
+            lambda answer: context.space.append(
+                Draft(body=answer.build_cost_entry("judge", task.id)), context.agent
+            ),
+        )
+    )
+    correct_value = sides[verdict.number - 1].value
+    _record_answer(context, task, pending, correct_value, verdict.by)
+    shown = _build_question_model(context, pending, correct_value)
+    return msgspec.structs.replace(shown, judge=verdict.by.name, said=verdict.explanation)
+
+
+def _answer_last_question(
+    context: Context, task: Task, answer: int | None, value: str | None
+) -> QuestionShape:
+    """Answer the most recent question. A repeated idempotency key returns the first answer."""
+    previous_write = context.previous_write
+    if previous_write is not None:
+        recorded = context.read_recorded_body(previous_write, Answer)
+        return QuestionShape(call=recorded.call, answers=[], answer=recorded.value)
+    pending = _load_last_question(context, task)
+    correct_value = value if answer is None else _get_value_by_number(pending, answer)
+    _record_answer(context, task, pending, correct_value or "", None, context.get_journal_key())
+    return _build_question_model(context, pending, correct_value)
+
+
+def _get_value_by_number(pending: OpenQuestion, number: int) -> str:
+    sides = pending.question.sides
+    if number > len(sides):
+        raise WaggleError(
+            "usage",
+            f"there are only {len(sides)} values",
+            "Repeat the command with one of the numbers shown.",
+        )
+    return sides[number - 1].value
+
+
+def _record_answer(
+    context: Context,
+    task: Task,
+    pending: OpenQuestion,
+    correct_value: str,
+    judge: Agent | None,
+    journal_key: str | None = None,
+) -> None:
+    """Record the correct value as a test of the task, for current and future candidates.
+
+    A user's answer is signed, like a ruling. A judge's answer is recorded under the judge's name.
+    """
+    timestamp = context.space.next_decision_time(
+        get_latest_answer_time(context.space.refresh_view(), task.id)
+    )
+    body = Answer(task=task.id, call=pending.call.serialized, value=correct_value, made=timestamp)
+    if judge is None:
+        key = context.load_operator_key()
+        body = statements.sign_statement(key, body, body.said(context.space.name))
+    values = {
+        candidate_id: entry.value
+        for entry in pending.question.sides
+        for candidate_id in entry.candidates
+    }
+    candidates = lookup.load_ballot(context.space, task.id).candidates
+    # Only one of each group of identical candidates was run.
+    value_by_result = {entry.result: values[entry.id] for entry in candidates if entry.id in values}
+    for entry in candidates:
+        if entry.result in value_by_result:
+            differential.record_call_value(
+                context.space, entry.id, pending.call, value_by_result[entry.result]
+            )
+    context.space.append(Draft(body=body, key=journal_key), judge or context.agent)
+    context.space.commit_journal()
+
+
+# --- --- output --------------------------------------------------------------------------------------
+
+
+def _get_author_name(context: Context, candidate: str) -> str:
+    return lookup.load_candidate(context, candidate).name
+
+
+def _build_question_model(
+    context: Context, pending: OpenQuestion, answer: str | None
+) -> QuestionShape:
+    sides = [
+        SideShape(
+            value=side.value,
+            agents=[_get_author_name(context, candidate_id) for candidate_id in side.candidates],
+        )
+        for side in pending.question.sides[:MAX_VALUES_SHOWN]
+    ]
+    return QuestionShape(call=pending.question.call, answers=sides, answer=answer)
+
+
+def _format_question(asked: QuestionShape) -> Iterator[str]:
+    yield f"What should {sanitize_line(asked.call)} return?"
+    for number, side in enumerate(asked.answers, 1):
+        verb = "says" if len(side.agents) == 1 else "say"
+        yield (
+            f"  {number}  {sanitize_line(side.value)}   {verb} "
+            f"{sanitize_line(', '.join(side.agents), 80)}"
+        )
+
+
+def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str]:
+    """Yield each question with its answer, or with instructions for answering it."""
+    for asked in questions:
+        yield from _format_question(asked)
+        if asked.answer is None:
+            yield (
+                f"answer with `waggle question {shorten_id(task)} --answer N`; the answer is kept "
+                "as a test"
+            )
+            yield "if none of the values is correct, use `--value TEXT`"
+            continue
+        if asked.judge:
+            yield f"{sanitize_line(asked.judge, 40)} answered: {sanitize_line(asked.said, 300)}"
+        yield (
+            f"added a test to the task: {sanitize_line(asked.call)} returns "
+            f"{sanitize_line(asked.answer)}"
+        )

@@ -1,0 +1,89 @@
+"""Sandbox options, and the test environment built from them and from environment variables."""
+
+from __future__ import annotations
+
+import os
+from typing import Annotated
+
+from msgspec import Struct
+
+from waggle.commands.context import Context
+from waggle.commands.operation import opt
+from waggle.sandbox import backend
+from waggle.sandbox.base import SandboxAccess
+from waggle.state.tasks import Task
+from waggle.store import operator_key
+from waggle.testrunner.environments import EnvironmentCache
+from waggle.testrunner.runner import TestEnvironment
+
+SECONDS_MAX = 10_000_000
+"""The longest allowed timeout: about four months."""
+TimeoutOpt = Annotated[
+    float | None,
+    opt(
+        "timeout in seconds per agent and test run (default: 3600 for agents, 900 for tests)",
+        "S",
+        minimum=0.001,
+        maximum=SECONDS_MAX,
+    ),
+]
+WritableOpt = Annotated[
+    tuple[str, ...], opt("give agents and tests read-write access to a path", "PATH")
+]
+ReadableOpt = Annotated[
+    tuple[str, ...], opt("give agents and tests read-only access to a path", "PATH")
+]
+PortOpt = Annotated[
+    tuple[int, ...],
+    opt("let tests connect to a local port, such as a database's", "N", minimum=1, maximum=65535),
+]
+NoSandboxOpt = Annotated[
+    bool, opt("disable the sandbox (agents and tests get your full permissions)")
+]
+
+
+class SandboxOptions(Struct, frozen=True, kw_only=True):
+    """The sandbox settings given on the command line."""
+
+    writable: tuple[str, ...] = ()
+    readable: tuple[str, ...] = ()
+    ports: tuple[int, ...] = ()
+    hidden: tuple[str, ...] = ()
+    enabled: bool = True
+
+
+def build_test_environment(context: Context, options: SandboxOptions) -> TestEnvironment:
+    """Return the environment for running programs, sandboxed if a sandbox is available.
+
+    Raises `not_found` if a path in `options` does not exist.
+    """
+    writable = (*options.writable, *_read_path_list(context, "WAGGLE_WRITABLE"))
+    readable = (*options.readable, *_read_path_list(context, "WAGGLE_READABLE"))
+    access = SandboxAccess(
+        writable=tuple(os.path.join(context.cwd, path) for path in writable),
+        readable=tuple(os.path.join(context.cwd, path) for path in readable),
+        ports=options.ports,
+        hidden=(operator_key.get_key_path(context.environ), *options.hidden),
+    )
+    sandbox = backend.select_sandbox(
+        context.repository, context.worktrees_dir, access, context.environ, enabled=options.enabled
+    )
+    return TestEnvironment(repository=context.repository, box=sandbox, environ=context.environ)
+
+
+def build_environments(
+    context: Context, task: Task, directory: str, setup: str | None = None
+) -> EnvironmentCache:
+    """Return a task's test environments under `directory`; `setup` overrides the task's."""
+    setup = setup or (task.body.setup if context.owns_task(task) else None)
+    return EnvironmentCache(
+        build_test_environment(context, SandboxOptions()),
+        setup,
+        directory,
+        context.space.get_run_path(task.id),
+        lambda message: context.emit("checking", message, task.id),
+    )
+
+
+def _read_path_list(context: Context, variable: str) -> list[str]:
+    return [path for path in context.environ.get(variable, "").split(os.pathsep) if path]

@@ -1,0 +1,308 @@
+"""Collects what needs the user's attention: problems and pending decisions.
+
+Nothing is stored. An item exists while its condition holds, on every device that has the data.
+Items that block the most tasks come first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Literal
+
+from waggle.agents.race import is_race_running
+from waggle.commands.context import Context
+from waggle.commands.effects.effects import effects
+from waggle.commands.members.output import list_agents
+from waggle.commands.results import lookup
+from waggle.commands.results.question import QUESTION_FILE
+from waggle.commands.status.race_questions import list_race_questions
+from waggle.commands.status.summary import RECENT_CANDIDATES
+from waggle.commands.worker.summary import Morning, WaitingTask, build_queue_summary
+from waggle.errors import WaggleError
+from waggle.ledger import requests
+from waggle.log.entry import format_writer
+from waggle.ranking import candidates, rulings, tiebreak, votes
+from waggle.ranking.outcome import Outcome
+from waggle.ranking.verdicts import Verdict
+from waggle.state import runs, task_lists
+from waggle.state.facts import FACTS, Fact
+from waggle.state.fields import get_result_candidate
+from waggle.state.registers import Register
+from waggle.state.replicas import list_replicas as known_members
+from waggle.state.tasks import read_task_fields
+from waggle.store.quarantine import list_quarantined
+from waggle.testrunner.differential import OpenQuestion
+from waggle.utils.files import read_cache_file
+from waggle.utils.model import Model
+from waggle.utils.text import format_epoch_ms, format_truncated_list, shorten_id
+
+Kind = Literal[
+    "failed", "in doubt", "forked", "silent", "review", "question", "tied", "objection", "leads",
+    "effect", "fact", "task", "secret", "input",
+]  # fmt: skip
+PROBLEM_KINDS = frozenset[Kind]({"failed", "in doubt", "forked", "silent"})
+"""The kinds that are problems. All other kinds wait for a decision."""
+MAX_TASKS_RANKED = 40
+"""How many tasks with candidates are ranked."""
+MAX_ITEMS_PER_KIND = 50
+"""How many items of each kind are listed."""
+
+
+class PossibleAnswer(Model, frozen=True, kw_only=True):
+    """One possible answer, and who gave it."""
+
+    value: str
+    by: str
+
+
+class Need(Model, frozen=True, kw_only=True):
+    """An item that needs the user's attention."""
+
+    kind: Kind
+    of: str
+    """The argument for commands: a task, candidate or request id, a key, a device or an entity."""
+    title: str
+    why: str = ""
+    task: str | None = None
+    asks: str = ""
+    """The function call that a question is about."""
+    values: tuple[PossibleAnswer, ...] = ()
+    """The answers from which the user chooses by number."""
+    seen: str = ""
+    """The ids that an answer supersedes, if there are conflicting values."""
+    holds_up: int = 0
+    """The number of tasks that it blocks."""
+    verdict: Verdict | None = None
+    """The verdict of the candidate that `of` names."""
+
+
+class Needs(Model, frozen=True, kw_only=True):
+    """All items that need the user's attention, the most blocking first."""
+
+    wrong: tuple[Need, ...]
+    waits: tuple[Need, ...]
+
+
+def collect_attention_items(context: Context, effects_in_doubt: Iterable[Need] = ()) -> Needs:
+    """Collect all items. The caller passes `effects_in_doubt`, since finding them can be slow."""
+    summary = build_queue_summary(context)
+    race_questions = list_race_questions(context)
+    listed_tasks = {task.task for task in (*race_questions, *(summary.for_you if summary else ()))}
+    items = [
+        *effects_in_doubt,
+        *(
+            Need(kind="input", of=task.task, title=task.title, why=task.why, task=task.task)
+            for task in race_questions
+        ),
+        *_list_queue_items(summary),
+        *_list_race_items(context, listed_tasks),
+        *_list_effect_requests(context),
+        *_list_fact_conflicts(context),
+        *_list_task_conflicts(context),
+        *_list_member_problems(context),
+        *_list_quarantined_items(context),
+    ]
+    items.sort(key=lambda item: -item.holds_up)
+    return Needs(
+        wrong=tuple(item for item in items if item.kind in PROBLEM_KINDS),
+        waits=tuple(item for item in items if item.kind not in PROBLEM_KINDS),
+    )
+
+
+def list_effects_in_doubt(context: Context) -> tuple[Need, ...]:
+    """Return an item for each effect whose outcome the ledger does not know."""
+    try:
+        rows = effects(context).effects
+    except WaggleError:  # The ledger is missing or unreachable; `waggle effects` reports that.
+        return ()
+    return tuple(
+        Need(
+            kind="in doubt",
+            of=effect.key,
+            title=effect.key,
+            why=f"{effect.by} started it, and its outcome is unknown. {effect.said.strip()[-200:]}",
+        )
+        for effect in rows
+        if effect.state == "in doubt"
+    )
+
+
+def _list_queue_items(summary: Morning | None) -> Iterator[Need]:
+    if summary is None:
+        return
+    groups: dict[Kind, list[WaitingTask]] = {
+        "failed": summary.failed[:MAX_ITEMS_PER_KIND],
+        "input": summary.questions,
+        "review": summary.for_you,
+    }
+    for kind, tasks in groups.items():
+        for task in tasks:
+            yield Need(
+                kind=kind,
+                of=task.result or task.task,
+                title=task.title,
+                why=task.why,
+                task=task.task,
+                holds_up=task.holds_up,
+                verdict=task.verdict,
+            )
+
+
+def _list_race_items(context: Context, reviewed: set[str]) -> Iterator[Need]:
+    """Yield items for tasks whose candidates are not handled by the queue."""
+    db = context.space.refresh_view()
+    newest = dict.fromkeys(task for _, task in candidates.list_newest(db, RECENT_CANDIDATES))
+    titles = task_lists.read_open_titles(db, newest)
+    queue_tasks = {run.task for run in runs.list_worker_runs(db)} | reviewed
+    waiting = [
+        task
+        for task in newest
+        if task in titles and task not in queue_tasks and not is_race_running(context.space, task)
+    ]
+    ruled = rulings.filter_tasks_with_rulings(db, waiting)
+    for task in waiting[:MAX_TASKS_RANKED]:
+        if get_result_candidate(read_task_fields(db, task)) is None:
+            outcome = lookup.rank_candidates(context.space, task)
+            yield from _list_outcome_items(context, titles[task], outcome, is_ruled=task in ruled)
+
+
+def _list_outcome_items(
+    context: Context, title: str, outcome: Outcome, *, is_ruled: bool
+) -> Iterator[Need]:
+    leader, task = outcome.winner, outcome.task
+    if leader is None:
+        best = outcome.places[0].candidate if outcome.places and not is_ruled else None
+        verdict = best.verdict if best and best.rejected is None else None
+        if best and verdict and verdict.awaits_review:
+            reason = verdict.reason
+            yield Need(
+                kind="review", of=best.id, title=title, why=reason, task=task, verdict=verdict
+            )
+        elif best:
+            yield Need(kind="failed", of=task, title=title, why=outcome.said, task=task)
+        return
+    if outcome.equals and not is_ruled:
+        question_item = _find_open_question(context, title, outcome)
+        yield question_item or Need(kind="tied", of=task, title=title, why=outcome.said, task=task)
+        return
+    downvotes = () if is_ruled else votes.list_rejections(context.space.refresh_view(), leader.id)
+    if downvotes:
+        objections = [
+            f"{format_writer(voter, context.space.replica)}: {reason}"
+            for voter, reason in downvotes
+            if reason
+        ]
+        reason = format_truncated_list(objections, 2) or f"{len(downvotes)} voted against it"
+        yield Need(kind="objection", of=leader.id, title=title, why=reason, task=task)
+        return
+    yield Need(
+        kind="leads", of=leader.id, title=title, why=outcome.said, task=task, verdict=leader.verdict
+    )
+
+
+def _find_open_question(context: Context, title: str, outcome: Outcome) -> Need | None:
+    """Return the item for an unanswered question about tied candidates, if there is one."""
+    pending = read_cache_file(context.space.get_run_path(outcome.task, QUESTION_FILE), OpenQuestion)
+    if pending is None or tiebreak.is_answered(
+        context.space.refresh_view(), outcome.task, pending.call.serialized, context.space.replica
+    ):
+        return None
+    names = {item.id: item.name for item in outcome.equals}
+    values = tuple(
+        PossibleAnswer(
+            value=side.value,
+            by=format_truncated_list(
+                [names[candidate_id] for candidate_id in side.candidates if candidate_id in names],
+                4,
+            ),
+        )
+        for side in pending.question.sides
+    )
+    if sum(bool(item.by) for item in values) < 2:
+        return None  # The question was about other candidates.
+    reason = (
+        f"{len(names)} candidates pass the same tests but differ on this input. Your answer "
+        "becomes a test."
+    )
+    return Need(
+        kind="question",
+        of=outcome.task,
+        title=title,
+        asks=pending.question.call,
+        why=reason,
+        task=outcome.task,
+        values=values,
+    )
+
+
+def _list_effect_requests(context: Context) -> Iterator[Need]:
+    for request in requests.iter_open_requests(context.space):
+        if requests.is_approved(context.space, request.id) is None:
+            command_line = " ".join((request.body.offer, *request.body.values))
+            until = f"until {format_epoch_ms(request.until_ms)}"
+            reason = (
+                f"{format_writer(request.by, context.space.replica)} requests {command_line}, "
+                f"valid {until}"
+            )
+            yield Need(kind="effect", of=request.id, title=request.body.effect, why=reason)
+
+
+def _list_fact_conflicts(context: Context) -> Iterator[Need]:
+    for register in FACTS.list_conflicts(context.space.refresh_view(), MAX_ITEMS_PER_KIND):
+        current = register.latest_head
+        yield Need(
+            kind="fact",
+            of=current.entity,
+            title=current.attribute,
+            values=tuple(_list_fact_values(context, register)),
+            seen=",".join(head.id[:12] for head in register.heads),
+        )
+
+
+def _list_fact_values(context: Context, register: Register[Fact]) -> Iterable[PossibleAnswer]:
+    for head in register.heads:
+        source = f", from {head.source}" if head.source else ""
+        by = f"{format_writer(head.writer, context.space.replica)}{source}"
+        yield PossibleAnswer(value="(retracted)" if head.value is None else head.value, by=by)
+
+
+def _list_task_conflicts(context: Context) -> Iterator[Need]:
+    db = context.space.refresh_view()
+    for task in task_lists.list_tasks(db, MAX_ITEMS_PER_KIND, conflicts=True):
+        names = format_truncated_list(
+            [name for name, field in read_task_fields(db, task.id).items() if field.has_conflict], 5
+        )
+        reason = f"two devices changed its {names}"
+        yield Need(kind="task", of=task.id, title=task.body.title, why=reason, task=task.id)
+
+
+def _list_member_problems(context: Context) -> Iterator[Need]:
+    for member in known_members(context.space):
+        if member.forked == "open":
+            reason = "its log has forked, because a copy of its store was used"
+            yield Need(
+                kind="forked", of=member.replica, title=shorten_id(member.replica), why=reason
+            )
+    for agent in list_agents(context):
+        if agent.state in {"suspect", "lapsed"} and agent.doing:
+            reason = f"no heartbeat since {agent.seen or agent.since}, while working on a task"
+            name = format_writer(f"{agent.replica}/{agent.name}", context.space.replica)
+            yield Need(kind="silent", of=name, title=name, why=reason, task=agent.doing)
+
+
+def _list_quarantined_items(context: Context) -> Iterator[Need]:
+    with suppress(WaggleError):  # `waggle held` reports unreadable entries.
+        for entry in list_quarantined(context.space.objects, context.space.name)[
+            :MAX_ITEMS_PER_KIND
+        ]:
+            locations = [
+                f"{finding.rule} in {finding.place}:{finding.line}"
+                for finding in entry.draft.findings
+            ]
+            yield Need(
+                kind="secret",
+                of=entry.id,
+                title=shorten_id(entry.id),
+                why=format_truncated_list(locations, 3),
+            )

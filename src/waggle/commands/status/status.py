@@ -1,0 +1,351 @@
+"""The `status` command, which summarizes this replica on one screen of 24 by 80 characters.
+
+It shows where entries are stored, what needs doing and who else is active, each with the command
+that shows more.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from waggle.commands.context import Context
+from waggle.commands.members.output import list_agents
+from waggle.commands.operation import operation
+from waggle.commands.results import lookup
+from waggle.commands.shared_files.scan import sync_shared_files
+from waggle.commands.status.race_questions import list_race_questions
+from waggle.commands.status.summary import (
+    RECENT_CANDIDATES,
+    count_candidates,
+    list_unvoted_candidates,
+)
+from waggle.commands.verdict_text import format_label
+from waggle.commands.worker.summary import (
+    Morning,
+    WaitingTask,
+    build_queue_summary,
+    format_questions,
+    format_queue_summary,
+)
+from waggle.errors import WaggleError
+from waggle.git.private_refs import filter_private_refs, get_private_ref_patterns, may_have_refs
+from waggle.ranking.candidates import exist_for_task, get_origin
+from waggle.ranking.verdicts import Verdict
+from waggle.space import LocalSpace
+from waggle.state.facts import FACTS
+from waggle.state.fields import get_result_candidate
+from waggle.state.task_entries import State
+from waggle.state.task_lists import Counts, count_tasks
+from waggle.state.tasks import read_task_fields
+from waggle.store.wakeup import is_daemon_running
+from waggle.sync.replication_status import (
+    Part,
+    compute_replication_ranges,
+    load_acknowledgements,
+    load_remote_statuses,
+)
+from waggle.utils.model import Model
+from waggle.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
+
+COLUMNS = 80
+ROWS_MAX = 3
+"""How many remotes, and how many ranges of entries, the text output shows."""
+
+
+class RemoteShape(Model, frozen=True, kw_only=True):
+    """A remote's state as of the last sync."""
+
+    name: str
+    own: int
+    """The last seq of this replica's log that it has."""
+    takes: bool
+    """Whether logs are pushed to it. They are not if git pushes to another URL."""
+    logs: int
+    """The number of logs that it has."""
+    synced: str | None
+    """The time of the last fully successful sync."""
+    trouble: str | None
+    """The kind of failure in the last attempt, if any."""
+
+
+class CandidateCount(Model, frozen=True, kw_only=True):
+    """Counts of pending candidates among the most recent ones."""
+
+    unvoted: int
+    """Other agents' candidates that the caller has not voted on."""
+    open: int
+    """Candidates of open tasks without a ruling."""
+    tasks: int
+    """The number of those tasks."""
+    older: bool
+    """Whether there are older candidates that were not counted."""
+
+
+class LatestRace(Model, frozen=True, kw_only=True):
+    """The newest task that has candidates, and its outcome."""
+
+    task: str
+    title: str
+    state: State
+    """The task's state."""
+    leads: str | None
+    """The author of the top candidate."""
+    taken: str | None
+    """The author of the candidate that completed the task, through `apply` or manually."""
+    verdict: Verdict | None = None
+    """The verdict of the accepted candidate, or else of the top one."""
+    approved: bool = False
+    """Whether the operator approved that candidate."""
+    queued: bool = False
+    """Whether its candidates came from the queue."""
+
+
+class StatusShape(Model, frozen=True, kw_only=True):
+    """A summary of this replica."""
+
+    replica: str
+    space: str
+    entries: int
+    """The number of entries in this replica's log."""
+    unsealed: int
+    """How many of them are not committed to git yet. They are durable in the journal."""
+    admitted: dict[str, int]
+    """The number of accepted entries in each log."""
+    node: bool
+    """Whether the sync daemon is running."""
+    remotes: list[RemoteShape]
+    replicas: dict[str, int]
+    """The last seq of this log that each other replica's sync daemon has acknowledged."""
+    spread: list[Part]
+    held_back: dict[str, int]
+    """The number of entries in each log that are verified but not accepted (yet)."""
+    tasks: Counts
+    candidates: CandidateCount
+    fact_conflicts: int
+    agents: dict[str, int]
+    """The number of agents that are `alive`, `suspect`, `lapsed` or `left`."""
+    held: int
+    """Entries quarantined as possible secrets."""
+    unpushed: int
+    """Candidates whose files are not sent until their base commits are pushed."""
+    refused: int
+    """Logs that partly failed verification."""
+    race: LatestRace | None = None
+    work: Morning | None = None
+    """The state of the queue, if `waggle work` has run here."""
+    race_questions: tuple[WaitingTask, ...] = ()
+    """Tasks whose race has an unanswered question from an agent; `why` is the question."""
+
+
+def _format_status(result: StatusShape) -> Iterator[str]:
+    yield from format_questions(result.race_questions)
+    if result.work:
+        yield from format_queue_summary(result.work)
+    for line in (
+        *_format_logs(result),
+        *_format_remotes(result.remotes),
+        *_format_pending_work(result),
+    ):
+        yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
+
+
+@operation("status", example="waggle status", show=_format_status, reads=True)
+def status(context: Context) -> StatusShape:
+    """Show progress and what needs your attention."""
+    sync_shared_files(context)
+    space, db = context.space, context.space.refresh_view()
+    head = space.journal.get_head(space.name)[0]
+    patterns = [
+        item
+        for kind in ("held", "unpushed", "refused")
+        for item in get_private_ref_patterns(kind, space.name)
+    ]
+    some = may_have_refs(space.repository.common_dir, *patterns)  # Usually there are none.
+    refs = space.objects.refs.list_refs(*patterns) if some else {}
+    remotes = _list_remotes(space, head)
+    acknowledged = {
+        replica: min(item.seq, head)
+        for replica, item in load_acknowledgements(space.store_dir, space.name).items()
+    }
+    admitted, held_back = space.count_entries()
+    candidates, task_count, older = count_candidates(db)
+    writer = f"{space.journal.replica}/{context.agent.name}"
+    return StatusShape(
+        replica=space.journal.replica,
+        space=space.name,
+        entries=head,
+        unsealed=head - space.journal.get_committed_seq(space.name),
+        admitted=admitted,
+        node=is_daemon_running(space.store_dir),
+        remotes=remotes,
+        replicas=dict(sorted(acknowledged.items())),
+        spread=compute_replication_ranges(
+            head, [item.own for item in remotes if item.takes], acknowledged.values()
+        ),
+        held_back=held_back,
+        tasks=count_tasks(db, context.runtime.now_ms()),
+        candidates=CandidateCount(
+            unvoted=len(list_unvoted_candidates(db, writer)),
+            open=candidates,
+            tasks=task_count,
+            older=older,
+        ),
+        fact_conflicts=FACTS.count_conflicts(db),
+        agents=dict(sorted(Counter(item.state for item in list_agents(context)).items())),
+        held=len(filter_private_refs(refs, "held", space.name)),
+        unpushed=len(filter_private_refs(refs, "unpushed", space.name)) if remotes else 0,
+        refused=len(
+            {name.split(",")[2] for name in filter_private_refs(refs, "refused", space.name)}
+        ),
+        race=_find_latest_race(context),
+        work=_load_queue_summary(context),
+        race_questions=tuple(list_race_questions(context)),
+    )
+
+
+def _find_latest_race(context: Context) -> LatestRace | None:
+    db = context.space.refresh_view()
+    try:
+        task = context.resolve_task(None, with_candidates=True)
+    except WaggleError:  # There are no tasks yet.
+        return None
+    if not exist_for_task(db, task.id):
+        return None
+    outcome = lookup.rank_candidates(context.space, task.id)
+    accepted = get_result_candidate(read_task_fields(db, task.id))
+    names = {place.candidate.id: place.candidate.name for place in outcome.places}
+    featured = next(
+        (ranked.candidate for ranked in outcome.places if ranked.candidate.id == accepted),
+        outcome.winner,
+    )
+    return LatestRace(
+        task=task.id,
+        title=task.body.title,
+        state=task.state,
+        leads=outcome.winner.name if outcome.winner else None,
+        taken=names.get(accepted, shorten_id(accepted)) if accepted else None,
+        verdict=featured.verdict if featured else None,
+        approved=bool(featured and featured.ruled > 0),
+        queued=any(get_origin(db, candidate).worked for candidate in names),
+    )
+
+
+def _load_queue_summary(context: Context) -> Morning | None:
+    """Return the queue summary, without loading any queue code if this clone has none."""
+    return (
+        build_queue_summary(context)
+        if os.path.exists(f"{context.space.store_dir}/branch.json")
+        else None
+    )
+
+
+def _list_remotes(space: LocalSpace, head: int) -> list[RemoteShape]:
+    """Return the remotes as of the last sync, so that `status` never waits for git."""
+    return [
+        RemoteShape(
+            name=name,
+            own=min(last_sync.own, head) if last_sync.replica == space.journal.replica else 0,
+            takes=last_sync.takes,
+            logs=last_sync.logs,
+            synced=format_epoch_ms(last_sync.done_ms) if last_sync.done_ms else None,
+            trouble=last_sync.trouble,
+        )
+        for name, last_sync in load_remote_statuses(space).items()
+    ]
+
+
+def _format_logs(result: StatusShape) -> Iterator[str]:
+    daemon = "sync daemon running" if result.node else "not syncing (`waggle up`)"
+    entries = format_count(result.entries, "entry")
+    yield f"device {shorten_id(result.replica)}, space {result.space}: {entries}, {daemon}"
+    if len(result.spread) > ROWS_MAX:
+        yield f"  … {len(result.spread) - ROWS_MAX} older ranges: `waggle status --json`"
+    for part in result.spread[-ROWS_MAX:]:
+        location = (
+            f"on {format_count(part.remotes, 'remote')} and "
+            f"{format_count(part.replicas, 'other device')}"
+        )
+        if not part.remotes and not part.replicas:
+            location = "only on this device"
+        yield f"  {part.first}-{part.last}: {location}"
+    if result.unsealed:
+        yield f"  {result.unsealed} of them are not in git yet (`waggle sync` commits and pushes)"
+    other_counts = [
+        count for replica, count in result.admitted.items() if replica != result.replica
+    ]
+    if other_counts:
+        devices = format_count(len(other_counts), "device")
+        yield f"others: {format_count(sum(other_counts), 'entry')} from {devices}: `waggle members`"
+    if result.held_back:
+        unaccepted = sum(result.held_back.values())
+        logs = format_count(len(result.held_back), "log")
+        yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
+
+
+def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
+    for remote in remotes[:ROWS_MAX]:
+        state = f", synced {remote.synced}" if remote.synced else ""
+        error = f", then {remote.trouble}: `waggle sync`" if remote.trouble else ""
+        progress = f"{remote.own} local entries" if remote.takes else "fetch only"
+        yield f"remote {sanitize_line(remote.name, 24)}: {progress}{state}{error}"
+    if len(remotes) > ROWS_MAX:
+        yield f"… {len(remotes) - ROWS_MAX} more remotes: `waggle status --json`"
+
+
+def _format_candidates(result: StatusShape) -> Iterator[str]:
+    candidates = result.candidates
+    race = result.race
+    if race is not None and race.queued and result.work is not None:
+        return  # The queue summary already covers these candidates, which need no votes.
+    if race is not None:
+        yield _format_latest_race(race)
+    newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
+    if candidates.open:
+        summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
+        yield f"candidates: {summary}: `waggle choose TASK`"
+    if candidates.unvoted:
+        summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
+        yield f"votes: {summary}: `waggle show TASK --blind`"
+
+
+def _format_latest_race(race: LatestRace) -> str:
+    if race.taken:
+        outcome = f"accepted {sanitize_line(race.taken, 20)}'s candidate"
+    elif race.state != "open":
+        outcome = f"{race.state}, no candidate accepted"
+    else:
+        outcome = f"{sanitize_line(race.leads, 20)} leads" if race.leads else "no candidate passes"
+    if race.verdict is not None:
+        outcome += f" ({format_label(race.verdict, accepted=race.approved or bool(race.taken))})"
+    suffix = f": {outcome}: `waggle choose`"
+    title_width = max(8, min(24, COLUMNS - len(suffix) - len(shorten_id(race.task)) - 1))
+    return f"{shorten_id(race.task)} {sanitize_line(race.title, title_width)}{suffix}"
+
+
+def _format_pending_work(result: StatusShape) -> Iterator[str]:
+    """Yield what needs doing, each item with the command that shows more."""
+    tasks = result.tasks
+    if result.work is None:  # Otherwise the queue summary covers the tasks.
+        counts = (
+            f"{tasks.open} open, {tasks.ready} ready, {tasks.claimed} claimed, {tasks.done} done"
+        )
+        yield f"tasks: {counts}: `waggle task list`"
+    yield from _format_candidates(result)
+    if tasks.conflicts:
+        yield f"conflicts: {format_count(tasks.conflicts, 'task')}: `waggle task list --conflicts`"
+    if result.fact_conflicts:
+        yield f"conflicts: {format_count(result.fact_conflicts, 'fact')}: `waggle fact conflicts`"
+    if result.agents:
+        counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
+        yield f"agents: {counts}: `waggle members`"
+    if result.held:
+        yield f"quarantined: {result.held} entries may contain secrets: `waggle held`"
+    if result.unpushed:
+        withheld = format_count(result.unpushed, "result")
+        yield f"not sent: {withheld} based on unpushed commits: `waggle sync`"
+    if result.refused:
+        yield (
+            f"rejected: {format_count(result.refused, 'log')} failed verification: `waggle verify`"
+        )

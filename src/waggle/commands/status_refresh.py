@@ -1,0 +1,48 @@
+"""Refreshes the queue snapshot after a decision, so that `status` and the web UI are current."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from waggle.commands.context import Context
+from waggle.errors import WaggleError
+from waggle.workqueue import status_cache
+
+if TYPE_CHECKING:
+    from waggle.workqueue.snapshot import Snapshot
+
+
+def take_snapshot(context: Context) -> Snapshot:
+    """Rebuild the branches on the most recently used target, without running agents or tests."""
+    # These are slow to load, and most clones have no queue.
+    from waggle.merge.tree_merge import MergeCache
+    from waggle.workqueue import policy, target
+    from waggle.workqueue.snapshot import take_snapshot
+
+    repository = context.repository
+    settings = target.load_settings(repository.store_dir) or target.WorkSettings()
+    last_snapshot = status_cache.load_status(repository.store_dir)
+    onto = target.resolve_target(
+        repository, last_snapshot.onto if last_snapshot else settings.onto, context.environ
+    )
+    required = tuple(
+        map(context.make_command_portable, policy.read_policy(repository, onto.commit).policy.tests)
+    )
+    tests = settings.tests
+    if not {*required} <= {*tests}:
+        tests = tuple(dict.fromkeys([*required, *tests]))
+    return take_snapshot(context.space, MergeCache(repository), onto.name, tests, context.environ)
+
+
+def refresh_snapshot(context: Context) -> Snapshot | None:
+    """Take a new snapshot if this clone has one; return None if it has none or that fails.
+
+    The decision is already in the log, so a failure here must not be reported as its failure.
+    """
+    if status_cache.load_status(context.space.store_dir) is None:
+        return None
+    try:
+        return take_snapshot(context)
+    except WaggleError as error:
+        context.emit("warning", f"`waggle status` may be out of date: {error.message}")
+        return None

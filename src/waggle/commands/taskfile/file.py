@@ -1,0 +1,265 @@
+"""Reads QUEUE.md together with its snapshot, and rewrites it around the user's own text."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct, structs
+
+from waggle.commands.context import Context
+from waggle.commands.taskfile import snapshot as queue
+from waggle.commands.taskfile.snapshot import QueueSnapshot, RefusedLine, RenderedLine
+from waggle.errors import WaggleError
+from waggle.state import tasks
+from waggle.state.duplicate_titles import (
+    SIMILARITY_PERCENT_MIN,
+    compute_jaccard_percent,
+    extract_trigrams,
+)
+from waggle.state.tasks import Task
+from waggle.taskfile import header
+from waggle.taskfile import line as queue_line
+from waggle.taskfile.document import (
+    END_MARKER,
+    REFUSED_SECTION,
+    DocumentParts,
+    ParsedDocument,
+    RefusalReasons,
+    parse_document,
+    render_new_document,
+    rewrite_document,
+)
+from waggle.taskfile.markdown import normalize_markdown
+from waggle.workqueue.duplicate_tasks import find_replacement_tasks
+
+_BULLETS_MARKER = "a new `- ` line"
+"""The part of the header that shows that task lines have bullets."""
+
+
+class QueueFile(Struct, frozen=True, kw_only=True):
+    """A QUEUE.md as it was read."""
+
+    path: str
+    text: str
+    key: str
+    """Identifies the rendering that it started from."""
+    snapshot: QueueSnapshot
+    layout: ParsedDocument
+
+
+def parse_queue_file(context: Context, path: str, text: str) -> QueueFile | None:
+    """Parse a QUEUE.md that waggle rendered; return None for any other file.
+
+    Raises `not_found` if it lists a task that this store does not know.
+    """
+    rendered = header.parse_rendered_file(text)
+    if rendered is None or rendered.name != "queue":
+        return None
+    snapshot = queue.load_snapshot(context.space.store_dir, context.space.name, rendered.digest)
+    bullets = _BULLETS_MARKER in text if snapshot is None else snapshot.bullets
+    parsed = parse_document(text, bullets=bullets)
+    if snapshot is None:
+        snapshot = _reconstruct_snapshot(context, path, parsed, edited=rendered.is_edited)
+    key = f"{rendered.digest} {rendered.state or snapshot.state}"
+    return QueueFile(path=path, text=text, key=key, snapshot=snapshot, layout=parsed)
+
+
+def render_queue_text(context: Context, path: str) -> str:
+    """Return the up-to-date text of QUEUE.md; raise `would_lose` if it has unimported edits."""
+    text = header.read_text_file(path)
+    if text is None:
+        return rewrite_queue_text(context, None, {}, {})
+    rendered = header.parse_rendered_file(text)
+    if rendered is None:
+        raise build_foreign_file_error(path)
+    snapshot = queue.load_snapshot(context.space.store_dir, context.space.name, rendered.digest)
+    has_user_text = (
+        END_MARKER in text
+        or f"## {REFUSED_SECTION}" in text
+        or re.search(r"^[ \t]", text, re.MULTILINE)
+    )
+    is_only_generated = (
+        text.startswith(header.MARK) and not has_user_text
+    )  # Users' notes are indented.
+    if snapshot and is_only_generated and not rendered.is_edited:
+        return rewrite_queue_text(context, None, {}, {})
+    existing = parse_queue_file(context, path, text)
+    if existing is None:
+        raise build_foreign_file_error(path)
+    changes = queue.diff_against_snapshot(existing.snapshot, existing.layout)
+    if rendered.is_edited and (
+        changes.adds or changes.edits or changes.removals or changes.refused
+    ):
+        raise WaggleError(
+            "would_lose",
+            f"{path} has been edited since it was rendered",
+            f"Import the edits first: `waggle import {shlex.quote(path)}`.",
+        )
+    return rewrite_queue_text(
+        context, existing, changes.task_by_line, index_refusal_reasons(changes.refused)
+    )
+
+
+def index_refusal_reasons(refused: Iterable[RefusedLine]) -> RefusalReasons:
+    """Return the reason for each refused line, keyed by its number and text."""
+    return {(line.number, line.text): line.reason for line in refused}
+
+
+def rewrite_queue_text(
+    context: Context,
+    existing: QueueFile | None,
+    task_by_line: Mapping[int, str],
+    refused: RefusalReasons,
+) -> str:
+    """Render the current queue around the user's text, and save its snapshot.
+
+    `task_by_line` has the task of each recognized line, and `refused` the reasons for the others.
+    """
+    entries = existing.layout.entries if existing else ()
+    removed_ids = {item.id for item in tasks.list_removed_tasks(context.space.refresh_view())} & {
+        *task_by_line.values()
+    }
+    replacements = find_replacement_tasks(context.space, removed_ids)
+    task_by_line = {number: replacements.get(task, task) for number, task in task_by_line.items()}
+    pinned = {
+        task_by_line[item.number]
+        for item in entries
+        if item.number in task_by_line and not item.is_managed
+    }
+    lines_with_notes = {item.number for item in entries if item.item.stop > item.item.text_end}
+    annotated = {
+        task for number, task in task_by_line.items() if number in lines_with_notes
+    } - pinned
+    sheet, snapshot = queue.collect_rows(context, pinned, annotated)
+    parts = (
+        rewrite_document(existing.layout, sheet, task_by_line, refused)
+        if existing
+        else render_new_document(sheet)
+    )
+    admitted = sorted(
+        (replica, head.id) for replica, head in context.space.view.get_accepted_heads().items()
+    )
+    snapshot = structs.replace(snapshot, state=header.compute_digest("state", repr(admitted)))
+    return _finish_rendering(context, parts, snapshot)
+
+
+def _finish_rendering(context: Context, parts: DocumentParts, snapshot: QueueSnapshot) -> str:
+    text = header.add_header("queue", parts.after, queue.HEADER_HINT, parts.before, snapshot.state)
+    rendered = header.parse_rendered_file(text)
+    assert rendered is not None  # noqa: S101 - the header was just added
+    queue.save_snapshot(context.space.store_dir, context.space.name, rendered.digest, snapshot)
+    return text
+
+
+def build_foreign_file_error(path: str) -> WaggleError:
+    """Return the error for a file that waggle did not render and must not replace."""
+    name = os.path.basename(path)
+    return WaggleError(
+        "would_lose",
+        f"{path} was not generated by waggle",
+        f"Run `waggle import {shlex.quote(name)}` to turn its list items into tasks, or render "
+        "into another directory.",
+    )
+
+
+# --- --- files rendered by another clone -------------------------------------------------------------
+
+
+def _reconstruct_snapshot(
+    context: Context, path: str, parsed: ParsedDocument, *, edited: bool
+) -> QueueSnapshot:
+    """Infer the snapshot of a file that another clone rendered and that arrived through git.
+
+    Tasks are matched by number and title. New lines and ticked checkboxes are certainly edits.
+    Missing lines are not, because what they were is unknown.
+    """
+    tasks_by_seq: dict[str, list[Task]] = {}
+    db = context.space.refresh_view()
+    for task in (*tasks.list_visible_tasks(db), *tasks.list_removed_tasks(db)):
+        tasks_by_seq.setdefault(str(task.seq), []).append(task)
+    rows: dict[str, RenderedLine] = {}
+    for entry in parsed.entries:
+        try:
+            line = queue_line.parse_line(entry.item.text)
+        except queue_line.LineError:  # The comparison reports this.
+            continue
+        if not line.seq or entry.is_unmarked:
+            continue
+        seq, _, replica = line.seq.partition("@")
+        numbered = [task for task in tasks_by_seq.get(seq, ()) if task.by.startswith(replica)]
+        matches = _match_by_title(context, numbered, line.title, edited=edited)
+        if len(matches) != 1:
+            raise WaggleError(
+                "not_found",
+                f"line {entry.number} of {path} refers to a task that this clone does not have: "
+                f"[seq:{line.seq}] {line.title}; nothing was changed",
+                "Run `waggle sync` to fetch other clones' tasks, then try again. To add all "
+                "lines as new tasks, delete the line `<!-- waggle: queue ...`.",
+            )
+        task, title, entry_id = matches[0]
+        row = queue.build_task_row(context, task)
+        if edited:
+            _check_attributes_match(path, entry.number, line, row.line)
+        state = line.state if task.state != "open" else "open"
+        rendered_line = structs.replace(line, title=title, state=state, tests=())
+        seen = {**row.seen, "title": (entry_id,)}  # The task may have a newer title.
+        rows[line.seq] = structs.replace(row, line=rendered_line, seen=seen)
+    numbers = {seq: same_seq[0].id for seq, same_seq in tasks_by_seq.items() if len(same_seq) == 1}
+    numbers |= {seq: row.task for seq, row in rows.items()}
+    return QueueSnapshot(rows=tuple(rows.values()), numbers=numbers, bullets=True, whole=False)
+
+
+def _match_by_title(
+    context: Context, numbered: Iterable[Task], title: str, *, edited: bool
+) -> list[tuple[Task, str, str]]:
+    """Return the tasks that ever had `title`, each with the entry that set it.
+
+    In an `edited` file the title may have been reworded, so similar titles are the fallback.
+    """
+    title_histories = [
+        (task, tasks.read_title_history(context.space.refresh_view(), task)) for task in numbered
+    ]
+    exact = [
+        (task, item, entry)
+        for task, titles in title_histories
+        for item, entry in titles.items()
+        if normalize_markdown(item) == normalize_markdown(title)
+    ]
+    if exact or not edited:
+        return [item for item in exact if item[0].visible] or exact
+    title_trigrams = extract_trigrams(title)
+    scored = [
+        (compute_jaccard_percent(title_trigrams, extract_trigrams(item)), task, item, entry)
+        for task, titles in title_histories
+        for item, entry in titles.items()
+    ]
+    best = max((similarity for similarity, *_ in scored), default=0)
+    return [
+        (task, item, entry)
+        for similarity, task, item, entry in scored
+        if similarity == best >= SIMILARITY_PERCENT_MIN
+    ]
+
+
+def _check_attributes_match(
+    path: str, number: int, line: queue_line.QueueLine, current: queue_line.QueueLine
+) -> None:
+    """Raise `invalid` if a line could be either edited or outdated."""
+    for name in ("depends", "priority", "labels"):
+        before, after = getattr(line, name), getattr(current, name)
+        if name == "depends":
+            before, after = (
+                {re.sub("@.*", "", dependency) for dependency in dependencies}
+                for dependencies in (before, after)
+            )
+        if before != after:
+            raise WaggleError(
+                "invalid",
+                f"line {number} of {path} differs from its task in {name}, and only the clone "
+                "that rendered the file knows whether that is an edit; nothing was changed",
+                "Import it in that clone, or make the change with `waggle task edit "
+                f"{current.seq}` and render into another directory.",
+            )

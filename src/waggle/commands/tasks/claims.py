@@ -1,0 +1,326 @@
+"""The `task take` and `task release` commands. Claims are advisory and lock nobody out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Annotated
+
+from msgspec.structs import replace
+
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import REQUIRED_TASK, Arg, RequiredTaskArg, Tool, arg, operation, opt
+from waggle.commands.tasks.output import (
+    NOT_EXCLUSIVE_NOTE,
+    TaskRow,
+    build_claim_release,
+    build_task_row,
+    format_task_row,
+    list_claimable_tasks,
+    list_own_claims,
+)
+from waggle.errors import EXIT_TAKEN, WaggleError
+from waggle.ledger import task_locks
+from waggle.log.entry import format_writer
+from waggle.space import Draft
+from waggle.state import claims, tasks
+from waggle.state.claims import LEASE_S_MAX, Claim, TaskClaim, TaskRelease, TaskRenew
+from waggle.state.fields import read_write_ids as written_to
+from waggle.state.task_entries import SUPERSEDED_MAX
+from waggle.state.tasks import Task, find_task
+from waggle.store.journal import Written
+from waggle.utils.model import Model
+from waggle.utils.text import format_epoch_ms, shorten_id
+
+if TYPE_CHECKING:
+    from waggle.ledger.locks import Lease
+
+LEASE_S = 1800
+EXCLUSIVE_NOTE = (
+    "claimed exclusively: no other device can take it with --exclusive until your lease expires"
+)
+
+
+_SHARED_NAME_NOTE = (
+    "renewed the claim of {}, the name of every agent that uses your client without `as`. If "
+    "another agent took this task, take a different one, and pass `as` in every call"
+)
+
+
+class Taken(Model, frozen=True, kw_only=True):
+    """The outcome of an attempt to claim a task."""
+
+    claimed: bool
+    exclusive: bool
+    """Whether the ledger excludes all others that consult it.
+
+    Otherwise two agents may claim the same task before they sync.
+    """
+    task: TaskRow
+    claim: str | None
+    holder: str | None
+    until: str | None
+    note: str
+    durable: Durable = Durable()
+
+
+def _format_claim(result: Taken) -> Iterator[str]:
+    yield from format_task_row(result.task)
+    yield result.note
+
+
+@operation(
+    "task take",
+    example="waggle task take 3fa2b1c0 --lease 3600",
+    show=_format_claim,
+    writes=True,
+    status=lambda result: 0 if result.claimed else EXIT_TAKEN,
+    tool=Tool(
+        "Claim a task or renew your claim. Continue only if `claimed`.",
+        arguments=(
+            Arg("task", "task id; default the first ready one"),
+            Arg("lease", "seconds"),
+            Arg("anyway", "take over from its holder"),
+            Arg("exclusive", "exclude other devices; needs a ledger"),
+        ),
+    ),
+    in_race="own tasks",
+)
+def task_take(
+    context: Context,
+    task: Annotated[
+        str | None, arg("[TASK]", "the task id (default: the first ready task)")
+    ] = None,
+    *,
+    lease: Annotated[
+        int,
+        opt(
+            "the claim's duration in seconds; take the task again to renew it",
+            "S",
+            minimum=1,
+            maximum=LEASE_S_MAX,
+        ),
+    ] = LEASE_S,
+    anyway: Annotated[bool, opt("take the task over from its current holder")] = False,
+    exclusive: Annotated[
+        bool,
+        opt(
+            "exclude other devices that use --exclusive (needs a ledger: see `waggle ledger init`)"
+        ),
+    ] = False,
+) -> Taken:
+    """Claim a task, or renew your claim.
+
+    Other agents can see that you are working on it, and until when.
+    """
+    previous_write = context.previous_write
+    if previous_write is not None:
+        return _report_own_claim(context, _find_previous_claim(context, previous_write))
+    now_ms, writer = context.runtime.now_ms(), context.writer
+    task = task or context.environ.get("WAGGLE_TASK")
+    selected = _select_task(context, task, now_ms)
+    if selected.state != "open" or not selected.visible:
+        raise WaggleError(
+            "invalid",
+            f"task {shorten_id(selected.id)} is "
+            f"{selected.state if selected.visible else 'removed'}",
+            "Take another with `waggle task take`. If this one really must be redone, run "
+            f"`waggle task edit {shorten_id(selected.id)} --state open`.",
+        )
+    winner = claims.find_winning_claim(context.space.refresh_view(), selected.id, now_ms)
+    if winner is not None and winner.by != writer and not anyway:
+        return _build_claim_result(context, selected.id, None)
+    reservation = None
+    if exclusive:
+        is_ours, selected, reservation = _reserve_in_ledger(
+            context, [selected] if task else [], lease
+        )
+        if not is_ours:
+            return _build_claim_result(context, selected.id, None, reservation)
+    if winner is not None and winner.by == writer:
+        context.append(TaskRenew(claim=winner.id, lease_s=lease))
+        outcome = _report_own_claim(context, winner.id, reservation)
+        return (
+            replace(outcome, note=_SHARED_NAME_NOTE.format(context.agent.name))
+            if context.has_shared_name
+            else outcome
+        )
+    active_claims = claims.list_unreleased_claims(context.space.refresh_view(), selected.id)
+    over = [
+        other.id
+        for other in active_claims
+        if anyway or other.by == writer or not other.is_active(now_ms)
+    ]
+    claim = TaskClaim(task=selected.id, lease_s=lease, over=tuple(over[:SUPERSEDED_MAX]))
+    written, _ = context.append(claim)
+    outcome = _report_own_claim(context, written.id, reservation)
+    if not outcome.claimed:
+        # Another process won by a moment. Release the losing claim so that it does not get in the
+        # way.
+        context.space.append(Draft(body=TaskRelease(claims=(written.id,))), context.agent)
+    return outcome
+
+
+def _select_task(context: Context, prefix: str | None, now_ms: int) -> Task:
+    if prefix:
+        return context.resolve_task(prefix)
+    ready = list_claimable_tasks(context)
+    if not ready:
+        raise _build_no_ready_task_error(context, now_ms)
+    return ready[0]
+
+
+def _reserve_in_ledger(
+    context: Context, requested: Sequence[Task], lease_s: int
+) -> tuple[bool, Task, Lease]:
+    """Reserve the requested task in the ledger, or else the first ready task that is free there.
+
+    A task that looks ready here may have been taken or finished on a device whose log has not been
+    synced yet. Returns whether the reservation is ours, the task, and the holder's lease.
+    """
+    db, first_taken = context.space.refresh_view(), None
+    reserver = task_locks.TaskReserver(context.space, context.writer)
+    for task in requested or list_claimable_tasks(context):
+        is_ours, reservation = reserver.reserve(task.id, lease_s, written_to(db, task.id))
+        if is_ours:
+            return True, task, reservation
+        if not reservation.ended:
+            first_taken = first_taken or (False, task, reservation)
+        elif requested:
+            raise WaggleError(
+                "invalid",
+                f"task {shorten_id(task.id)} was completed by "
+                f"{format_writer(reservation.holder)}, which has not been synced to this device "
+                "yet",
+                f"Take another: `{context.format_command('task take')} --exclusive`.",
+            )
+    if first_taken is None:
+        raise _build_no_ready_task_error(context, context.runtime.now_ms())
+    return first_taken
+
+
+def _build_no_ready_task_error(context: Context, now_ms: int) -> WaggleError:
+    """Return the error for a queue in which no task is available."""
+    db = context.space.refresh_view()
+    claimed_ids = [claim.task for claim in list_own_claims(context) if claim.is_active(now_ms)]
+    for task in tasks.list_tasks_by_id(db, claimed_ids):
+        if task.state == "open":
+            hint = f"Continue with your own task: `waggle task show {shorten_id(task.id)}`."
+            break
+    else:
+        hint = "Run `waggle task list` to see which tasks are claimed or blocked."
+    return WaggleError("not_found", "no task is ready", hint)
+
+
+def _find_previous_claim(context: Context, previous_write: Written) -> str:
+    """Return the claim that the first call with this idempotency key made or renewed."""
+    try:
+        return context.read_recorded_body(previous_write, TaskRenew).claim
+    except WaggleError:
+        context.read_recorded_body(
+            previous_write, TaskClaim
+        )  # Raises if the key is for another kind of entry.
+        return previous_write.id
+
+
+def _report_own_claim(context: Context, claim: str, reservation: Lease | None = None) -> Taken:
+    """Return the outcome of one of the caller's claims."""
+    own_claim = claims.find_claim(context.space.refresh_view(), claim)
+    return _build_claim_result(context, own_claim.task, own_claim, reservation)
+
+
+def _build_claim_result(
+    context: Context, task: str, own_claim: Claim | None, reservation: Lease | None = None
+) -> Taken:
+    """Return who holds `task`. `reservation` is the ledger's answer, if it was consulted."""
+    if reservation is not None and own_claim is None:
+        winner: Claim | None = Claim("", task, reservation.holder, 0, reservation.until_ms, 0)
+    else:
+        winner = claims.find_winning_claim(
+            context.space.refresh_view(), task, context.runtime.now_ms()
+        )
+    claimed = own_claim is not None and winner is not None and winner.by == context.writer
+    return Taken(
+        claimed=claimed,
+        exclusive=claimed and reservation is not None,
+        task=build_task_row(context, find_task(context.space.refresh_view(), task)),
+        claim=own_claim.id if own_claim else None,
+        holder=winner.by if winner else None,
+        until=format_epoch_ms(winner.ends_ms) if winner else None,
+        note=_explain_failed_claim(context, winner, own_claim)
+        if not claimed
+        else EXCLUSIVE_NOTE
+        if reservation
+        else NOT_EXCLUSIVE_NOTE,
+        durable=Durable(journal=own_claim is not None),
+    )
+
+
+def _explain_failed_claim(context: Context, winner: Claim | None, own_claim: Claim | None) -> str:
+    if winner is None:
+        return "the claim was released or has expired; take the task again"
+    prefix, take_command = (
+        "lost to" if own_claim else "already taken by",
+        context.format_command("task take"),
+    )
+    holder, expiry = format_writer(winner.by), format_epoch_ms(winner.ends_ms)
+    return f"{prefix} {holder} until {expiry}; take another: `{take_command}`"
+
+
+class Released(Model, frozen=True, kw_only=True):
+    """The claims that were released."""
+
+    task: TaskRow
+    claims: tuple[str, ...]
+    durable: Durable = Durable()
+
+
+def _resolve_task_to_release(context: Context, prefix: str) -> Task:
+    try:
+        return context.resolve_task(prefix)
+    except WaggleError as error:
+        if error.code != "not_found":
+            raise
+        raise WaggleError(
+            "not_found",
+            error.message,
+            "See `waggle task list --mine`. To release a quarantined entry, use `waggle release`.",
+        ) from error
+
+
+def _format_released(result: Released) -> Iterator[str]:
+    yield f"released {len(result.claims)} claim{'s' * (len(result.claims) > 1)}"
+    yield from format_task_row(result.task)
+
+
+@operation(
+    "task release",
+    example="waggle task release 3fa2b1c0",
+    show=_format_released,
+    writes=True,
+    tool=Tool("Release your claim on a task.", arguments=(REQUIRED_TASK,)),
+    in_race="own tasks",
+)
+def task_release(context: Context, task: RequiredTaskArg) -> Released:
+    """Release your claim on a task.
+
+    Other agents then see it as ready again. To release an entry that was quarantined as a possible
+    secret, use `waggle release` instead.
+    """
+    task, previous_write = _resolve_task_to_release(context, task).id, context.previous_write
+    if previous_write is None:
+        release = build_claim_release(context, task)
+        if release is None:
+            raise WaggleError(
+                "not_found",
+                f"you are acting as {context.agent.name}, who has no claim on task "
+                f"{shorten_id(task)}",
+                "List your claims with `waggle task list --mine`. WAGGLE_AGENT or `--as` sets "
+                "the acting agent.",
+            )
+        _, release = context.append(release)
+    else:
+        release = context.read_recorded_body(previous_write, TaskRelease)
+        task = claims.find_claim(context.space.refresh_view(), release.claims[0]).task
+    task_locks.release_task(context.space, task, context.writer)
+    task_row = build_task_row(context, find_task(context.space.refresh_view(), task))
+    return Released(task=task_row, claims=release.claims)

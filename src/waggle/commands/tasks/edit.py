@@ -1,0 +1,465 @@
+"""The `task add`, `task edit`, `task done`, `task remove` and `tasks` commands."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated
+
+from msgspec import UNSET, Struct
+from msgspec.structs import replace
+
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import (
+    REQUIRED_TASK,
+    SUPERSEDES,
+    Arg,
+    LimitOpt,
+    RequiredTaskArg,
+    Tool,
+    arg,
+    operation,
+    opt,
+)
+from waggle.commands.tasks import output
+from waggle.errors import WaggleError
+from waggle.git.locate import read_head_commit
+from waggle.ledger import task_locks
+from waggle.log.entry import Body
+from waggle.log.line import validate_name
+from waggle.ranking import candidates
+from waggle.state import cycles
+from waggle.state import tasks as task_set
+from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.task_entries import (
+    DEFAULT_PRIORITY,
+    FIELDS,
+    Field,
+    State,
+    TaskBound,
+    TaskEdit,
+    TaskRemove,
+)
+from waggle.state.tasks import Task, TaskAdd, WorkPaths, find_task, read_work_paths
+from waggle.store.identity import is_race_agent
+from waggle.utils.model import Model
+from waggle.utils.text import sanitize_line, shorten_id
+
+WorkOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "protected files that candidates may change for the test run, such as 'Makefile' or "
+        "'tests/**'",
+        "GLOB",
+    ),
+]
+ProtectOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "files whose changes are reverted for the test run, in addition to tests and scripts",
+        "GLOB",
+    ),
+]
+ResultsOpt = Annotated[
+    tuple[str, ...], opt("glob of the JUnit XML or TAP reports that the tests write", "GLOB")
+]
+FROM_FILE_HELP = "; @FILE reads it from a file (up to 10 MiB)"
+PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
+BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
+
+
+class TaskAddRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle task add`."""
+
+    title: Annotated[str, arg("TITLE", "a one-line description of the task")]
+    prompt: PromptOpt = None
+    base: BaseOpt = None
+    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > votes'", "RULE")] = None
+    test: Annotated[tuple[str, ...], opt("a command that tests each candidate", "CMD")] = ()
+    setup: Annotated[
+        str | None, opt("a command that prepares the worktree for the tests", "CMD")
+    ] = None
+    work: WorkOpt = ()
+    protect: ProtectOpt = ()
+    results: ResultsOpt = ()
+    voter: Annotated[
+        tuple[str, ...], opt("the name of an agent whose votes can decide the task", "NAME")
+    ] = ()
+    depends: Annotated[tuple[str, ...], opt("a task that must be done first", "TASK")] = ()
+    priority: Annotated[
+        int, opt("the priority; 0 is the most urgent", "N", minimum=0, maximum=9)
+    ] = DEFAULT_PRIORITY
+    label: Annotated[tuple[str, ...], opt("a label for finding the task", "LABEL")] = ()
+    review: Annotated[bool, opt("accept a candidate only after `waggle approve`")] = False
+    assignee: Annotated[str | None, opt("the agent that must work on the task", "NAME")] = None
+
+
+class TaskAdded(Model, frozen=True, kw_only=True):
+    """The task that was added."""
+
+    task: output.TaskShape
+    durable: Durable = Durable()
+    similar: list[Similar]
+    """Earlier tasks with similar titles that are still open."""
+
+
+def _resolve_base_commit(context: Context, revision: str | None) -> str | None:
+    """Return a task's base commit, or None in a repository without commits."""
+    tip = None if revision else read_head_commit(context.current_repository)
+    if tip is not None:
+        return tip or None
+    from waggle.worktree import commits  # imported lazily: most tasks do not need git
+
+    if revision:
+        return commits.import_revision(context.repository, context.current_repository, revision)
+    try:
+        return commits.resolve_head_commit(context.current_repository)
+    except WaggleError as error:
+        if error.code != "not_found":
+            raise
+        return None
+
+
+def build_task_body(context: Context, request: TaskAddRequest) -> TaskAdd:
+    if request.rule is not None:
+        from waggle.ranking import outcome
+
+        outcome.parse_rule_expression(request.rule)
+    return TaskAdd(
+        title=request.title,
+        prompt=request.prompt or "",
+        base=_resolve_base_commit(context, request.base),
+        rule=request.rule,
+        tests=tuple(dict.fromkeys(map(context.resolve_typed_command, request.test))),
+        setup=request.setup and context.resolve_typed_command(request.setup),
+        work=context.resolve_globs(request.work),
+        closed=context.resolve_globs(request.protect),
+        results=context.resolve_globs(request.results),
+        folder=context.subdirectory or None,
+        electorate=tuple(
+            name if "/" in name else f"{context.space.replica}/{name}" for name in request.voter
+        ),
+        depends=tuple(context.resolve_task(dependency).id for dependency in request.depends),
+        priority=request.priority,
+        labels=request.label,
+        review=request.review,
+        assignee=_validate_agent_name(request.assignee),
+    )
+
+
+def _validate_agent_name(name: str | None) -> str:
+    """Return `name` if it is a valid agent name, or "" if none is given."""
+    return validate_name("agent name", name) if name else ""
+
+
+def build_task_bounds(
+    context: Context, task: Task, current: WorkPaths, *, work: Sequence[str], protect: Sequence[str]
+) -> TaskBound:
+    """Return an entry that updates a task's `--work` and `--protect` globs, keeping unset ones.
+
+    Raises `not_allowed` for another device's task.
+    """
+    if not context.owns_task(task):
+        raise WaggleError(
+            "not_allowed",
+            "this task was added on another device, which runs its tests; nothing was changed",
+            "Set --work and --protect on that device, or add your own task with `waggle task add`.",
+        )
+    return TaskBound(
+        task=task.id,
+        work=context.resolve_globs(tuple(work)) or current.opened,
+        closed=context.resolve_globs(tuple(protect)) or current.closed,
+        base=task.body.base,
+        tests=task.body.tests,
+        setup=task.body.setup,
+        results=task.body.results,
+        folder=task.body.folder,
+    )
+
+
+def _format_added_task(result: TaskAdded) -> Iterator[str]:
+    yield f"task {shorten_id(result.task.id)}  {sanitize_line(result.task.title)}"
+    yield from output.format_similar_tasks(result.similar)
+
+
+@operation(
+    "task add",
+    example='waggle task add "make the parser accept comments" --test "python -m pytest -q"',
+    show=_format_added_task,
+    writes=True,
+    tool=Tool(
+        "Add a task. Reports similar open tasks.",
+        arguments=(
+            Arg("title", "one line"),
+            Arg("prompt", "full instructions"),
+            Arg("test", "test commands", name="tests"),
+            Arg("depends", "ids of tasks to finish first"),
+            Arg("priority", "0 most urgent"),
+            Arg("label", "one word each", name="labels"),
+            Arg("assignee", "an agent"),
+        ),
+    ),
+    in_race="freely",
+)
+def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
+    """Add a task for agents to work on."""
+    from waggle.agents import prompts
+
+    prompt = context.expand_file_argument(request.prompt or "")
+    body = replace(build_task_body(context, request), prompt=prompts.truncate_for_entry(prompt))
+    written, _ = context.append(body, content=prompts.build_prompt_attachment(prompt))
+    prompts.cache_long_prompt(context.space, written.id, prompt)
+    task = context.resolve_task(written.id)
+    similar_tasks = find_similar_tasks(
+        context.space.refresh_view(), task.body.title, (task.at, task.id)
+    )
+    return TaskAdded(task=output.build_task_model(task, 0), similar=similar_tasks)
+
+
+class TaskList(Model, frozen=True, kw_only=True):
+    """Tasks, newest first."""
+
+    tasks: list[output.TaskShape]
+
+
+def _format_task_summaries(result: TaskList) -> Iterator[str]:
+    if not result.tasks:
+        yield "no tasks yet; add one with `waggle task add TITLE`"
+    for task in result.tasks:
+        count = f"{task.candidates:3} candidate{' ' if task.candidates == 1 else 's'}"
+        yield f"{shorten_id(task.id)}  {task.at}  {count}  {sanitize_line(task.title, 70)}"
+
+
+@operation("tasks", example="waggle tasks --limit 5", show=_format_task_summaries, reads=True)
+def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
+    """List tasks, newest first."""
+    db = context.space.refresh_view()
+    listed_tasks = task_set.list_visible_tasks(db, limit or -1)
+    return TaskList(
+        tasks=[
+            output.build_task_model(task, candidates.count_for_task(db, task.id))
+            for task in listed_tasks
+        ]
+    )
+
+
+# --- --- edits, which supersede only what their author saw -------------------------------------------
+
+SupersedesOpt = Annotated[
+    tuple[str, ...],
+    opt("the values to replace: ids, the `seen` value from `task show`, or 'all'", "IDS"),
+]
+
+
+class EditRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle task edit`."""
+
+    task: RequiredTaskArg
+    title: Annotated[str | None, opt("a one-line description of the task", "TEXT")] = None
+    prompt: PromptOpt = None
+    note: Annotated[str | None, opt("a note for other agents", "TEXT")] = None
+    priority: Annotated[
+        int | None, opt("the priority; 0 is the most urgent", "N", minimum=0, maximum=9)
+    ] = None
+    label: Annotated[tuple[str, ...], opt("replace the task's labels", "LABEL")] = ()
+    no_labels: Annotated[bool, opt("remove all labels")] = False
+    depends: Annotated[tuple[str, ...], opt("replace the task's dependencies", "TASK")] = ()
+    no_depends: Annotated[bool, opt("remove all dependencies")] = False
+    state: Annotated[State | None, opt("the task's new state")] = None
+    review: Annotated[bool, opt("accept a candidate only after `waggle approve`")] = False
+    no_review: Annotated[bool, opt("accept candidates without approval")] = False
+    assignee: Annotated[str | None, opt("the agent that must work on the task", "NAME")] = None
+    no_assignee: Annotated[bool, opt("let any agent work on the task")] = False
+    work: WorkOpt = ()
+    protect: ProtectOpt = ()
+    no_globs: Annotated[bool, opt("remove all --work and --protect globs")] = False
+    supersedes: SupersedesOpt = ()
+
+
+class TaskWritten(Model, frozen=True, kw_only=True):
+    """A write to a task, and the task's resulting state."""
+
+    entry: str
+    task: output.TaskRow
+    conflicts: list[output.ConflictShape]
+    cycle: tuple[str, ...]
+    """The dependency cycle that contains the task; empty if there is none."""
+    durable: Durable = Durable()
+
+
+def _write_task(
+    context: Context,
+    body: TaskEdit | TaskBound | TaskRemove,
+    extra_body: Body | None = None,
+    content: Mapping[str, bytes] | None = None,
+) -> TaskWritten:
+    """Append an edit and any accompanying entry, and return the task's new state."""
+    written, body = context.append(body, *([extra_body] if extra_body else []), content=content)
+    db = context.space.refresh_view()
+    task = find_task(db, body.task)
+    return TaskWritten(
+        entry=written.id,
+        task=output.build_task_row(context, task),
+        conflicts=output.list_conflicts(task_set.read_task_fields(db, task.id)),
+        cycle=cycles.find_cycle_through(db, task.id),
+    )
+
+
+def _format_written_task(result: TaskWritten) -> Iterator[str]:
+    yield from output.format_task_row(result.task)
+    yield from output.format_conflicts(result.conflicts)
+    if result.conflicts:
+        name = shorten_id(result.task.id)
+        yield f"review the values, then replace them: waggle task edit {name} --supersedes IDS ..."
+        yield f"  ids of all values shown: {result.task.seen}"
+    if result.cycle:
+        yield f"dependency cycle: {output.format_cycle(result.cycle)}"
+
+
+@operation(
+    "task edit",
+    example='waggle task edit 3fa2b1c0 --priority 1 --label parser --note "see the issue"',
+    show=_format_written_task,
+    writes=True,
+    tool=Tool(
+        "Edit a task. Others' values are kept as conflicts unless named in `supersedes`.",
+        arguments=(
+            REQUIRED_TASK,
+            Arg("title", "one line"),
+            Arg("prompt", "full instructions"),
+            Arg("note", "a note for others"),
+            Arg("priority", "0 most urgent"),
+            Arg("label", "all its labels", name="labels"),
+            Arg("depends", "ids of all its dependencies"),
+            Arg("state"),
+            Arg("assignee", "an agent"),
+            SUPERSEDES,
+        ),
+    ),
+    in_race="own tasks",
+)
+def task_edit(context: Context, request: EditRequest) -> TaskWritten:
+    """Edit a task.
+
+    Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`.
+    """
+    if request.no_review and is_race_agent(context.environ):
+        raise WaggleError(
+            "not_allowed",
+            "an agent in a race cannot remove the review requirement; nothing was changed",
+            "Keep the requirement. The operator can approve the candidate or edit the task.",
+        )
+    from waggle.agents import prompts
+
+    task, prompt = (
+        context.resolve_task(request.task).id,
+        context.expand_file_argument(request.prompt or ""),
+    )
+    requested: dict[Field, object] = {
+        "title": request.title,
+        "prompt": None if request.prompt is None else prompts.truncate_for_entry(prompt),
+        "note": request.note,
+        "priority": request.priority,
+        "labels": request.label or (() if request.no_labels else None),
+        "depends": tuple(context.resolve_task(dependency).id for dependency in request.depends)
+        or (() if request.no_depends else None),
+        "state": request.state,
+        "review": True if request.review else False if request.no_review else None,
+        "assignee": _validate_agent_name(request.assignee) or ("" if request.no_assignee else None),
+    }
+    values = {name: value for name, value in requested.items() if value is not None}
+    new_bounds = None
+    if request.work or request.protect or request.no_globs:
+        resolved_task = context.resolve_task(task)
+        current_bounds = (
+            WorkPaths()
+            if request.no_globs
+            else read_work_paths(context.space.refresh_view(), resolved_task)
+        )
+        new_bounds = build_task_bounds(
+            context, resolved_task, current_bounds, work=request.work, protect=request.protect
+        )
+    if new_bounds is not None and not values:
+        return _write_task(context, new_bounds)
+    if not values:
+        raise WaggleError(
+            "invalid",
+            "no changes were specified",
+            "Specify a field to change, such as title, prompt, note or priority.",
+        )
+    superseded = output.select_superseded_writes(context, task, values, request.supersedes)
+    body = TaskEdit(task=task, over=superseded, **values)  # type: ignore[arg-type] # validated on append
+    outcome = _write_task(context, body, new_bounds, prompts.build_prompt_attachment(prompt))
+    prompts.cache_long_prompt(context.space, task, prompt)
+    return outcome
+
+
+@operation(
+    "task done",
+    example="waggle task done 3fa2b1c0 --result 9bd01c22",
+    show=_format_written_task,
+    writes=True,
+    tool=Tool(
+        "Finish a task and release your claim.",
+        arguments=(
+            REQUIRED_TASK,
+            Arg("result", "id of the candidate that did it"),
+            Arg("note", "a note for others"),
+            SUPERSEDES,
+        ),
+    ),
+    in_race="own tasks",
+)
+def task_done(
+    context: Context,
+    task: RequiredTaskArg,
+    *,
+    result: Annotated[str | None, opt("the candidate that completed the task", "CANDIDATE")] = None,
+    note: Annotated[str | None, opt("a note for other agents", "TEXT")] = None,
+    supersedes: SupersedesOpt = (),
+) -> TaskWritten:
+    """Mark a task as done and release your claim."""
+    task = context.resolve_task(task).id
+    names: tuple[Field, ...] = ("state",) if note is None else ("state", "note")
+    body = TaskEdit(
+        task=task,
+        over=output.select_superseded_writes(context, task, names, supersedes),
+        state="done",
+        result=None if result is None else context.resolve_candidate(result, task),
+        note=UNSET if note is None else note,
+    )
+    # Release the claim in the same transaction, so that a crash cannot leave only half done.
+    outcome = _write_task(context, body, output.build_claim_release(context, task))
+    task_locks.release_task(context.space, task, context.writer, done_entry=outcome.entry)
+    return outcome
+
+
+def _format_removed_task(result: TaskWritten) -> Iterator[str]:
+    yield from output.format_task_row(result.task)
+    if not result.task.removed:
+        name = shorten_id(result.task.id)
+        yield (
+            f"review the edit, then remove the task again: waggle task remove {name} --supersedes "
+            "IDS"
+        )
+
+
+@operation(
+    "task remove",
+    example="waggle task remove 3fa2b1c0",
+    show=_format_removed_task,
+    writes=True,
+    in_race="own tasks",
+)
+def task_remove(
+    context: Context, task: RequiredTaskArg, *, supersedes: SupersedesOpt = ()
+) -> TaskWritten:
+    """Remove a task.
+
+    The task is kept if it has an edit that you have not seen.
+    """
+    task = context.resolve_task(task).id
+    superseded = output.select_superseded_writes(context, task, FIELDS, supersedes)
+    return _write_task(
+        context,
+        TaskRemove(task=task, over=tuple(write_id for write_id in superseded if write_id != task)),
+    )

@@ -1,0 +1,285 @@
+"""The `task list`, `task ready` and `task show` commands."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from waggle.commands.context import Context
+from waggle.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
+from waggle.commands.tasks import output
+from waggle.commands.verdict_text import format_question, format_verdict_lines, format_with_reason
+from waggle.log.entry import format_writer
+from waggle.ranking import candidates
+from waggle.ranking.verdicts import Verdict
+from waggle.state import claims, cycles, task_lists, tasks
+from waggle.state import fields as task_fields
+from waggle.state.duplicate_titles import Similar, find_similar_tasks
+from waggle.state.task_entries import State
+from waggle.state.task_lists import Needed
+from waggle.state.tasks import Task
+from waggle.utils.model import Model
+from waggle.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue import status_cache
+
+if TYPE_CHECKING:
+    from waggle.ranking.ballot import BallotCandidate
+
+LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
+
+
+class TaskRows(Model, frozen=True, kw_only=True):
+    """Tasks, ordered by priority and then by age."""
+
+    tasks: list[output.TaskRow]
+    cycles: list[tuple[str, ...]]
+    """Dependency cycles among open tasks. None of these tasks can become ready."""
+    lost: list[output.Lost]
+    """The caller's claims that lost to another agent's."""
+    more: bool
+    """Whether there are more tasks beyond the limit."""
+
+
+def _format_task_list(result: TaskRows) -> Iterator[str]:
+    if not result.tasks:
+        yield "no matching tasks; list all with `waggle task list --all`"
+    yield from _format_task_rows(result)
+
+
+@operation(
+    "task list",
+    example="waggle task list --label parser --all",
+    show=_format_task_list,
+    reads=True,
+    personal=True,
+    tool=Tool(
+        "List tasks by priority, with state, claims and blockers.",
+        arguments=(
+            Arg("state"),
+            Arg("label", "only with all these", name="labels"),
+            Arg("mine", "only those you claimed"),
+            Arg("conflicts", "only those with conflicts"),
+            Arg("limit", "default 20"),
+        ),
+        name="tasks",
+    ),
+    in_race="freely",
+)
+def task_list(
+    context: Context,
+    *,
+    state: Annotated[State, opt("only tasks in this state")] = "open",
+    label: LabelOpt = (),
+    mine: Annotated[bool, opt("only tasks that you claimed, in any state")] = False,
+    conflicts: Annotated[bool, opt("only tasks with a conflict, in any state")] = False,
+    all_: Annotated[bool, opt("include tasks in every state, and removed ones")] = False,
+    limit: LimitOpt = 20,
+) -> TaskRows:
+    """List open tasks by priority."""
+    db = context.space.refresh_view()
+    if mine:  # newest claim first
+        claimed = tasks.list_tasks_by_id(
+            db, dict.fromkeys(claim.task for claim in output.list_own_claims(context))
+        )
+        matches = [task for task in claimed if set(label) <= set(task.body.labels)]
+    else:
+        matches = task_lists.list_tasks(
+            db,
+            limit + 1 if limit else -1,
+            state=None if all_ or conflicts else state,
+            labels=label,
+            conflicts=conflicts,
+            removed=all_,
+        )
+    return _build_task_rows(context, matches, limit)
+
+
+def _build_task_rows(context: Context, matches: list[Task], limit: int) -> TaskRows:
+    """Return up to `limit` tasks (0 for all). `matches` may hold one more, to detect the rest."""
+    return TaskRows(
+        tasks=output.build_task_rows(context, matches[: limit or None]),
+        more=0 < limit < len(matches),
+        cycles=cycles.find_cycles(context.space.refresh_view()),
+        lost=output.list_lost_claims(context),
+    )
+
+
+def _format_task_rows(result: TaskRows) -> Iterator[str]:
+    for task in result.tasks:
+        yield from output.format_task_row(task)
+    if result.more:
+        yield "more tasks exist; show all with --limit 0"
+    for cycle in result.cycles:
+        yield f"dependency cycle: {output.format_cycle(cycle)}"
+    yield from output.format_lost_claims(result.lost)
+
+
+def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
+    if not result.tasks:
+        yield "no task is ready; run `waggle task list` to see what is blocked"
+    yield from _format_task_rows(result)
+
+
+@operation(
+    "task ready",
+    example="waggle task ready --limit 5",
+    show=_format_ready_tasks,
+    reads=True,
+    personal=True,
+    in_race="freely",
+)
+def task_ready(context: Context, *, label: LabelOpt = (), limit: LimitOpt = 20) -> TaskRows:
+    """List tasks that are ready to be claimed.
+
+    A task is ready if it is open, unclaimed and not waiting for another task.
+    """
+    now_ms = context.runtime.now_ms()
+    matches = task_lists.list_ready_tasks(
+        context.space.refresh_view(), now_ms, limit + 1 if limit else -1, label
+    )
+    return _build_task_rows(context, matches, limit)
+
+
+class ClaimShape(Model, frozen=True, kw_only=True):
+    """An active claim. The first one in a list wins."""
+
+    id: str
+    by: str
+    until: str
+
+
+class TaskDetail(Model, frozen=True, kw_only=True):
+    """A task with all of its details."""
+
+    task: output.TaskRow
+    prompt: str
+    note: str
+    result: str | None
+    """The candidate that completed the task, if one was recorded."""
+    conflicts: list[output.ConflictShape]
+    claims: list[ClaimShape]
+    needs: list[Needed]
+    dependents: list[str]
+    cycle: tuple[str, ...]
+    """The dependency cycle that contains the task; empty if there is none."""
+    similar: list[Similar] = msgspec.field(default_factory=list)
+    queue_state: str | None = None
+    """Its state in the last queue snapshot, such as `review` or `needs_input`."""
+    queue_reason: str = ""
+    """The reason for that state, or its agent's question."""
+    best_candidate: str | None = None
+    """The candidate that the queue uses, or else the one that ranks first by the default rule."""
+    verdict: Verdict | None = None
+    """That candidate's verdict."""
+    approved: bool = False
+    """Whether the operator approved that candidate."""
+
+
+def _format_progress(result: TaskDetail) -> Iterator[str]:
+    if result.queue_state == "needs_input":
+        yield "its agent asks:"
+        yield from format_question(result.task.id, result.queue_reason)
+        return
+    if result.queue_state in {"review", "failed"}:
+        heading = "in review" if result.queue_state == "review" else "failed"
+        yield from format_with_reason(heading, result.queue_reason)
+    if result.best_candidate and result.verdict:
+        first, *evidence = format_verdict_lines(result.verdict, accepted=result.approved)
+        yield f"candidate {shorten_id(result.best_candidate)}: {first}"
+        yield from (f"  {line}" for line in evidence)
+
+
+def _format_task_detail(result: TaskDetail) -> Iterator[str]:
+    yield from output.format_task_row(result.task)
+    for name, text in (("prompt", result.prompt), ("note", result.note)):
+        if text and text != result.task.title:
+            yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
+    if result.result and not (result.verdict and result.result == result.best_candidate):
+        yield f"completed by candidate {shorten_id(result.result)}"
+    yield from _format_progress(result)
+    for claim in result.claims[1:]:
+        yield (
+            f"also claimed by {format_writer(claim.by)}: lost to "
+            f"{format_writer(result.claims[0].by)}"
+        )
+    for dependency in result.needs:
+        yield f"depends on {shorten_id(dependency.id)} ({dependency.state})"
+    if result.dependents:
+        yield f"required by {' '.join(shorten_id(entry) for entry in result.dependents)}"
+    if result.cycle:
+        yield f"dependency cycle: {output.format_cycle(result.cycle)}"
+    yield from output.format_conflicts(result.conflicts)
+    yield from output.format_similar_tasks(result.similar)
+    yield f"to replace the values shown: --supersedes {result.task.seen}"
+
+
+@operation(
+    "task show",
+    example="waggle task show 3fa2b1c0",
+    show=_format_task_detail,
+    reads=True,
+    personal=True,
+    tool=Tool("Show a task: prompt, conflicts, claims, dependencies.", arguments=(TASK,)),
+    in_race="freely",
+)
+def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
+    """Show a task's details.
+
+    Includes its fields, conflicts, claims, dependencies and dependents.
+    """
+    db, resolved_task = context.space.refresh_view(), context.resolve_task(task)
+    fields = tasks.read_task_fields(db, resolved_task.id)
+    active_claims = claims.list_active_claims(db, resolved_task.id, context.runtime.now_ms())
+    queue_task = (
+        None
+        if context.in_race
+        else status_cache.find_task(context.space.store_dir, resolved_task.id)
+    )
+    best = _find_best_candidate(
+        context,
+        resolved_task.id,
+        (queue_task and queue_task.result) or task_fields.get_result_candidate(fields),
+    )
+    return TaskDetail(
+        task=output.build_task_row(context, resolved_task),
+        prompt=resolved_task.prompt,
+        note=str(fields["note"].latest_head.decoded_value),
+        result=task_fields.get_result_candidate(fields),
+        conflicts=output.list_conflicts(fields),
+        claims=[
+            ClaimShape(id=claim.id, by=claim.by, until=format_epoch_ms(claim.ends_ms))
+            for claim in active_claims
+        ],
+        needs=task_lists.list_dependencies(db, resolved_task.id),
+        dependents=task_lists.list_dependents(db, resolved_task.id),
+        cycle=cycles.find_cycle_through(db, resolved_task.id),
+        similar=find_similar_tasks(
+            db, resolved_task.body.title, (resolved_task.at, resolved_task.id)
+        ),
+        queue_state=queue_task.state if queue_task else None,
+        queue_reason=queue_task.why if queue_task else "",
+        best_candidate=best.id if best else None,
+        verdict=best.verdict if best else None,
+        approved=bool(best and best.ruled > 0 and best.rejected is None),
+    )
+
+
+def _find_best_candidate(
+    context: Context, task: str, preferred: str | None
+) -> BallotCandidate | None:
+    """Return the `preferred` candidate of `task`, or else the best one that is not rejected."""
+    if not candidates.exist_for_task(context.space.refresh_view(), task):
+        return None
+    from waggle.ranking import ballot, outcome, rules  # imported lazily: slow, unused by lists
+
+    db, replica = context.space.refresh_view(), context.space.replica
+    task_ballot = ballot.read_ballot(db, task, get_trusted_replicas(db, replica), replica)
+    ranks = outcome.rank_candidates(
+        task_ballot, outcome.parse_rule_expression(rules.DEFAULT_RULE)
+    ).places
+    ranked = [place.candidate for place in ranks]
+    ranked.sort(key=lambda candidate: candidate.id != preferred)
+    return next((candidate for candidate in ranked if candidate.rejected is None), None)

@@ -1,0 +1,410 @@
+"""Result types and text output for tasks, including what an agent needs for its next edit."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.commands.context import Context
+from waggle.log.entry import format_writer
+from waggle.ranking import candidates
+from waggle.state import claims, task_lists, tasks
+from waggle.state import fields as task_fields
+from waggle.state.claims import Claim, TaskRelease
+from waggle.state.duplicate_titles import Similar
+from waggle.state.fields import Fields, FieldWrite
+from waggle.state.registers import Register
+from waggle.state.task_entries import SUPERSEDED_MAX, Field, State
+from waggle.state.task_lists import Needed
+from waggle.state.tasks import Task
+from waggle.utils.ids import blake2b, normalize_id_prefix, require_unique_match
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    format_epoch_ms,
+    format_timestamp,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+
+_SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
+SEEN_ID_CHARS = 12
+"""The length of each id prefix in a `seen` token."""
+MAX_BLOCKERS_SHOWN = 5
+"""How many blocking tasks are printed."""
+READY_MAX = 100
+"""How many ready tasks a device chooses from."""
+NOT_EXCLUSIVE_NOTE = (
+    "claimed, but not exclusively: another agent may claim it too before you both sync"
+)
+
+
+class TaskShape(Model, frozen=True, kw_only=True):
+    """A task as it appears in command results."""
+
+    id: str
+    title: str
+    by: str
+    at: str
+    base: str | None
+    rule: str | None
+    candidates: int
+
+
+def build_task_model(task: Task, candidate_count: int) -> TaskShape:
+    return TaskShape(
+        id=task.id,
+        title=task.body.title,
+        by=task.by,
+        at=format_timestamp(task.at),
+        base=task.body.base,
+        rule=task.body.rule,
+        candidates=candidate_count,
+    )
+
+
+class TaskRow(TaskShape, frozen=True, kw_only=True):
+    """A task with its current state."""
+
+    state: State
+    removed: bool
+    priority: int
+    labels: tuple[str, ...]
+    depends: tuple[str, ...]
+    review: bool = False
+    """Whether a candidate is accepted only after the operator approves it."""
+    assignee: str = ""
+    """The agent that must work on it; empty if any agent may."""
+    blockers: int
+    """The number of unfinished dependencies."""
+    waits: tuple[Needed, ...] = ()
+    """Those dependencies, with their states."""
+    holder: str | None
+    """The holder of the active claim, as `replica/agent`."""
+    until: str | None
+    mine: Literal["held", "lost", "lapsed"] | None
+    """The state of the caller's own claim, if there is one."""
+    conflicts: tuple[str, ...]
+    """The fields that have conflicting values."""
+    seen: str
+    """The value to pass to `--supersedes` to replace exactly what is shown here."""
+    notes: tuple[str, ...]
+
+
+class WriteShape(Model, frozen=True, kw_only=True):
+    """One of a field's conflicting values."""
+
+    id: str
+    by: str
+    at: str
+    value: str
+
+
+class ConflictShape(Model, frozen=True, kw_only=True):
+    """A field with conflicting values. The first is displayed until an edit supersedes them."""
+
+    field: str
+    values: list[WriteShape]
+
+
+class Lost(Model, frozen=True, kw_only=True):
+    """One of the caller's claims that lost to another agent's."""
+
+    task: str
+    title: str
+    to: str | None
+
+
+def list_own_claims(context: Context, task: str | None = None) -> list[Claim]:
+    """Return the caller's claims on `task`, or on all tasks."""
+    return claims.list_writer_claims(
+        context.space.refresh_view(), context.writer, context.runtime.now_ms(), task
+    )
+
+
+def list_claimable_tasks(context: Context) -> list[Task]:
+    """Return the ready tasks in the order in which this device should claim them.
+
+    Tasks are ordered by priority and then by age. If other devices take part, ties are shuffled per
+    device, because all devices would otherwise claim the same task until they sync.
+    """
+    space = context.space
+
+    def sort_key(task: Task) -> tuple[int, bytes]:
+        return task.body.priority, blake2b(f"{space.replica}{task.id}".encode()).digest()
+
+    ready_tasks = task_lists.list_ready_tasks(
+        space.refresh_view(), context.runtime.now_ms(), READY_MAX
+    )
+    return (
+        sorted(ready_tasks, key=sort_key)
+        if space.view.get_accepted_heads().keys() - {space.replica}
+        else ready_tasks
+    )
+
+
+def build_claim_release(context: Context, task: str) -> TaskRelease | None:
+    """Return an entry that releases the caller's claims on `task`; None if there are none."""
+    claim_ids = tuple(claim.id for claim in list_own_claims(context, task))
+    return TaskRelease(claims=claim_ids) if claim_ids else None
+
+
+def get_claim_state(claim: Claim, winner: Claim | None) -> Literal["held", "lost", "lapsed"]:
+    """Return the state of `claim`, given the claim that currently wins."""
+    if winner is not None:
+        return "held" if winner.by == claim.by else "lost"
+    return "lost" if claim.taken_over else "lapsed"
+
+
+def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[TaskRow]:
+    """Return the rows that lists show for tasks. Each row takes a few queries."""
+    db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
+    return [
+        _query_task_row(db, now_ms, writer, task, context.render_command) for task in listed_tasks
+    ]
+
+
+def build_task_row(context: Context, task: Task) -> TaskRow:
+    return build_task_rows(context, (task,))[0]
+
+
+def _query_task_row(
+    db: sqlite3.Connection,
+    now_ms: int,
+    writer: str,
+    task: Task,
+    render_command: Callable[[str], str],
+) -> TaskRow:
+    waits = list_unfinished_dependencies(db, task)
+    fields = tasks.read_task_fields(db, task.id)
+    winner = claims.find_winning_claim(db, task.id, now_ms)
+    own_claims = claims.list_writer_claims(db, writer, now_ms, task.id)
+    base = build_task_model(task, candidates.count_for_task(db, task.id))
+    return TaskRow(
+        **{name: getattr(base, name) for name in TaskShape.__struct_fields__},
+        state=task.state,
+        removed=not task.visible,
+        priority=task.body.priority,
+        labels=task.body.labels,
+        depends=task.body.depends,
+        review=task.body.review,
+        assignee=task.body.assignee,
+        blockers=task.blockers,
+        waits=waits,
+        holder=winner.by if winner else None,
+        until=format_epoch_ms(winner.ends_ms) if winner else None,
+        mine=get_claim_state(own_claims[0], winner) if own_claims else None,
+        conflicts=tuple(name for name, register in fields.items() if register.has_conflict),
+        seen=build_seen_token(fields),
+        notes=(
+            *_format_removal_notes(db, task, fields),
+            *format_unblock_hints(task, waits, render_command),
+        ),
+    )
+
+
+def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
+    unseen_edits = task_fields.find_edits_surviving_removal(db, task.id, fields)
+    if unseen_edits:
+        editors = ", ".join(sorted({format_writer(head.by) for head in unseen_edits}))
+        yield f"not removed: the removal did not include an edit by {editors}"
+
+
+def list_unfinished_dependencies(db: sqlite3.Connection, task: Task) -> tuple[Needed, ...]:
+    """Return the dependencies that an open task is still waiting for."""
+    if not task.blockers or task.state != "open":
+        return ()
+    return tuple(
+        dependency
+        for dependency in task_lists.list_dependencies(db, task.id)
+        if dependency.state != "done"
+    )
+
+
+def format_unblock_hints(
+    task: Task, waits: Sequence[Needed], render_command: Callable[[str], str]
+) -> Iterator[str]:
+    """Yield a task's dependencies that can never finish, and how to unblock it."""
+    stuck = [dependency for dependency in waits if dependency.state != "open"]
+    for dependency in stuck[:MAX_BLOCKERS_SHOWN]:
+        name = shorten_id(dependency.id)
+        if dependency.state == "unknown":
+            yield (
+                f"waiting for {name}, which is unknown on this device: run "
+                f"`{render_command('waggle sync')}`"
+            )
+        else:
+            reopen_command = render_command(f"waggle task edit {name} --state open")
+            yield (
+                f"waiting for {name}, which was {dependency.state}: reopen it with "
+                f"`{reopen_command}`"
+            )
+    if stuck:
+        remaining = set(task.body.depends) - {dependency.id for dependency in stuck}
+        options = (
+            "".join(f" --depends {shorten_id(dependency)}" for dependency in sorted(remaining))
+            or " --no-depends"
+        )
+        edit_command = render_command(f"waggle task edit {shorten_id(task.id)}{options}")
+        yield f"to continue without it, run `{edit_command}`"
+
+
+def build_seen_token(fields: Fields) -> str:
+    """Return a token that names every write that is current in some field."""
+    return ",".join(head.id[:SEEN_ID_CHARS] for head in task_fields.list_current_writes(fields))
+
+
+def list_conflicts(fields: Fields) -> list[ConflictShape]:
+    """Return the fields that have conflicting values."""
+    return [
+        ConflictShape(
+            field=name,
+            values=[
+                WriteShape(id=head.id, by=head.by, at=format_timestamp(head.at), value=text)
+                for head, text in zip(
+                    register.heads, _format_field_values(name, register), strict=True
+                )
+            ],
+        )
+        for name, register in fields.items()
+        if register.has_conflict
+    ]
+
+
+def _format_field_values(field: Field, register: Register[FieldWrite]) -> Iterator[str]:
+    """Yield a field's values as text, starting with the displayed one."""
+    for head in register.heads:
+        value = head.decoded_value
+        if field == "state" and isinstance(value, list):
+            state, result = value
+            yield f"{state} with {shorten_id(result)}" if result else str(state)
+        elif isinstance(value, list):
+            yield ", ".join(value)
+        else:
+            yield str(value)
+
+
+def select_superseded_writes(
+    context: Context, task: str, names: Iterable[Field], supersedes: Iterable[str]
+) -> tuple[str, ...]:
+    """Return the writes that an edit of the fields `names` supersedes.
+
+    These are the task's original entry, the same agent's writes, and those in `supersedes`: id
+    prefixes, optionally separated by commas, or `all` for every current write. Another agent's
+    write is superseded only by name, because a writer that has not seen it cannot have judged it.
+    Raises `not_found` if an id matches no write to this task, and `ambiguous` if it matches
+    several.
+    """
+    fields, writer = tasks.read_task_fields(context.space.refresh_view(), task), context.writer
+    write_ids = task_fields.read_write_ids(context.space.refresh_view(), task)
+    arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
+    include_all, named_ids = "all" in arguments, set()
+    for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
+        matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
+        named_ids.add(require_unique_match(prefix, matches, "write to this task", _SEEN_HINT))
+    superseded = {
+        head.id: None
+        for name in names
+        for head in fields[name].heads
+        if include_all or head.id == task or head.by == writer or head.id in named_ids
+    }
+    return tuple(superseded)[:SUPERSEDED_MAX]
+
+
+class ClaimedTask(Struct, frozen=True):
+    """A task that the caller claimed, and the state of its newest claim."""
+
+    task: Task
+    claim_state: Literal["held", "lost", "lapsed", "over"]
+    """`over` means that someone else has since finished or removed the task."""
+    winner: Claim | None
+
+
+def list_claimed_tasks(context: Context) -> list[ClaimedTask]:
+    """Return the caller's claimed tasks, including closed ones whose claim is still active."""
+    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
+    newest: dict[str, Claim] = {}
+    for claim in list_own_claims(context):
+        newest.setdefault(claim.task, claim)
+    claimed = []
+    for task in tasks.list_tasks_by_id(db, newest):
+        winner = claims.find_winning_claim(db, task.id, now_ms)
+        if task.visible and task.state == "open":
+            claimed.append(ClaimedTask(task, get_claim_state(newest[task.id], winner), winner))
+        elif newest[task.id].is_active(now_ms):
+            claimed.append(ClaimedTask(task, "over", winner))
+    return claimed
+
+
+def list_lost_claims(context: Context) -> list[Lost]:
+    """Return the caller's claims on open tasks that lost to another agent's."""
+    return [
+        Lost(
+            task=claimed.task.id,
+            title=claimed.task.body.title,
+            to=claimed.winner.by if claimed.winner else None,
+        )
+        for claimed in list_claimed_tasks(context)
+        if claimed.claim_state == "lost"
+    ]
+
+
+def format_task_row(task: TaskRow) -> Iterator[str]:
+    annotations = [f"[{label}]" for label in task.labels]
+    if task.waits:
+        annotations.append(
+            "waits for "
+            f"{format_truncated_list([shorten_id(other.id) for other in task.waits], MAX_BLOCKERS_SHOWN)}"
+        )
+    if task.assignee:
+        annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
+    if task.review:
+        annotations.append("needs approval")
+    if task.holder:
+        annotations.append(f"claimed by {format_writer(task.holder)} until {task.until}")
+    if task.mine == "lost":
+        annotations.append("you lost your claim")
+    annotations += [f"conflict in {name}" for name in task.conflicts]
+    state = "removed" if task.removed else task.state
+    title = sanitize_line(task.title, 70)
+    yield (
+        f"{shorten_id(task.id)}  p{task.priority}  {state:<7}  {title}  {' '.join(annotations)}"
+    ).rstrip()
+    for note in task.notes:
+        yield f"          {note}"
+
+
+def format_conflicts(conflicts: Iterable[ConflictShape]) -> Iterator[str]:
+    """Yield conflicting values, starting with the displayed one."""
+    for conflict in conflicts:
+        yield f"conflict in {conflict.field}; the first value is used:"
+        for write in conflict.values:
+            yield (
+                f"  {shorten_id(write.id)}  {format_writer(write.by)}  {write.at}  "
+                f"{sanitize_line(write.value, 100)}"
+            )
+
+
+def format_lost_claims(lost_claims: Iterable[Lost]) -> Iterator[str]:
+    for claim in lost_claims:
+        winner_text = f" to {format_writer(claim.to)}" if claim.to else ""
+        yield (
+            f"you lost your claim on {shorten_id(claim.task)}{winner_text}: "
+            f"{sanitize_line(claim.title, 60)}"
+        )
+        yield f"  release it: waggle task release {shorten_id(claim.task)}"
+
+
+def format_cycle(ids: Sequence[str]) -> str:
+    """Format a dependency cycle as a chain that returns to its first task."""
+    return " → ".join(shorten_id(entry) for entry in (*ids, ids[0]))
+
+
+def format_similar_tasks(similar_tasks: list[Similar]) -> Iterator[str]:
+    for match in similar_tasks:
+        yield (
+            f"similar ({match.percent}%): {shorten_id(match.id)}  {sanitize_line(match.title, 70)}"
+        )

@@ -1,0 +1,283 @@
+"""The `answer` command, which replies to an agent's question about a task."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+from msgspec.structs import replace
+
+from waggle.agents import clients, race, resume, run_planning
+from waggle.agents.attempt import build_agent_identity
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import RequiredTaskArg, arg, operation
+from waggle.commands.race import request as entering
+from waggle.commands.race.race import build_race_environments, run_race
+from waggle.commands.race.request import RaceRequest
+from waggle.commands.results import lookup, output
+from waggle.commands.results.output import CandidateShape
+from waggle.commands.status_refresh import refresh_snapshot
+from waggle.commands.worker.remark import _run_in_active_race
+from waggle.commands.worker.single_run import run_single_attempt
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.space import Draft
+from waggle.state.agent_questions import (
+    ANSWER_CHARS_MAX,
+    AgentQuestion,
+    RunAnswer,
+    find_question,
+    list_questions,
+)
+from waggle.state.remarks import list_comments_for_run
+from waggle.state.runs import Run, RunEnd, RunPlan, RunStatus, list_runs, list_worker_runs
+from waggle.state.tasks import Task
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    format_count,
+    format_truncated_list,
+    replace_control_chars,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.view.trust import get_trusted_replicas
+
+
+class ResumedRun(Model, frozen=True, kw_only=True):
+    """What an agent did after `answer` resumed it."""
+
+    agent: str
+    status: RunStatus
+    note: str
+    question: str | None
+    """Its next question, if it asked one."""
+    result: CandidateShape | None
+    passed: bool
+    """Whether it finished with a candidate that passes the tests."""
+
+
+class Answered(Model, frozen=True, kw_only=True):
+    """The questions that were answered, and what happens next."""
+
+    task: str
+    questions: list[str]
+    """The text of each question."""
+    queued: bool
+    """Whether the task is back in the queue, where `waggle work` resumes it."""
+    resumed: list[ResumedRun]
+    """The agents that this command resumed itself: those of a race or a review comment."""
+    durable: Durable = Durable()
+
+
+def _format_answered(result: Answered) -> Iterator[str]:
+    task = shorten_id(result.task)
+    yield f"Answered {format_count(len(result.questions), 'question')} on task {task}."
+    if result.queued:
+        yield "A running worker resumes the agent. If none is running, start one: `waggle work`."
+    for run in result.resumed:
+        agent = sanitize_line(run.agent, 40)
+        if run.question is not None:
+            yield f"{agent} asks:"
+            yield from (f"  {replace_control_chars(line)}" for line in run.question.split("\n"))
+            yield f"Reply with `waggle answer {task} TEXT`."
+        elif run.result is not None:
+            candidate = shorten_id(run.result.id)
+            yield f"{agent} made candidate {candidate}: {run.result.tested}"
+            yield f"`waggle diff {candidate}` shows it, and `waggle show {task}` ranks it."
+        else:
+            yield f"{agent} made no candidate ({run.status}): {sanitize_line(run.note, 400)}"
+            yield f"`waggle transcript {task}` shows what it printed."
+
+
+def _get_exit_status(result: Answered) -> int:
+    return 0 if not result.resumed or any(run.passed for run in result.resumed) else EXIT_FAILED
+
+
+@operation(
+    "answer",
+    example='waggle answer 3f2a "Use EUR"',
+    show=_format_answered,
+    writes=True,
+    progress_style="race",
+    status=_get_exit_status,
+    race_refusal="only the operator answers an agent's question",
+)
+def answer(
+    context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your answer")]
+) -> Answered:
+    """Answer an agent's question and resume its task.
+
+    A worker resumes a task from the queue. An agent that asked during a race is resumed
+    immediately.
+    """
+    resolved_task = context.resolve_task(task)
+    _validate_answer_text(text)
+    questions = _select_questions(context, resolved_task)
+    db, local_replica = context.space.refresh_view(), context.space.replica
+    queue_runs = {
+        (run.replica, run.slot) for run in list_worker_runs(db) if run.task == resolved_task.id
+    }
+    raced = [
+        question for question in questions if (question.replica, question.slot) not in queue_runs
+    ]
+    if context.previous_write is None:
+        _record_answers(context, resolved_task, questions, raced, text)
+    context.space.commit_journal()
+    raced_ids = {question.id for question in raced}
+    slots = [
+        run.slot
+        for run in list_runs(context.space.refresh_view(), resolved_task.id, local_replica)
+        if any(
+            question.id in raced_ids
+            for _, question in resume.trace_questions(context.space, run)[-1:]
+        )
+    ]
+    _resume_runs(context, resolved_task, slots)
+    refresh_snapshot(context)
+    return Answered(
+        task=resolved_task.id,
+        questions=[question.text for question in questions],
+        queued=len(raced) < len(questions),
+        resumed=[_describe_run(context, run) for run in _list_runs(context, resolved_task, slots)],
+        durable=Durable(frame=True),
+    )
+
+
+def _validate_answer_text(text: str) -> None:
+    if not text.strip():
+        raise WaggleError(
+            "usage",
+            "the answer is empty; nothing was recorded",
+            'Give it after the task: `waggle answer TASK "Use EUR"`.',
+        )
+    if len(text) > ANSWER_CHARS_MAX:
+        raise WaggleError(
+            "limit",
+            f"the answer is longer than {ANSWER_CHARS_MAX} characters; nothing was recorded",
+            "Shorten it, or commit the details to a file and name that file in the answer.",
+        )
+
+
+def _select_questions(context: Context, task: Task) -> list[AgentQuestion]:
+    """Return the open questions of `task` that this device can act on; raise if there are none."""
+    db, local_replica = context.space.refresh_view(), context.space.replica
+    all_questions = list_questions(db, get_trusted_replicas(db, local_replica))
+    task_questions = [question for question in all_questions if question.task == task.id]
+    if context.previous_write is not None:  # a repeated --key
+        first = context.read_recorded_body(context.previous_write, RunAnswer)
+        return [question for question in task_questions if question.answer == first.text]
+    queue_runs = {(run.replica, run.slot) for run in list_worker_runs(db) if run.task == task.id}
+    unanswered = [question for question in task_questions if question.answer is None]
+    answerable = [
+        question
+        for question in unanswered
+        if question.replica == local_replica or (question.replica, question.slot) in queue_runs
+    ]
+    if answerable:
+        return answerable
+    if unanswered:
+        raise WaggleError(
+            "environment",
+            f"the agent asked in a race on device {unanswered[0].replica[:8]}, and only that device"
+            " can resume it; nothing was recorded",
+            f"Run `waggle answer {shorten_id(task.id)} TEXT` there.",
+        )
+    waiting = list(
+        dict.fromkeys(
+            shorten_id(question.task) for question in all_questions if question.answer is None
+        )
+    )
+    reason = "its question was already answered" if task_questions else "no agent has asked one"
+    raise WaggleError(
+        "not_found",
+        f"task {shorten_id(task.id)} has no open question: {reason}; nothing was recorded",
+        f"These tasks have one: {format_truncated_list(waiting, 5)}. `waggle status` shows the "
+        "questions."
+        if waiting
+        else (
+            f"To leave a note for its next agent, run `waggle task edit {shorten_id(task.id)} "
+            "--note TEXT`."
+        ),
+    )
+
+
+def _record_answers(
+    context: Context,
+    task: Task,
+    questions: Sequence[AgentQuestion],
+    raced: Sequence[AgentQuestion],
+    text: str,
+) -> None:
+    """Append the answers, and in the same transaction a run for each of the `raced` questions."""
+    plans: dict[str, RunPlan] = {}
+    for question in raced:
+        run_planning.require_raceable_task(context.space, task, allow_trusted=True)
+        (asker,) = _list_runs(context, task, [question.slot])
+        spec = clients.expand_home(asker.command)
+        entering.require_runnable_agent(context, [spec], task.body.base or "")
+        plan = run_planning.plan_next_run(context.space, task.id, spec, list(plans.values()))
+        plans[question.id] = replace(plan, base=asker.base)
+    first, *others = (
+        RunAnswer(
+            question=question.id,
+            text=text,
+            slot=plans[question.id].slot if question.id in plans else None,
+        )
+        for question in questions
+    )
+    context.append(first, *others, *plans.values())
+
+
+def _resume_runs(context: Context, task: Task, slots: Sequence[int]) -> None:
+    """Start the planned runs in `slots`, as part of the task's race if that is still running."""
+    waiting = [run for run in _list_runs(context, task, slots) if run.is_pending]
+    for run in waiting:
+        if not run.is_pending_in_race:
+            _resume_revision_run(context, task, run)
+    remaining = [
+        run.slot
+        for run in waiting
+        if run.is_pending_in_race and not _run_in_active_race(context, task, run.slot)
+    ]
+    if remaining:
+        request = entering.merge_saved_request(context, task, RaceRequest())
+        run_race(context, task, request, build_race_environments(context, request), remaining)[
+            0
+        ].remove_run_dirs()
+
+
+def _resume_revision_run(context: Context, task: Task, run: Run) -> None:
+    """Resume a run whose agent asked a question while addressing a review comment."""
+    space = context.space
+    first_run, _ = resume.trace_questions(space, run)[0]
+    remarks = list_comments_for_run(space.refresh_view(), task.id, space.replica, first_run.slot)
+    try:
+        run_single_attempt(context, task, remarks[0].candidate, run.slot)
+    finally:
+        (run,) = _list_runs(context, task, [run.slot])
+        if run.status is None and not race.is_race_running(
+            space, task.id
+        ):  # nothing would resume it
+            end = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")
+            space.append(Draft(body=end), build_agent_identity(run, None))
+
+
+def _list_runs(context: Context, task: Task, slots: Sequence[int]) -> list[Run]:
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    return [run for run in local_runs if run.slot in slots]
+
+
+def _describe_run(context: Context, run: Run) -> ResumedRun:
+    space = context.space
+    question = find_question(space.refresh_view(), run.task, space.replica, run.slot)
+    candidate = (
+        lookup.load_ballot(space, run.task).get_candidate(run.candidate) if run.candidate else None
+    )
+    is_finished = run.status == "done" and question is None
+    return ResumedRun(
+        agent=run.name,
+        status=run.status or "unfinished",
+        note=run.note,
+        question=question.text if question else None,
+        result=output.build_candidate_model(candidate) if candidate else None,
+        passed=is_finished and candidate is not None and not candidate.checks.failed,
+    )

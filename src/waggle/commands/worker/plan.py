@@ -1,0 +1,357 @@
+"""The `plan` command, in which an agent proposes tasks for a goal and the user selects them."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import tempfile
+from collections.abc import Collection, Iterator, Sequence
+from hashlib import blake2b
+from typing import Annotated
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import clients, run_planning
+from waggle.agents.query import ClientAnswer, query_agent
+from waggle.commands import sandbox_options
+from waggle.commands.context import Context, Durable
+from waggle.commands.device.init import ensure_store
+from waggle.commands.operation import arg, operation, opt
+from waggle.commands.taskfile.import_tasks import NotRead, import_queue_file
+from waggle.errors import EXIT_PARTIAL, WaggleError
+from waggle.sandbox.backend import describe_isolation
+from waggle.space import Draft
+from waggle.state.task_entries import TITLE_CHARS_MAX
+from waggle.taskfile.line import LineError, QueueLine, format_line, parse_line
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.model import Model
+from waggle.utils.text import escape_invisible, sanitize_line, shorten_id
+from waggle.worktree import commits
+
+PROPOSED_TASKS_MAX = 50
+"""The maximum number of tasks in a plan. Any further tasks are left out."""
+PLAN_TIMEOUT_S = 1800.0
+"""The time limit for the planning agent."""
+PLANS_DIR = "plans"
+_PLAN_FILE = "waggle-plan.md"
+_PROMPT = """\
+Plan the work for this goal:
+
+{goal}
+
+Other agents will do the work, one per task and several in parallel. They cannot ask you questions.
+Inspect this repository without changing it. Write the tasks to a new file {file} in its root
+directory, one per line, like this:
+
+- [seq:1] add prices.py with load(path), which reads a price list from CSV, and test_prices.py
+- [seq:2] [depends:1] add the command `shop prices`, which prints that list, one price per line
+
+Each agent sees only its own line and the repository, so state what to do, where, and how to verify
+it. [depends:1,3] lists the tasks whose changes it needs; list only those that it really needs.
+Tasks that can run in parallel should change different files. Write as few tasks as the goal
+needs, at most {most}, and put nothing else in that file."""
+
+
+class Proposal(Struct, frozen=True, kw_only=True):
+    """An agent's proposal, as it is stored on disk."""
+
+    agent: str
+    lines: tuple[QueueLine, ...]
+    """Numbered from 1."""
+    not_read: tuple[NotRead, ...]
+    left_out: int
+    tokens: int | None
+    cost_microusd: int | None
+
+
+class ProposedShape(Model, frozen=True, kw_only=True):
+    """A proposed task."""
+
+    number: int
+    title: str
+    depends: list[int]
+    """The numbers of the tasks that must be done first."""
+    priority: int | None
+    task: str | None
+    """Its id, if it was added."""
+
+
+class Planned(Model, frozen=True, kw_only=True):
+    """A plan, and which of its tasks were added."""
+
+    agent: str
+    tasks: list[ProposedShape]
+    not_read: list[NotRead]
+    """Lines that could not be parsed as tasks, with the reasons."""
+    left_out: int
+    """How many tasks were proposed beyond the limit."""
+    added: int
+    file: str
+    """The path of the plan, in the format that `waggle import` reads."""
+    next: str | None
+    """The command that adds the tasks, if none was added."""
+    tokens: int | None
+    """The tokens that the agent used, if its client reports them."""
+    cost_microusd: int | None
+    durable: Durable = Durable()
+
+
+def _format_planned(result: Planned) -> Iterator[str]:
+    names = {
+        proposed.number: shorten_id(proposed.task) for proposed in result.tasks if proposed.task
+    }
+    for proposed in result.tasks:
+        if proposed.task or not result.added:
+            dependencies = [
+                names.get(n, str(n)) for n in proposed.depends if n in names or not result.added
+            ]
+            yield _format_task_row(
+                names.get(proposed.number, str(proposed.number)), proposed.title, dependencies
+            )
+    for invalid in result.not_read:
+        yield f"skipped: {sanitize_line(invalid.text, 100)}: {sanitize_line(invalid.reason)}"
+    if result.left_out:
+        yield f"{result.left_out} more were left out: a plan has at most {PROPOSED_TASKS_MAX} tasks"
+    if result.cost_microusd:
+        yield f"planning with {result.agent} cost ${result.cost_microusd / 1_000_000:.2f}"
+    if result.next:
+        yield f"nothing was added; edit {result.file} if needed, then add its tasks with:"
+        yield f"  {result.next}"
+    else:
+        yield f"{result.added} added"
+
+
+def _format_task_row(name: str, title: str, dependencies: Sequence[str]) -> str:
+    after = f"   (after {', '.join(dependencies)})" if dependencies else ""
+    return f"{name:>8}  {sanitize_line(title, TITLE_CHARS_MAX)}{after}"
+
+
+@operation(
+    "plan",
+    example='waggle plan "add a price list: import, show, export" --agent claude',
+    show=_format_planned,
+    progress_style="progress",
+    writes=True,
+    status=lambda result: EXIT_PARTIAL if result.not_read else 0,
+    race_refusal="planning is up to the user; add a single task with `waggle task add`",
+)
+def plan(
+    context: Context,
+    goal: Annotated[str, arg("GOAL", "what you want to achieve; @FILE reads it from a file")],
+    *,
+    agent: Annotated[str, opt("the planning agent: a client or a command line", "CMD")],
+    test: Annotated[
+        tuple[str, ...], opt("a command that tests each task's candidates", "CMD")
+    ] = (),
+    yes: Annotated[bool, opt("add all tasks without asking")] = False,
+) -> Planned:
+    """Have an agent propose tasks for a goal.
+
+    The agent inspects the repository in a sandbox, and its changes are discarded. You can add all,
+    some or none of the tasks. Nothing is added without your confirmation.
+    """
+    clients.resolve_agent_spec(agent)  # fail early if the agent is invalid
+    tests = tuple(map(context.resolve_typed_command, test))
+    ensure_store(context)
+    key = context.get_journal_key()
+    name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
+    path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
+    cached = read_cache_file(f"{path}.json", Proposal) if key else None
+    proposal = cached or _request_proposal(context, context.expand_file_argument(goal), agent, path)
+    if cached is None:
+        write_private_file(f"{path}.json", msgspec.json.encode(proposal).decode())
+        _save_plan(path, proposal.lines)
+    selected = (
+        range(1, len(proposal.lines) + 1) if yes else _prompt_for_tasks(context, proposal.lines)
+    )
+    tasks, not_read = _add_selected_tasks(context, path, proposal.lines, selected, tests)
+    return Planned(
+        agent=proposal.agent,
+        tasks=[_describe_proposed_task(line, tasks.get(line.seq)) for line in proposal.lines],
+        not_read=[*proposal.not_read, *not_read],
+        left_out=proposal.left_out,
+        added=len(tasks),
+        file=path,
+        next=None if selected else _build_import_command(context, path, test),
+        tokens=proposal.tokens,
+        cost_microusd=proposal.cost_microusd,
+    )
+
+
+def _build_import_command(context: Context, path: str, tests: Sequence[str]) -> str:
+    relative_path = os.path.relpath(path, context.cwd)
+    arguments = ["import", min(relative_path, path, key=len)]
+    return context.format_command(
+        shlex.join([*arguments, *(argument for test in tests for argument in ("--test", test))])
+    )
+
+
+# --- proposing -----------------------------------------------------------------------------------
+
+
+def _request_proposal(context: Context, goal: str, agent: str, path: str) -> Proposal:
+    """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
+    if not goal.strip():
+        raise WaggleError(
+            "usage", "the goal is empty", "Describe what you want to achieve. Nothing was started."
+        )
+    base, test_env = (
+        commits.resolve_head_commit(context.current_repository),
+        sandbox_options.build_test_environment(context, sandbox_options.SandboxOptions()),
+    )
+    spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
+    if test_env.box.kind != "box":
+        context.emit("warning", describe_isolation(test_env.box))
+    context.emit(
+        "planning", f"{clients.resolve_agent_spec(spec).name} is inspecting the repository"
+    )
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    answer = context.run_async(
+        query_agent(
+            test_env,
+            base,
+            spec,
+            _PROMPT.format(goal=goal, file=_PLAN_FILE, most=PROPOSED_TASKS_MAX),
+            tempfile.mkdtemp(prefix="plan-", dir=context.worktrees_dir),
+            f"{path}.log",
+            timeout_s=PLAN_TIMEOUT_S,
+            run_label="plan",
+            answer_file=_PLAN_FILE,
+        )
+    )
+    context.space.append(Draft(body=answer.build_cost_entry("plan")), context.agent)
+    proposal = parse_proposal(answer)
+    if answer.process_end.exit or not proposal.lines:
+        problem = (
+            f"exited with status {answer.process_end.exit}"
+            if answer.process_end.exit
+            else "proposed no tasks"
+        )
+        raise WaggleError(
+            "failed",
+            f"{proposal.agent} {problem}: {answer.summary.last_message or 'it said nothing'}",
+            f"Nothing was added. The full output is in {path}.log.",
+        )
+    return proposal
+
+
+_NUMBERED_LINE = re.compile(r"(\d{1,3})[.)] (?:\[seq:\d+\] )?")
+"""The start of a line in a numbered list, which some agents write instead."""
+
+
+def parse_proposal(answer: ClientAnswer) -> Proposal:
+    """Parse an agent's answer into tasks, keeping only titles, dependencies and priorities.
+
+    An agent may not specify commands to run or assign agents, so such tags are dropped.
+    """
+    prompt_lines = _PROMPT.splitlines()  # some clients echo the prompt or repeat lines
+    output_lines = [
+        row for row in dict.fromkeys(answer.text.splitlines()) if row not in prompt_lines
+    ]
+    rows = [row for row in output_lines if row.startswith(("- ", "* ", "["))]
+    rows = rows or [
+        _NUMBERED_LINE.sub(r"- [seq:\1] ", row) for row in output_lines if _NUMBERED_LINE.match(row)
+    ]
+    lines, invalid = list[QueueLine](), list[NotRead]()
+    for number, row in enumerate(rows[:PROPOSED_TASKS_MAX], 1):
+        try:
+            lines.append(_sanitize_line(parse_line(row)))
+        except LineError as error:
+            invalid.append(NotRead(line=number, text=row, reason=str(error)))
+    numbers = {line.seq: str(number) for number, line in enumerate(lines, 1) if line.seq}
+    return Proposal(
+        agent=answer.command.name,
+        lines=tuple(
+            msgspec.structs.replace(
+                line,
+                seq=str(number),
+                depends=tuple(
+                    numbers[dependency] for dependency in line.depends if dependency in numbers
+                ),
+            )
+            for number, line in enumerate(lines, 1)
+        ),
+        not_read=tuple(invalid),
+        left_out=max(0, len(rows) - PROPOSED_TASKS_MAX),
+        tokens=answer.summary.tokens,
+        cost_microusd=answer.summary.cost_microusd,
+    )
+
+
+def _sanitize_line(line: QueueLine) -> QueueLine:
+    """Keep only the fields that an agent may set. Raise LineError if the title is invalid."""
+    title = escape_invisible(line.title)
+    if not title:
+        raise LineError("it has no title")
+    if len(title) > TITLE_CHARS_MAX:
+        raise LineError(f"it is longer than {TITLE_CHARS_MAX} characters")
+    return QueueLine(seq=line.seq, title=title, depends=line.depends, priority=line.priority)
+
+
+def _save_plan(path: str, lines: Sequence[QueueLine]) -> None:
+    """Write the lines as a task file. The unique heading makes each plan a separate document."""
+    name = os.path.basename(path).removesuffix(".md")
+    write_private_file(path, "\n".join([f"# Plan {name}", "", *map(format_line, lines), ""]))
+
+
+# --- selecting -----------------------------------------------------------------------------------
+
+
+def _prompt_for_tasks(context: Context, lines: Sequence[QueueLine]) -> Collection[int]:
+    """Ask the user at the terminal which tasks to add, and return their numbers."""
+    rows = [_format_task_row(line.seq, line.title, line.depends) for line in lines]
+    prompt = "Press 1 to add all tasks, 2 to confirm each one, or any other key to add none."
+    key = context.prompt_choice("\n".join([*rows, prompt]), 2)
+    if key == 1:
+        return range(1, len(lines) + 1)
+    selected = []
+    for number, row in enumerate(rows, 1):
+        if key == 2 and context.prompt_choice(
+            f"{row}\nPress 1 to add this task, or any other key to skip it.", 1
+        ):
+            selected.append(number)
+    return selected
+
+
+def _add_selected_tasks(
+    context: Context,
+    path: str,
+    lines: Sequence[QueueLine],
+    selected: Collection[int],
+    tests: tuple[str, ...],
+) -> tuple[dict[str, str], list[NotRead]]:
+    """Add the selected tasks, and return their ids by number and the rejected lines.
+
+    Dependencies on tasks that were not selected are dropped.
+    """
+    if not selected:
+        return {}, []
+    selected_lines = [
+        msgspec.structs.replace(
+            line,
+            depends=tuple(dependency for dependency in line.depends if int(dependency) in selected),
+        )
+        for line in lines
+        if int(line.seq) in selected
+    ]
+    _save_plan(path, selected_lines)
+    imported = import_queue_file(context, path, tests, strict=False)
+    ids: dict[str, list[str]] = {}
+    for task in imported.added:
+        ids.setdefault(context.resolve_task(task).body.title, []).append(task)
+    ids_by_number = {
+        line.seq: ids[line.title].pop(0) for line in selected_lines if ids.get(line.title)
+    }
+    return ids_by_number, imported.not_read
+
+
+def _describe_proposed_task(line: QueueLine, task: str | None) -> ProposedShape:
+    return ProposedShape(
+        number=int(line.seq),
+        title=line.title,
+        depends=[int(dependency) for dependency in line.depends],
+        priority=line.priority,
+        task=task,
+    )

@@ -1,0 +1,373 @@
+"""The `remark` command, which sends a candidate back to its agent with review comments."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+from msgspec.structs import replace
+
+from waggle.agents import clients, feedback, race, run_planning, stop_requests
+from waggle.commands.context import Context, Durable
+from waggle.commands.operation import arg, operation, opt
+from waggle.commands.race import request as entering
+from waggle.commands.race.race import build_race_environments, run_race
+from waggle.commands.race.request import RaceRequest
+from waggle.commands.results import lookup, output
+from waggle.commands.results.output import CandidateShape
+from waggle.commands.worker.single_run import end_abandoned_runs, run_single_attempt
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.git.locate import Repository
+from waggle.log.entry import format_writer
+from waggle.ranking import candidates
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.candidates import CandidateOrigin
+from waggle.ranking.rules import has_failed
+from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
+from waggle.state.remarks import Remark, list_comments_for_run
+from waggle.state.runs import Run, RunPlan, RunStatus, list_runs
+from waggle.state.tasks import Task
+from waggle.utils.model import Model
+from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.worktree import commits
+from waggle.worktree.diff import build_patch, format_change_size
+
+CHANGED_LINES_MAX = 12
+"""The most changed lines to show. For a larger change only the count is shown."""
+
+
+class SentBack(Model, frozen=True, kw_only=True):
+    """The outcome of sending a candidate back with review comments."""
+
+    task: str
+    remarks: list[str]
+    """The ids of the review comments."""
+    agent: str
+    """The name under which the agent continued."""
+    status: RunStatus
+    note: str
+    """Why there is no new candidate, or a note about it."""
+    result: CandidateShape | None
+    """The new candidate."""
+    before: CandidateShape
+    """The candidate that was sent back."""
+    changed: str
+    """The size of the difference between the two, such as `1 file, +2 -2`."""
+    files: list[str]
+    """The files that differ."""
+    lines: list[str]
+    """The changed lines, each prefixed with + or -. Empty if there are too many."""
+    passed: bool
+    """Whether the new candidate passes all tests."""
+    worked: bool
+    """Whether `waggle work` made the old candidate. If so, the new one needs approval."""
+    durable: Durable = Durable()
+
+
+def _format_sent_back(result: SentBack) -> Iterator[str]:
+    task = shorten_id(result.task)
+    if result.result is None:
+        note = f": {sanitize_line(result.note, 400)}" if result.note else ""
+        yield f"no new candidate from {sanitize_line(result.agent, 40)} ({result.status}){note}"
+        if result.status == "paused" and not result.worked:
+            yield f"resume it with `waggle race --resume --task {task}`"
+        else:
+            yield f"see its output with `waggle show {task}`"
+        return
+    new, old = result.result, result.before
+    names = output.build_display_names((new, old))
+    files = format_truncated_list(result.files, 3)
+    yield f"{names[new.id]} changed {files} compared with {names[old.id]} ({result.changed})"
+    yield from (f"  {sanitize_line(row)}" for row in result.lines)
+    width = max(map(len, names.values()))
+    for candidate in (new, old):
+        yield f"  {names[candidate.id]:<{width}}  {candidate.tested}"
+    if new.verdict is not None:
+        yield f"  {sanitize_line(format_verdict(new.verdict), REASON_CHARS_MAX)}"
+    yield from (f"  warning: {sanitize_line(flag)}" for flag in new.flags[:2])
+    yield f"next: `waggle diff {shorten_id(new.id)}` shows the full change,"
+    if result.worked:
+        yield f"      `waggle approve {shorten_id(new.id)}` accepts it in place of the old one"
+    else:
+        yield f"      `waggle apply {shorten_id(new.id)}` copies it into your working tree"
+
+
+@operation(
+    "remark",
+    example='waggle remark claude "good, but rename this" --at ferry/fares.py:12',
+    show=_format_sent_back,
+    writes=True,
+    progress_style="race",
+    status=lambda result: 0 if result.passed else EXIT_FAILED,
+    race_refusal="an agent in a race cannot start other agents",
+)
+def remark(
+    context: Context,
+    result: Annotated[str, arg("RESULT", "an agent's name or a candidate id")],
+    text: Annotated[
+        tuple[str, ...], arg("TEXT...", "what to change; each TEXT is one review comment")
+    ],
+    *,
+    at: Annotated[
+        tuple[str, ...],
+        opt("the file or line that the first, second, ... TEXT refers to", "PATH[:LINE]"),
+    ] = (),
+    agent: Annotated[
+        str | None, opt("use a different agent: a client or a command line", "CMD")
+    ] = None,
+) -> SentBack:
+    """Send review comments to a candidate's agent.
+
+    The agent continues from the candidate's files and, if its client supports it, from its
+    conversation. The revision is a new candidate, and the old one is kept.
+    """
+    candidate_id = context.resolve_candidate(result, newest_race=True)
+    task = context.resolve_task(candidates.get_task_id(context.space.refresh_view(), candidate_id))
+    run_planning.require_raceable_task(context.space, task, allow_trusted=True)
+    old = lookup.load_candidate(context, candidate_id)
+    lookup.require_candidate_files(context.space, old)
+    lookup.require_base_commit(context.space, task)
+    origin = candidates.get_origin(context.space.refresh_view(), candidate_id)
+    if origin.commit is None:
+        raise WaggleError(
+            "invalid",
+            f"{shorten_id(candidate_id)} is not a commit",
+            "Only candidates that are commits can be sent back. Nothing was started.",
+        )
+    _require_trusted_author(context, origin.author)
+    spec = _resolve_revising_agent(context, task, candidate_id, agent)
+    comments = _build_review_comments(context, task, candidate_id, origin, text, at)
+    if origin.worked or not race.is_race_running(context.space, task.id):
+        with race.lock_race(context.space, task.id):  # ensures that none of these runs is active
+            end_abandoned_runs(context, task)
+    slot = _record_comments_and_run(
+        context, comments, run_planning.plan_next_run(context.space, task.id, spec), origin
+    )
+    if origin.worked:
+        run_single_attempt(context, task, candidate_id, slot)
+    elif not _run_in_active_race(context, task, slot):
+        request = entering.merge_saved_request(context, task, RaceRequest())
+        run_race(context, task, request, build_race_environments(context, request), (slot,))[
+            0
+        ].remove_run_dirs()
+    return _describe_revision(context, task, candidate_id, slot)
+
+
+def _require_trusted_author(context: Context, author: str) -> None:
+    """Raise `not_allowed` if the author's device is untrusted, since agents obey its files."""
+    device = author.partition("/")[0]
+    if device not in get_trusted_replicas(context.space.refresh_view(), context.space.replica):
+        raise WaggleError(
+            "not_allowed",
+            f"{format_writer(author)} made this candidate on a device that you do not trust, so "
+            "your agents will not continue from its files",
+            f"If the device is yours, run `waggle members trust {device[:8]} --operator --reason "
+            "TEXT`.",
+        )
+
+
+def _resolve_revising_agent(
+    context: Context, task: Task, candidate_id: str, requested: str | None
+) -> str:
+    """Return the agent that will revise a candidate. Raise `environment` if there is none."""
+    base = task.body.base or ""
+    if requested is not None:
+        spec = run_planning.anchor_command_paths(requested, context.repository, base, context.cwd)
+    else:
+        run = feedback.find_authoring_run(context.space, task.id, candidate_id)
+        if run is None:
+            author = candidates.get_origin(context.space.refresh_view(), candidate_id).author
+            is_local = author.startswith(f"{context.space.replica}/")
+            author_name = format_writer(author, context.space.replica)
+            reason = "was not started by waggle" if is_local else "runs on another device"
+            raise WaggleError(
+                "environment",
+                f"{author_name}, who made this candidate, {reason}, so there is no agent to send "
+                "it back to",
+                "Nothing was started. Run the command again with `--agent CMD`; that agent gets "
+                "the task, the change and your comments.",
+            )
+        spec = clients.expand_home(run.command)
+    entering.require_runnable_agent(context, [spec], base)
+    return spec
+
+
+# --- review comments -----------------------------------------------------------------------------
+
+
+def _build_review_comments(
+    context: Context,
+    task: Task,
+    candidate_id: str,
+    origin: CandidateOrigin,
+    text: Sequence[str],
+    at: Sequence[str],
+) -> list[Remark]:
+    """Return the review comments with their locations, for a run that is not planned yet."""
+    if not text or not all(map(str.strip, text)) or len(at) > len(text):
+        problem = (
+            "there are more --at options than comments"
+            if len(at) > len(text) > 0
+            else "a review comment is missing or empty"
+        )
+        raise WaggleError(
+            "usage",
+            f"{problem}; nothing was started",
+            'Describe what to change: `waggle remark claude "rename this" --at ferry/fares.py:12`.',
+        )
+    locations = [
+        _parse_location(context, origin, location)
+        for location in (*at, *[""] * (len(text) - len(at)))
+    ]
+    return [
+        Remark(task=task.id, candidate=candidate_id, text=comment, path=path, line=line, slot=1)
+        for comment, (path, line) in zip(text, locations, strict=True)
+    ]
+
+
+def _parse_location(
+    context: Context, origin: CandidateOrigin, location: str
+) -> tuple[str | None, int | None]:
+    """Resolve an `--at` value to a file and line in the candidate, or raise `not_found`."""
+    if not location:
+        return None, None
+    match = re.fullmatch(r"(.+):([0-9]{1,9})", location, re.DOTALL)
+    for path, line in ((location, None), (match[1], int(match[2])) if match else (location, None)):
+        for full_path in dict.fromkeys((os.path.join(context.subdirectory, path), path)):
+            normalized, repository = os.path.normpath(full_path), context.repository
+            if line is None and any(
+                commits.commit_has_path(repository, commit, normalized)
+                for commit in (origin.commit, origin.base)
+            ):
+                return normalized, None
+            if (
+                line
+                and feedback.read_file_line(repository, origin.commit or "", normalized, line)
+                is not None
+            ):
+                return normalized, line
+    raise WaggleError(
+        "not_found",
+        f"{sanitize_line(location)} does not exist in the candidate; nothing was started",
+        "Give a path relative to the repository root, and a line number in the candidate's "
+        "version. `waggle diff RESULT` shows its changes.",
+    )
+
+
+def _record_comments_and_run(
+    context: Context, comments: Sequence[Remark], plan: RunPlan, origin: CandidateOrigin
+) -> int:
+    """Append the comments and the run that addresses them, and return the run's slot.
+
+    If the idempotency key was used before, return the slot from the first call.
+    """
+    before = context.previous_write
+    if before is not None:
+        return context.read_recorded_body(before, Remark).slot
+    if origin.worked:
+        plan = replace(plan, base=origin.base)
+    first, *more = (replace(comment, slot=plan.slot) for comment in comments)
+    context.append(first, *more, plan)
+    return plan.slot
+
+
+# --- joining a running race ----------------------------------------------------------------------
+
+
+def _run_in_active_race(context: Context, task: Task, slot: int) -> bool:
+    """Hand a run to the task's running race, wait for it, and return whether the race ran it."""
+    space = context.space
+    if not race.is_race_running(space, task.id):
+        return False
+    stop_requests.send_request(space, task.id, "begin", slot)
+    context.emit("going_on", "other agents are still running, so it joins their race", task.id)
+    try:
+        return context.run_async(_wait_for_run(context, task, slot))
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
+        name = next(
+            run.name
+            for run in list_runs(space.refresh_view(), task.id, space.replica)
+            if run.slot == slot
+        )
+        raise WaggleError(
+            "interrupted",
+            f"stopped waiting, but {name} is still running",
+            f"See its outcome with `waggle show {shorten_id(task.id)}`, or stop it with `waggle "
+            f"stop {shorten_id(task.id)} --agent {name}`.",
+        ) from error
+
+
+async def _wait_for_run(context: Context, task: Task, slot: int) -> bool:
+    """Return True once the run has ended and is tested, or False if the race ends first."""
+    space = context.space
+    while True:
+        is_over = not race.is_race_running(space, task.id)  # check first: it may end meanwhile
+        run = _get_run(context, task, slot)
+        if not run.is_pending and not race.list_untested_candidates(space, task, run):
+            return True
+        if is_over:
+            return False
+        await asyncio.sleep(stop_requests.POLL_INTERVAL_S)
+
+
+def _get_run(context: Context, task: Task, slot: int) -> Run:
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    return next(run for run in local_runs if run.slot == slot)
+
+
+# --- the outcome ---------------------------------------------------------------------------------
+
+
+def _describe_revision(context: Context, task: Task, candidate_id: str, slot: int) -> SentBack:
+    space, repository = context.space, context.repository
+    run = _get_run(context, task, slot)
+    ballot = lookup.load_ballot(space, task.id)
+    old, new = (
+        ballot.get_candidate(candidate_id),
+        ballot.get_candidate(run.candidate) if run.candidate else None,
+    )
+    comments = list_comments_for_run(space.refresh_view(), task.id, space.replica, slot)
+    changed, files, lines = "", list[str](), list[str]()
+    if new is not None and new.commit and old.commit:
+        changed = format_change_size(repository, old.commit, new.commit)
+        files = [
+            item.path for item in commits.list_file_changes(repository, old.commit, new.commit)
+        ]
+        lines = _list_changed_lines(repository, old.commit, new.commit)
+    is_from_queue = bool(candidates.get_origin(space.refresh_view(), candidate_id).worked)
+    return SentBack(
+        task=task.id,
+        remarks=[item.id for item in comments],
+        agent=run.name,
+        status=run.status or "unfinished",
+        note=run.note,
+        result=output.build_candidate_model(new) if new else None,
+        before=output.build_candidate_model(old),
+        changed=changed,
+        files=[commits.to_display_path(item) for item in files],
+        lines=lines,
+        passed=new is not None and _has_passed(new, is_from_queue=is_from_queue),
+        worked=is_from_queue,
+    )
+
+
+def _has_passed(candidate: BallotCandidate, *, is_from_queue: bool) -> bool:
+    verdict = candidate.verdict
+    if is_from_queue and verdict is not None:  # the queue excuses tests that fail on the target
+        return verdict.is_accepted or verdict.awaits_review
+    return not has_failed(candidate)
+
+
+def _list_changed_lines(repository: Repository, old: str, new: str) -> list[str]:
+    """Return the lines that differ, or nothing if there are too many to show."""
+    rows = build_patch(repository, old, new).decode(errors="replace").split("\n")
+    in_hunk, changed = False, []
+    for row in rows:
+        in_hunk = row.startswith("@@ ") or (in_hunk and not row.startswith("diff --git "))
+        if in_hunk and row[:1] in {"+", "-"}:
+            changed.append(row)
+    return changed if len(changed) <= CHANGED_LINES_MAX else []

@@ -1,0 +1,118 @@
+"""Run one agent as a worker would, so that its candidate can join the integration branch."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from waggle.agents.attempt import build_agent_identity
+from waggle.agents.race import IN_PROGRESS_MARKER
+from waggle.agents.submission import Publish
+from waggle.commands.context import Context
+from waggle.commands.landing.suites import build_tests
+from waggle.commands.race.race import build_race_environments, get_race_dir, run_race
+from waggle.commands.race.request import RaceRequest
+from waggle.commands.results.check import detect_test_commands
+from waggle.errors import WaggleError
+from waggle.space import Draft
+from waggle.state.remarks import list_comments_for_run
+from waggle.state.runs import Run, RunEnd, list_runs, list_worker_runs
+from waggle.state.tasks import Task
+from waggle.testrunner.runner import TestEnvironment
+from waggle.workqueue import policy, target
+from waggle.workqueue.branch_tests import QueueTests
+from waggle.workqueue.delivery import Delivery, DeliveryContext, ReviewPolicy
+from waggle.workqueue.loader import load_queue_state
+from waggle.workqueue.model import AttemptPlan
+from waggle.workqueue.target import WorkSettings
+
+
+def run_single_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
+    """Run an agent that continues from `previous_candidate`, and test it as the queue would.
+
+    Raise `environment` if the tests cannot run on this machine, and `interrupted` if the run is
+    stopped.
+    """
+    try:
+        _execute_attempt(context, task, previous_candidate, slot)
+    except WaggleError as error:
+        if error.code != "interrupted":
+            raise
+        raise WaggleError(
+            "interrupted",
+            "the agent was stopped; the previous candidate is unchanged",
+            "Run the command again to restart the agent.",
+        ) from error
+    finally:
+        end_abandoned_runs(context, task)
+        with contextlib.suppress(FileNotFoundError):  # it exists only if the run was stopped
+            os.remove(context.space.get_run_path(task.id, IN_PROGRESS_MARKER))
+
+
+def _execute_attempt(context: Context, task: Task, previous_candidate: str, slot: int) -> None:
+    test_env, _ = build_race_environments(context, RaceRequest())
+    tests, review = _prepare_queue_tests(context, task, test_env)
+    delivery_context = DeliveryContext(
+        space=context.space,
+        by=context.agent,
+        tests=tests,
+        reviews=ReviewPolicy(explain_operator_review=review.explain_required_review),
+        listen=context.on_event,
+        session=context.environ.get("WAGGLE_SESSION"),
+    )
+    previous = load_queue_state(context.space, tests.commands).candidates[previous_candidate]
+    planned = (
+        queue_run
+        for queue_run in list_worker_runs(context.space.refresh_view())
+        if queue_run.candidate == previous_candidate
+    )
+    dependencies = next((queue_run.stood_on for queue_run in planned), ())
+
+    def make_publisher(run: Run) -> Publish:
+        plan = AttemptPlan(
+            task=task.id,
+            agent=run.command,
+            base=run.base or "",
+            based_on=dependencies,
+            held_for=previous.held_for,
+            message=previous.message,
+        )
+        return Delivery(delivery_context, task, run, plan).publish
+
+    environments = (context.run_async(tests.runner.environments.prepare(previous.commit)), None)
+    run_race(context, task, RaceRequest(), environments, (slot,), make_publisher)[
+        0
+    ].remove_run_dirs()
+
+
+def _prepare_queue_tests(
+    context: Context, task: Task, test_env: TestEnvironment
+) -> tuple[QueueTests, policy.WorkPolicy]:
+    """Return the queue's tests as local workers run them, and the target's policy."""
+    settings = target.load_settings(context.repository.store_dir) or WorkSettings()
+    onto = target.resolve_target(context.repository, settings.onto, context.environ).commit
+    work_policy = policy.read_policy(context.repository, onto).policy
+    setup, directory = settings.setup or work_policy.setup, get_race_dir(context, task)
+    commands = (
+        settings.tests
+        or tuple(map(context.make_command_portable, work_policy.tests))
+        or detect_test_commands(context, setup=setup)
+    )
+    tests = build_tests(context, test_env, WorkSettings(tests=commands, setup=setup), directory)
+    context.run_async(tests.set_baseline(onto))
+    return tests, work_policy
+
+
+def end_abandoned_runs(context: Context, task: Task) -> None:
+    """Mark a task's interrupted single runs as stopped, since nothing else will resume them.
+
+    The caller must ensure that none of them is still running.
+    """
+    space = context.space
+    for run in list_runs(space.refresh_view(), task.id, space.replica):
+        is_abandoned = run.status is None and not run.is_pending_in_race
+        if is_abandoned and list_comments_for_run(
+            space.refresh_view(), task.id, space.replica, run.slot
+        ):
+            body = RunEnd(task=task.id, slot=run.slot, status="stopped", note="it was stopped")
+            space.append(Draft(body=body), build_agent_identity(run, None))

@@ -1,0 +1,268 @@
+"""The summary of a queue run: what failed, what is waiting and what would land.
+
+It is built from the cached status of the last refresh, so `status` does not need to run git.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
+
+from waggle.commands import verdict_text
+from waggle.commands.context import Context
+from waggle.log.entry import format_writer
+from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.state import runs
+from waggle.state.tasks import list_tasks_by_id
+from waggle.utils.model import Model
+from waggle.utils.text import (
+    format_count,
+    format_local_time,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue import status_cache
+from waggle.workqueue.status_cache import CachedStatus
+
+DAY_MS = 24 * 3600 * 1000
+ROWS_MAX = 3
+REVIEWS_MAX = 5
+UNPROVEN_MAX = 10
+TITLE_CHARS_MAX = 60
+
+
+class WaitingTask(Model, frozen=True, kw_only=True):
+    """A task that is waiting for a person, for other tasks, or to land."""
+
+    task: str
+    title: str
+    why: str
+    result: str | None = None
+    holds_up: int = 0
+    """The number of tasks that it blocks."""
+    verdict: Verdict | None = None
+    """The verdict on `result`."""
+    waits_for: tuple[str, ...] = ()
+    """The tasks that have to be done or approved first."""
+
+
+class Resting(Model, frozen=True, kw_only=True):
+    """An agent client that is backing off and starts no runs."""
+
+    name: str
+    why: str
+    until: str | None
+
+
+class Morning(Model, frozen=True, kw_only=True):
+    """A summary of the task queue."""
+
+    seen: str
+    """When the integration branch was last refreshed."""
+    onto: str
+    to_land: int
+    """The number of commits to land: one per candidate, plus one if any are reverted."""
+    tested: bool
+    """Whether what would land passed its tests together."""
+    stuck: str
+    counts: dict[str, int]
+    """The number of tasks in each state."""
+    failed: list[WaitingTask]
+    for_you: list[WaitingTask]
+    """Tasks whose candidates need `approve` or `reject`."""
+    resting: list[Resting]
+    cost_microusd: int | None
+    """The cost of the last 24 hours, as far as clients report it."""
+    results: list[WaitingTask] = msgspec.field(default_factory=list)
+    """What would land, in order."""
+    verdicts: dict[str, int] = msgspec.field(default_factory=dict)
+    """What would land, counted by verdict."""
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on the branch and are excused because the target fails them too."""
+    held: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Finished tasks that are held until those in `waits_for` are approved."""
+    questions: list[WaitingTask] = msgspec.field(default_factory=list)
+    """Tasks whose agents asked something; `why` is the question."""
+
+
+def build_queue_summary(context: Context) -> Morning | None:
+    """Return the queue's summary, or None if no worker has ever run on this device."""
+    cached = status_cache.load_status(context.space.store_dir)
+    if cached is None or not cached.tasks:
+        return None
+    # Import lazily: most clones have no workers, and `status` should start quickly there.
+    from waggle.state import query_costs
+    from waggle.state.costs import sum_costs
+
+    db, now_ms = context.space.refresh_view(), context.runtime.now_ms()
+    titles = {item.id: item.body.title for item in list_tasks_by_id(db, cached.tasks)}
+    counts: dict[str, int] = {}
+    for item in cached.tasks.values():
+        counts[item.state] = counts.get(item.state, 0) + 1
+    bills = [
+        *runs.list_run_usage(db, now_ms - DAY_MS),
+        *query_costs.list_query_usage(db, now_ms - DAY_MS),
+    ]
+    candidates = [task.result for task in cached.tasks.values() if task.result]
+    verdicts = read_verdicts(db, candidates, get_trusted_replicas(db, context.space.replica))
+    tasks = _describe_tasks(cached, titles, verdicts)
+    by_candidate = {task.result: task for task in tasks}
+    results = [by_candidate[candidate] for candidate in cached.results if candidate in by_candidate]
+
+    def select_by_state(state: str) -> list[WaitingTask]:
+        return [task for task in tasks if cached.tasks[task.task].state == state]
+
+    return Morning(
+        seen=format_local_time(cached.at_ms),
+        onto=cached.onto,
+        to_land=len(cached.tips),
+        tested=cached.tested,
+        stuck=cached.stuck,
+        counts=counts,
+        failed=select_by_state("failed"),
+        for_you=select_by_state("review"),
+        resting=_list_paused_agents(context, db, now_ms),
+        cost_microusd=sum_costs(bills, ()).cost_microusd,
+        results=results,
+        verdicts=verdict_text.count_labels(task.verdict for task in results),
+        already_failing=cached.already_failing,
+        held=[task for task in select_by_state("waiting") if task.result],
+        questions=select_by_state("needs_input"),
+    )
+
+
+def _describe_tasks(
+    cached: CachedStatus, titles: Mapping[str, str], verdicts: Mapping[str, Verdict]
+) -> list[WaitingTask]:
+    """Describe all tasks, starting with those that block the most others."""
+    blocked_counts = Counter(
+        needed for cached_task in cached.tasks.values() for needed in cached_task.waits_for
+    )
+    tasks = [
+        WaitingTask(
+            task=task,
+            title=titles.get(task, ""),
+            why=cached_task.why,
+            result=cached_task.result,
+            holds_up=blocked_counts[task],
+            verdict=verdicts.get(cached_task.result or ""),
+            waits_for=cached_task.waits_for,
+        )
+        for task, cached_task in cached.tasks.items()
+    ]
+    return sorted(tasks, key=lambda task: -task.holds_up)
+
+
+def _list_paused_agents(context: Context, db: sqlite3.Connection, now_ms: int) -> list[Resting]:
+    """Return the agents that are paused on any trusted device, for example by a rate limit.
+
+    An agent with no known end time is listed for a day, or until it has run again.
+    """
+    trusted = get_trusted_replicas(db, context.space.replica)
+    paused: dict[str, Resting] = {}
+    for run in sorted(runs.list_worker_runs(db), key=lambda run: run.ended_at):
+        if run.replica not in trusted or run.status in {None, "stopped"}:
+            continue
+        name = format_writer(f"{run.replica}/{run.name.partition('.')[0]}", context.space.replica)
+        if run.status != "paused":
+            paused.pop(name, None)
+        elif now_ms < (run.until or (run.ended_at >> 16) + DAY_MS):
+            until = format_local_time(run.until) if run.until else None
+            paused[name] = Resting(name=name, why=run.note, until=until)
+    return list(paused.values())
+
+
+def format_queue_summary(summary: Morning) -> Iterator[str]:
+    """Yield the queue's state, starting with what needs a person. Reasons are never truncated."""
+    for task in summary.failed[:ROWS_MAX]:
+        yield from verdict_text.format_with_reason(_format_heading("failed", task), task.why)
+    if len(summary.failed) > ROWS_MAX:
+        yield f"… {len(summary.failed) - ROWS_MAX} more failed: `waggle next`"
+    yield from format_questions(summary.questions)
+    yield from _format_reviews(summary.for_you, len(summary.held))
+    yield from _format_landing(summary)
+    states = {**summary.counts, "held": len(summary.held)}
+    states["waiting"] = states.get("waiting", 0) - len(summary.held)
+    names = ("ready", "running", "waiting", "held", "done")
+    counts = [f"{states[name]} {name}" for name in names if states.get(name)]
+    price = (
+        f", ${summary.cost_microusd / 1_000_000:,.2f} in the last 24 hours"
+        if summary.cost_microusd
+        else ""
+    )
+    yield (
+        f"work     {', '.join(counts) or 'nothing is left for agents'}{price}, as of {summary.seen}"
+    )
+    for agent in summary.resting[:ROWS_MAX]:
+        until = f" until {agent.until}" if agent.until else ""
+        yield f"paused   {agent.name}{until}: {sanitize_line(agent.why, len(agent.why))}"
+
+
+def format_questions(tasks: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield the whole question of each of `tasks`, with the command that answers it."""
+    for task in tasks:
+        yield _format_heading("question", task)
+        yield from verdict_text.format_question(task.task, task.why)
+
+
+def _format_heading(label: str, task: WaitingTask) -> str:
+    waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
+    title = sanitize_line(task.title, TITLE_CHARS_MAX)
+    return f"{label:<8} {shorten_id(task.result or task.task)} {title}{waiting}"
+
+
+def _format_reviews(reviews: Sequence[WaitingTask], held: int) -> Iterator[str]:
+    for task in reviews[:REVIEWS_MAX]:
+        yield _format_heading("review", task)
+        yield from verdict_text.format_with_reason("  needs review", task.why)
+        evidence = verdict_text.format_evidence(task.verdict, brief=True, reason=task.why)
+        yield from (f"  {line}" for line in evidence)
+    if len(reviews) > REVIEWS_MAX:
+        yield f"… {len(reviews) - REVIEWS_MAX} more in review: `waggle next`"
+    elif reviews:
+        candidates = [task.result or "" for task in reviews]
+        releases = f", which releases {held} held" if held else ""
+        command = verdict_text.format_approve_command(candidates)
+        yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
+
+
+def _format_landing(summary: Morning) -> Iterator[str]:
+    if summary.stuck:
+        yield f"nothing can land: {summary.stuck}"
+    elif summary.to_land:
+        tested = "tested together" if summary.tested else "not tested together yet"
+        yield (
+            f"to land  {format_count(summary.to_land, 'commit')}, {tested}: `waggle next`, "
+            "`waggle land`"
+        )
+    if summary.verdicts:
+        yield f"  {verdict_text.format_counts(summary.verdicts)}"
+    yield from _format_unproven(summary.results)
+    verdicts = [task.verdict for task in summary.results if task.verdict]
+    if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
+        yield f"  added packages: {format_truncated_list(packages, 10)}"
+    if summary.already_failing:
+        yield (
+            f"tests    {verdict_text.format_already_failing(summary.already_failing, summary.onto)}"
+        )
+
+
+def _format_unproven(tasks_to_land: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield the candidates that would land although no test proves them."""
+    unproven: dict[tuple[str, str], list[WaitingTask]] = {}
+    for task in tasks_to_land:
+        if caveat := verdict_text.format_caveat(task.verdict):
+            unproven.setdefault((verdict_text.format_label(task.verdict), caveat), []).append(task)
+    for (label, caveat), tasks in unproven.items():
+        yield f"  {label}: {caveat}"
+        for task in tasks[:UNPROVEN_MAX]:
+            yield (
+                f"    {shorten_id(task.result or '')} {sanitize_line(task.title, TITLE_CHARS_MAX)}"
+            )
+        if len(tasks) > UNPROVEN_MAX:
+            yield f"    … {len(tasks) - UNPROVEN_MAX} more: `waggle next`"

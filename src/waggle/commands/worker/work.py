@@ -1,0 +1,204 @@
+"""The `work` command, which runs agents on the task queue and builds one tested branch."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Iterator
+from datetime import datetime, timedelta
+from functools import partial
+from typing import TypedDict
+
+import msgspec
+
+from waggle.agents.event_log import wrap_with_event_log
+from waggle.agents.events import Event
+from waggle.commands import sandbox_options as boxes
+from waggle.commands.context import Context
+from waggle.commands.device.init import ensure_store
+from waggle.commands.landing.background_sync import sync_remotes
+from waggle.commands.landing.output import BranchShape, describe_branch, format_branch
+from waggle.commands.operation import operation
+from waggle.commands.worker.config import WorkerConfigurator, WorkRequest, resolve_policy
+from waggle.errors import EXIT_FAILED, WaggleError
+from waggle.ledger import factory, task_locks
+from waggle.sandbox.backend import describe_isolation
+from waggle.state.fields import read_write_ids as written_to
+from waggle.state.tasks import find_task
+from waggle.utils.model import Model
+from waggle.utils.process import get_termination_signals, schedule_on_signal
+from waggle.workqueue import policy, target
+from waggle.workqueue.attempts import LEASE_S
+from waggle.workqueue.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.worker import Worker
+from waggle.workqueue.worker_setup import WorkerContext, WorkerSummary, acquire_worker_name
+
+
+class Worked(Model, frozen=True, kw_only=True):
+    """The outcome of a queue run on this device."""
+
+    started: int
+    """The number of agents that it started."""
+    landed: list[str]
+    """The candidates that it landed on the target."""
+    branch: BranchShape
+
+
+def _format_worked(result: Worked) -> Iterator[str]:
+    yield f"started {result.started} agent{'s' * (result.started != 1)}"
+    yield from format_branch(result.branch)
+    if result.branch.results and not result.branch.stuck:
+        yield (
+            f"next: `waggle next` shows what would land, `waggle land` updates {result.branch.onto}"
+        )
+
+
+@operation(
+    "work",
+    example="waggle work --agent claude --agent codex --until 07:00",
+    show=_format_worked,
+    progress_style="events",
+    status=lambda result: EXIT_FAILED if result.branch.counts.get("failed") else 0,
+    race_refusal="a running agent cannot start other agents",
+)
+def work(context: Context, request: WorkRequest) -> Worked:
+    """Run agents on the task queue and merge passing changes.
+
+    Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land`
+    updates your branch to it. An agent with no task left joins another agent's task, and the first
+    passing candidate is accepted; --no-join turns that off.
+    """
+    until_ms = _parse_until(request.until, context.runtime.now_ms())
+    ensure_store(context)
+    context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
+    repository = context.repository
+    onto = target.resolve_target(repository, request.onto or "", context.environ)
+    loaded_policy = policy.read_policy(repository, onto.commit)
+    effective_policy = resolve_policy(context, request, loaded_policy)
+    sandbox_options = boxes.SandboxOptions(
+        writable=request.writable,
+        readable=request.readable,
+        ports=request.port,
+        enabled=not request.no_box,
+    )
+    test_env = boxes.build_test_environment(context, sandbox_options)
+    if test_env.box.kind != "box":
+        context.emit("warning", describe_isolation(test_env.box))
+    context.emit_web_link()
+    with acquire_worker_name(repository.store_dir) as name:
+        try:
+            configurator = WorkerConfigurator(context, request, test_env, onto.name, until_ms, name)
+            worker_run = _run_worker(
+                context, configurator, loaded_policy, effective_policy, onto.commit
+            )
+            summary, branch = context.run_async(_run_until_signal(worker_run))
+        except (KeyboardInterrupt, asyncio.CancelledError) as error:
+            context.space.commit_journal()
+            raise WaggleError(
+                "interrupted",
+                "this worker was stopped; its agents' progress is saved",
+                "Run the same command to resume. Other devices can also take over its tasks.",
+            ) from error
+    return Worked(started=summary.started, landed=list(summary.landed), branch=branch)
+
+
+class _ReservationArgs(TypedDict, total=False):
+    reserve: Callable[[str], bool]
+    unreserve: Callable[[str], None]
+
+
+def _build_reservation_callbacks(context: Context, name: str) -> _ReservationArgs:
+    """Return callbacks that reserve tasks in the ledger, or none if there is no ledger.
+
+    With claims alone, two devices can start the same task at the same moment.
+    """
+    writer = f"{context.space.replica}/{name}"
+    try:
+        factory.open_ledger(context.space).get("task")
+    except WaggleError:
+        return {}
+
+    def reserve(task: str) -> bool:
+        with context.open_space() as space:
+            try:
+                written = written_to(space.refresh_view(), task)
+                return task_locks.TaskReserver(space, writer).reserve(task, LEASE_S, written)[0]
+            except WaggleError:
+                return True  # the ledger is unreachable, so rely on claims
+
+    def unreserve(task: str) -> None:
+        with context.open_space() as space:
+            task_locks.release_task(space, task, writer)
+
+    return {"reserve": reserve, "unreserve": unreserve}
+
+
+def _wrap_listener_with_titles(context: Context) -> Callable[[Event], None]:
+    """Return the context's listener, wrapped so that each event carries its task's title."""
+    listen, titles = context.on_event, dict[str, str]()
+
+    def on_event(event: Event) -> None:
+        if event.task and event.task not in titles:
+            titles[event.task] = find_task(context.space.refresh_view(), event.task).body.title
+        listen(msgspec.structs.replace(event, title=titles.get(event.task)))
+
+    return on_event
+
+
+def _parse_until(text: str, now_ms: int) -> int | None:
+    """Parse `--until` into milliseconds since the epoch (None for `empty`), or raise `usage`."""
+    if text == "empty":
+        return None
+    now = datetime.fromtimestamp(now_ms / 1000).astimezone()
+    try:
+        clock = datetime.strptime(text, "%H:%M").time()  # noqa: DTZ007 - the user's local time
+        end = now.replace(hour=clock.hour, minute=clock.minute, second=0, microsecond=0)
+        end += timedelta(days=1) * (end <= now)
+    except ValueError:
+        try:
+            end = datetime.fromisoformat(text).astimezone()
+        except ValueError as error:
+            raise WaggleError(
+                "usage",
+                f"{text!r} is not a valid end time",
+                "Use `--until empty` or a time such as 07:00. Nothing was started.",
+            ) from error
+    return int(end.timestamp() * 1000)
+
+
+async def _run_until_signal(
+    work: Coroutine[object, object, tuple[WorkerSummary, BranchShape]],
+) -> tuple[WorkerSummary, BranchShape]:
+    """Await `work`, and cancel it like Ctrl-C on a termination signal or a closed terminal."""
+    future = asyncio.ensure_future(work)
+    with schedule_on_signal(get_termination_signals(), future.cancel):
+        return await future
+
+
+async def _run_worker(
+    context: Context,
+    configurator: WorkerConfigurator,
+    loaded_policy: LoadedPolicy,
+    effective_policy: WorkPolicy,
+    onto: str,
+) -> tuple[WorkerSummary, BranchShape]:
+    worker_context = WorkerContext(
+        repository=context.repository,
+        environ=context.environ,
+        open_space=context.open_space,
+        sync=partial(sync_remotes, context, {}),
+        reload_config=configurator.reload,
+        now_ms=context.runtime.now_ms,
+        random_below=lambda limit: int.from_bytes(context.runtime.entropy(4)) % limit,
+        notify=context.emit,
+        **_build_reservation_callbacks(context, configurator.by.name),
+    )
+    config = configurator.build_config(loaded_policy, effective_policy, onto)
+    finished = asyncio.Event()
+    watcher = asyncio.create_task(configurator.logins.sync_periodically(finished))
+    try:
+        summary = await Worker(worker_context, config, onto).run()
+    finally:
+        finished.set()
+        await watcher
+    context.space.commit_journal()
+    return summary, describe_branch(context.space, summary.snapshot)

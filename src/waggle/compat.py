@@ -1,0 +1,116 @@
+"""Compatibility shims for names that earlier versions released and programs still use.
+
+Nothing here may be removed; docs/reference/compatibility.md states the guarantee. When you replace
+a released name, add the old one here.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any
+
+from waggle.commands.operation import Arg, Tool
+
+if TYPE_CHECKING:
+    from waggle.log.entry import Agent
+    from waggle.ranking.outcome import Outcome
+    from waggle.space import Draft
+    from waggle.space import LocalSpace as Stored
+    from waggle.store.journal import Written
+
+# --- --- Python (`waggle.Draft` and other names are in the package's export table) --------------------
+
+
+def choose(space: Entries, task: str, rule: str | None = None) -> Outcome:
+    """Rank a task's candidates by the task's rule or by `rule`, like `space.choose`.
+
+    `task` is an id or a unique prefix of one. Raises `not_found`, `ambiguous` or `invalid`.
+    """
+    from waggle.commands.results.lookup import rank_candidates
+    from waggle.state.tasks import find_task
+
+    with space.stored() as local_space:
+        return rank_candidates(local_space, find_task(local_space.refresh_view(), task).id, rule)
+
+
+def _delegate_to_local_space(name: str) -> Any:  # noqa: ANN401 - each attribute has its own type
+    """Return a property that reads `name` from the local space and keeps that space open."""
+    return property(lambda space: getattr(space.held_open(), name))
+
+
+class Entries(ABC):
+    """Low-level access to a space: appending raw log entries, and its storage objects.
+
+    The storage objects are internal to waggle and may change. Use them from one thread.
+    """
+
+    @abstractmethod
+    def stored(self) -> AbstractContextManager[Stored]:
+        """Return a context manager that gives this thread exclusive use of the local space."""
+
+    @abstractmethod
+    def held_open(self) -> Stored:
+        """Return the local space, which stays open until this object is closed."""
+
+    def append(self, draft: Draft, by: Agent) -> Written:
+        """Append one entry durably; see `append_all`."""
+        return self.append_all([draft], by)[0]
+
+    def append_all(self, drafts: Sequence[Draft], by: Agent) -> list[Written]:
+        """Append entries durably in one transaction, so that either all or none are written.
+
+        Raises `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
+        was appended, and `list_effects_in_doubt` if the entries may have been appended.
+        """
+        with self.stored() as local_space:
+            return local_space.append_all(drafts, by)
+
+    config = _delegate_to_local_space("config")
+    counted = _delegate_to_local_space("counted")
+    doubt_owner = _delegate_to_local_space("doubt_owner")
+    find_logs = _delegate_to_local_space("find_logs")
+    folding = _delegate_to_local_space("folding")
+    fresh = _delegate_to_local_space("fresh")
+    heard = _delegate_to_local_space("heard")
+    journal = _delegate_to_local_space("journal")
+    objects = _delegate_to_local_space("objects")
+    outside = _delegate_to_local_space("outside")
+    owner = _delegate_to_local_space("owner")
+    replica = _delegate_to_local_space("replica")
+    repository = _delegate_to_local_space("repository")
+    start_anew = _delegate_to_local_space("start_anew")
+    store_dir = _delegate_to_local_space("store_dir")
+    suspects = _delegate_to_local_space("suspects")
+    view = _delegate_to_local_space("view")
+    write = _delegate_to_local_space("write")
+
+    @property
+    def db(self) -> Any:  # noqa: ANN401 - a SQLite connection, rarely needed
+        """The connection to the up-to-date view database."""
+        return self.held_open().refresh_view()
+
+
+RENAMED_ARGUMENTS = {"release": {"prefix": "id"}}
+"""Former argument names of API methods, mapped to their current names."""
+
+# --- the command line and MCP --------------------------------------------------------------------
+
+LEGACY_OPTIONS = {"race": {"--isolate": ("worktree", "clone")}}
+"""Options that are still accepted, with their values. They have no effect, because each agent
+always works in its own repository.
+"""
+RENAMED_COMMAND_HINTS = {
+    "ask": "To find what distinguishes a task's candidates, run `waggle question [TASK]`.",
+}
+"""Hints for command names that used to belong to a different command."""
+LEGACY_TOOLS = {
+    "fact_conflicts": Tool(
+        "List conflicting facts.",
+        arguments=(Arg("limit"),),
+        name="fact_conflicts",
+        operation="fact conflicts",
+    )
+}
+"""Tools that agents can still call but that the tool list omits."""

@@ -1,0 +1,224 @@
+"""Classify fetch and push failures by the messages of git and of git hosts.
+
+Git's messages are not a stable interface, but in the C locale they have not changed for years. The
+first matching pattern wins, and anything else is `broken`, reported with git's own message. A host
+can print anything, so the kind only decides whether to wait, to retry refs separately or to report.
+Data is never trusted or discarded because of it.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Literal
+
+from waggle.utils.model import Model
+from waggle.utils.text import sanitize_line
+
+FailureKind = Literal[
+    "slow", "limited", "hostile", "large", "rewound", "layout", "shallow", "full", "readonly",
+    "busy", "denied", "absent", "offline", "broken",
+]  # fmt: skip
+TRANSIENT_KINDS: frozenset[FailureKind] = frozenset({"slow", "limited", "busy", "offline"})
+"""Failures that may go away by themselves."""
+REMOTE_WIDE_KINDS: frozenset[FailureKind] = TRANSIENT_KINDS - {"busy"} | {
+    "denied",
+    "absent",
+    "full",
+    "readonly",
+}
+"""Failures of the whole remote or the local disk. The others may be specific to one ref."""
+TEXT_CHARS_MAX = 400
+STDERR_CHARS_MAX = 16_384
+"""How much of the end of git's stderr is examined."""
+LINE_CHARS_MAX = 1000
+WAIT_S_MAX = 3600
+"""The longest delay that a host can request."""
+_NEXT_STEPS: dict[FailureKind, str] = {
+    "slow": "Try again later or with a longer --timeout; your entries are safe on this device.",
+    "limited": "Wait a minute before syncing again; the host is rate limiting requests.",
+    "hostile": (
+        "Report this to the operator: the remote has objects that are corrupt or that git "
+        "rejects. `waggle doctor` checks whether the local objects are intact."
+    ),
+    "large": (
+        "To accept it, raise `content_bytes_max` in .git/waggle/config.toml and sync again. To "
+        "skip that log, use `waggle members distrust`."
+    ),
+    "rewound": (
+        "Run `waggle sync` again: another copy of this store may have written to its log. If the "
+        "error persists, the remote forbids replacing the ref; ask its owner to delete it."
+    ),
+    "layout": (
+        "Run `waggle doctor --remote NAME` to find out which refs this host accepts, and set "
+        "`prefix` in .git/waggle/config.toml accordingly."
+    ),
+    "shallow": "Deepen this clone (`git fetch --unshallow`), then sync again.",
+    "full": "Free some space on the remote; your entries are safe on this device.",
+    "readonly": (
+        "Use another remote or make this one writable; your entries are safe on this device."
+    ),
+    "busy": "Sync again in a moment; another process holds a local or remote lock.",
+    "denied": (
+        "Check that `git push` and `git fetch` work here with your credentials, then sync again. "
+        "If they work, run `waggle doctor --remote NAME` to find out which refs this host "
+        "accepts."
+    ),
+    "absent": "Check the remote's URL with `git remote -v`.",
+    "offline": (
+        "You can keep working; everything is safe on this device. Sync again when the remote is "
+        "reachable."
+    ),
+    "broken": "Run `git fetch` yourself to see the error; your entries are safe on this device.",
+}
+_FAILURE_PATTERNS: tuple[tuple[FailureKind, str], ...] = (
+    # run-command.c, git.c and transport-helper.c, when a local program is missing.
+    ("broken", r"cannot run \S+:|is not a git command|unable to find remote helper"),
+    ("broken", r"transport '[^']*' not allowed"),  # transport.c
+    ("broken", r"command not found"),  # the remote shell, for git-upload-pack
+    # curl through remote-curl.c: usnistgov/OSCAL#1698, sider/runners#1233.
+    ("limited", r"error: 429"),
+    # remote-curl.c in newer git versions ("rate limited by"); GitHub (ROCm/TheRock#6431, "secondary
+    # rate limit": mamertofabian/bolt-to-github#25); Bitbucket ("Rate limit for this resource").
+    ("limited", r"rate.limit"),
+    # GitHub; GitLab (mvisonneau/gitlab-ci-pipelines-exporter#919, and "Retry later" as the body).
+    ("limited", r"too many requests|requested too many times|retry later"),
+    ("limited", r"exceeding usage of resource"),  # Azure DevOps, TF400733
+    # index-pack at the file size limit that transport.py sets: the kernel's error or its signal.
+    ("large", r"file too large|index-pack died of signal|file size limit exceeded"),
+    ("slow", r"operation too slow"),  # curl past http.lowSpeedTime
+    # Kernel errors, passed on by index-pack and receive-pack.
+    ("full", r"no space left|disk quota exceeded|quota exceeded|disk full"),
+    # GitHub ("exceeds GitHub's file size limit"); Bitbucket ("over 2 GB size limit":
+    # mathieudutour/git-sketch-plugin#146); GitHub docs, "Troubleshooting the 2 GB push limit".
+    ("full", r"size limit|exceeds maximum allowed size|pack exceeds"),
+    ("full", r"increase this repository size by"),  # Azure: microsoft/vsts-wikiTools#7
+    ("full", r"error: 413"),  # a proxy's limit, by curl: gitbucket/gitbucket-docker#63
+    # GitHub ("key ... marked as read only": haskell-jp/blog#221; archived: "so it is read-only");
+    # Bitbucket ("in read only mode"); Gerrit ("project is read only": Harvey-OS/harvey#1).
+    ("readonly", r"read.only"),
+    ("readonly", r"repository is archived|archived project"),  # Gitea; GitLab
+    # odb/source-loose.c and receive-pack.c, when the remote's disk is not writable.
+    ("readonly", r"unable to create temporary|insufficient permission for adding"),
+    ("readonly", r"unable to migrate objects|unpacker error"),
+    # index-pack.c and unpack-objects.c with fetch.fsckObjects; object-file.c; packfile.c.
+    ("hostile", r"fsck error|bad object|object corrupt|corrupt loose object|inflate: data"),
+    ("hostile", r"does not match hash|(sha1|hash) mismatch|did not receive expected object"),
+    # fetch-pack.c, connected.c and upload-pack.c, when the remote is missing objects.
+    ("hostile", r"did not send all necessary objects|upload-pack: not our ref"),
+    ("hostile", r"possible repository corruption|bad pack header"),
+    ("hostile", "the output exceeds"),  # waggle's own limit: utils/process.py
+    # receive-pack.c, for a shallow clone; shallow.c.
+    ("shallow", r"shallow update not allowed|shallow file has changed"),
+    # send-pack.c and transport.c; Gerrit ("non-fast forward": rtyley/bfg-repo-cleaner#141).
+    ("rewound", r"non.fast.forward|fetch first|needs force|stale info"),
+    # receive-pack.c, which GitHub and GitLab also use for their reserved refs
+    # (ad-m/github-push-action#143, GoogleContainerTools/config-sync#1153).
+    ("layout", r"(updating|deleting) a hidden ref|funny refname"),
+    ("layout", r"prohibited by gerrit"),  # remotemobprogramming/mob#409, civiccc/gerrit#2
+    ("layout", r"unexpected ref: "),  # Gitea and Forgejo: go-gitea/gitea#27579, #16688
+    ("layout", r"branch:refs/\S+ is illegal"),  # Codeup: wearerequired/git-mirror-action#28
+    # refs.c, when a branch `waggle` conflicts with `waggle/...` (also GitHub:
+    # VirtusLab/bazel-steward#190); Azure DevOps's wording: dotnet/arcade#1893.
+    ("layout", r"' exists; cannot create '|name conflicts with refs/"),
+    # Typical wording of custom server hooks.
+    ("layout", r"refs? outside|only .{0,80}refs/(heads|tags)|ref .{0,200} is not allowed"),
+    ("layout", r"(create|update) ref.{0,200} namespace|must (start with|be under) refs/heads"),
+    ("layout", r"invalid ref|not a valid ref(name)? for"),
+    # refs/files-backend.c and lockfile.c; receive-pack.c ("incorrect old value").
+    ("busy", r"cannot lock ref|unable to lock|\.lock': file exists|failed to update ref"),
+    ("busy", r"reference already exists|incorrect old value|is at \S+ but expected"),
+    ("absent", r"repository not exported"),  # git-daemon: daemon.c
+    # ssh; GitHub over ssh ("Permission to X denied to deploy key": OpenCPN/plugins#1206).
+    ("denied", r"permission (to .{1,200} )?denied|too many authentication failures"),
+    ("denied", r"host key verification failed"),  # ssh
+    # remote-curl.c, credential.c and prompt.c.
+    ("denied", r"authentication failed|could not read (username|password)|error: 40[13]"),
+    ("denied", r"terminal prompts disabled|access denied|dubious ownership"),
+    # GitLab; Azure DevOps, TF401027 (NuKeeperDotNet/NuKeeper#556); Gogs (gogs/gogs#2882).
+    ("denied", r"not allowed to (push|upload|write)|write access|you need the git '"),
+    ("denied", r"cannot push with deploy"),
+    ("denied", r"certificate"),  # curl; retrying does not help
+    # receive-pack.c, for hooks; GitHub's rules (GH006, GH013: yshavit/mdq#255).
+    ("denied", r"declined|protected branch"),
+    # remote-curl.c; GitHub ("ERROR: Repository not found."); GitLab ("... could not be found or
+    # you don't have permission": desktop/desktop#13105).
+    ("absent", r"not found|could not be found|error: 404"),
+    # connect.c and setup.c, for local paths.
+    ("absent", r"does not appear to be a git repository|does not exist|no such file or directory"),
+    # getaddrinfo, curl and ssh.
+    ("offline", r"could not resolve|couldn't connect|failed to connect|temporary failure"),
+    ("offline", r"connection (refused|reset|timed out|closed)|operation timed out"),
+    ("offline", r"network is unreachable|no route to host|broken pipe|empty reply"),
+    ("offline", r"gnutls|openssl|ssl_|error: 5\d\d"),
+    # connect.c, pkt-line.c, index-pack.c and remote-curl.c, when the connection drops.
+    ("offline", r"remote end hung up|could not read from remote|early eof|rpc failed"),
+    ("offline", r"unexpected disconnect"),
+)  # fmt: skip
+# Kept as strings and compiled only after a failure, so that startup stays fast.
+_TRUNCATED_URL_PATTERN = r"(?<=://)\S*\Z"
+_CREDENTIALS_PATTERN = r"(?<=://)\S*@"
+_SECRETS_PATTERN = r"(?i)((?:token|password|secret|authorization)[=:]\s*)[^\s&']+"
+_NOISE_PATTERN = (
+    r"(?i)hint: |remote: *\Z|error: failed to push some refs|please make sure you have|Done\Z"
+    r"|To \S+\Z|and the repository exists|.*opened by 'git commit'|are terminated then"
+    r"|may have crashed|remove the file manually|fatal: could not read from remote repository"
+)
+_RETRY_AFTER_PATTERN = r"(?i)(?:try again in|retry.after:?) (\d{1,6})\b"
+
+
+class Trouble(Model, frozen=True, kw_only=True):
+    """Why a remote operation failed, and a safe next step."""
+
+    kind: FailureKind
+    text: str
+    """The last lines of git's output, sanitized, without credentials and at most TEXT_CHARS_MAX."""
+    next_step: str
+    again: bool
+    """Whether the failure may go away by itself, so that retrying makes sense."""
+    wait_s: int = 0
+    """The delay in seconds that the host requested, or 0."""
+
+
+def make_remote_failure(kind: FailureKind, text: str, wait_s: int = 0) -> Trouble:
+    """Create a failure of `kind` with the matching next step."""
+    is_transient = kind in TRANSIENT_KINDS
+    return Trouble(
+        kind=kind,
+        text=_summarize_stderr(text),
+        next_step=_NEXT_STEPS[kind],
+        again=is_transient,
+        wait_s=wait_s,
+    )
+
+
+def classify_remote_failure(stderr: str, status: int | None) -> Trouble:
+    """Classify git's stderr. `status` is its exit status, or None if it timed out."""
+    if status is None:
+        return make_remote_failure("slow", "git timed out")
+    stderr = "\n".join(map(_truncate_line, stderr[-STDERR_CHARS_MAX:].splitlines()))
+    kind: FailureKind = next(
+        (kind for kind, pattern in _FAILURE_PATTERNS if re.search(pattern, stderr, re.IGNORECASE)),
+        "broken",
+    )
+    retry_after = re.search(_RETRY_AFTER_PATTERN, stderr) if kind == "limited" else None
+    wait_s = min(int(retry_after[1]), WAIT_S_MAX) if retry_after else 0
+    return make_remote_failure(kind, stderr or f"git exited with status {status}", wait_s)
+
+
+def _truncate_line(line: str) -> str:
+    """Truncate a line, dropping any URL that is cut off and might expose part of a password."""
+    return (
+        line
+        if len(line) <= LINE_CHARS_MAX
+        else re.sub(_TRUNCATED_URL_PATTERN, "", line[:LINE_CHARS_MAX])
+    )
+
+
+def _summarize_stderr(stderr: str) -> str:
+    """Join the last relevant lines into one, without credentials or control characters."""
+    lines = [line.strip() for line in stderr.splitlines() if line.strip()]
+    relevant = [line for line in lines if not re.match(_NOISE_PATTERN, line)] or lines
+    messages = (line.removeprefix("fatal: ").removesuffix(".") for line in relevant[-4:])
+    text = re.sub(_CREDENTIALS_PATTERN, "[..]@", " / ".join(messages))
+    text = re.sub(_SECRETS_PATTERN, r"\1[..]", text)
+    return sanitize_line(text[-TEXT_CHARS_MAX:], TEXT_CHARS_MAX)

@@ -1,0 +1,157 @@
+"""Proofs that a log has two histories, stored in the journal so that they outlive the live buffer.
+
+A fork between segments is proven by the commits in git (tips.py). Live messages can reveal a fork
+before any segment does, or one that no segment ever will, and those proofs are stored here. A proof
+is self-contained and can be checked without the log: the chain hash covers all earlier lines, so a
+signed head and the lines before it also authenticate the hash at the start of those lines.
+
+The table is created with the first proof, so journals stay compatible with older versions in both
+directions.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.log.entry import Id, Oid
+from waggle.log.signed_lines import Seq, SignedHead, verify_signed_head
+from waggle.utils.ids import compute_next_hash
+
+if TYPE_CHECKING:
+    import sqlite3
+
+    from waggle.logstore.tips import LogKey
+    from waggle.store.journal import Journal
+
+PROOFS_MAX = 1024
+"""The most proofs that are stored. Anyone can create logs, and they must not fill the disk."""
+SIDE_LINES_BYTES_MAX = 64 * 1024
+"""The size limit for the lines stored in one side of a proof."""
+COPIED_META_KEY = "copied"
+"""The journal `meta` key for the replica whose key another store was seen using."""
+_SCHEMA = (
+    "CREATE TABLE IF NOT EXISTS proof(space TEXT, replica TEXT, seq INTEGER NOT NULL,"
+    " proof BLOB NOT NULL, PRIMARY KEY(space, replica)) WITHOUT ROWID"
+)
+
+
+class ForkSide(Struct, frozen=True, kw_only=True, array_like=True):
+    """One history of a log: its chain hash at the proof's seq, and the evidence for it.
+
+    Invariant: either `head` or `frame` is set.
+    """
+
+    id: Id
+    head: SignedHead | None = None
+    lines: tuple[bytes, ...] | None = ()
+    """The lines after the proof's seq up to the head, or None if they were too large to store."""
+    frame: Oid | None = None
+    """The segment that contains the entry, if it is in git."""
+
+
+class ForkProof(Struct, frozen=True, kw_only=True, array_like=True):
+    """Two conflicting histories of one log, both signed by its writer.
+
+    Invariant: the two sides have different ids.
+    """
+
+    seq: Seq
+    sides: tuple[ForkSide, ForkSide]
+
+
+def verify_proof(log: LogKey, proof: ForkProof) -> None:
+    """Raise ValueError unless the signed sides of `proof` support its claim.
+
+    A side that is in git was verified when the log's tip moved and is not read again.
+    """
+    if proof.sides[0].id == proof.sides[1].id:
+        raise ValueError("its two sides are identical")
+    for side in proof.sides:
+        if side.head is None:
+            continue
+        verify_signed_head(side.head)
+        if (side.head.space, side.head.replica) != log:
+            raise ValueError("it belongs to another log")
+        if side.lines is None:
+            continue
+        chain_hash = side.id
+        for line in side.lines:
+            chain_hash = compute_next_hash(chain_hash, line)
+        if (proof.seq + len(side.lines), chain_hash) != (side.head.seq, side.head.hash):
+            raise ValueError("its lines do not lead to the signed head")
+
+
+def save_proof(journal: Journal, log: LogKey, proof: ForkProof) -> bool:
+    """Durably store `proof` unless the log has one. Return whether it has one afterwards.
+
+    When the table is full, proofs for logs that are not in git are evicted, since anyone can create
+    any number of those. Errors are the same as for `Journal.transaction`.
+    """
+    first_side, second_side = map(_drop_oversized_lines, proof.sides)
+    data = msgspec.msgpack.encode(ForkProof(seq=proof.seq, sides=(first_side, second_side)))
+    with journal.transaction() as db:
+        db.execute(_SCHEMA)
+        if db.execute("SELECT 1 FROM proof WHERE space=? AND replica=?", log).fetchone():
+            return True
+        (count,) = db.execute("SELECT count(*) FROM proof").fetchone()
+        if count >= PROOFS_MAX and not _evict_unknown_log_proof(journal, db):
+            return False
+        db.execute("INSERT INTO proof VALUES(?,?,?,?)", (*log, proof.seq, data))
+    return True
+
+
+def _drop_oversized_lines(side: ForkSide) -> ForkSide:
+    if side.lines is not None and sum(map(len, side.lines)) > SIDE_LINES_BYTES_MAX:
+        return msgspec.structs.replace(side, lines=None)
+    return side
+
+
+def _evict_unknown_log_proof(journal: Journal, db: sqlite3.Connection) -> bool:
+    """Delete the proof for one log that is not in git. Call this within a transaction."""
+    in_git = {space: journal.get_all_tips(space) for space in journal.list_spaces()}
+    for log in db.execute("SELECT space, replica FROM proof").fetchall():
+        if log[1] not in in_git.get(log[0], ()):
+            db.execute("DELETE FROM proof WHERE space=? AND replica=?", log)
+            return True
+    return False
+
+
+def list_proven_forks(journal: Journal, space: str) -> dict[str, int]:
+    """Return the seq at which each provably forked log of `space` diverges, by replica."""
+    query = "SELECT replica, seq FROM proof WHERE space=?"
+    return dict(journal.query_extra_table("proof", query, (space,)))
+
+
+def load_proof(journal: Journal, log: LogKey) -> ForkProof | None:
+    """Return the fork proof for a log, or None. Raise `damaged` if it is unreadable."""
+    rows = journal.query_extra_table(
+        "proof", "SELECT proof FROM proof WHERE space=? AND replica=?", log
+    )
+    if not rows:
+        return None
+    try:
+        return msgspec.msgpack.decode(rows[0][0], type=ForkProof)
+    except msgspec.DecodeError as error:
+        raise WaggleError(
+            "damaged",
+            f"cannot read the proof that the log of {log[1][:12]} has two histories: {error}",
+            "Run `waggle doctor`; entries that were already accepted are not affected.",
+        ) from error
+
+
+def mark_store_copied(journal: Journal) -> None:
+    """Durably record that another store writes with this store's key.
+
+    The mark applies only to the current replica, so it ends when a new one is created. Errors are
+    the same as for `save_proof`.
+    """
+    journal.set_meta(COPIED_META_KEY, journal.replica)
+
+
+def is_store_marked_copied(journal: Journal) -> bool:
+    """Return whether another store was seen writing with this store's key."""
+    return journal.get_meta(COPIED_META_KEY) == journal.replica

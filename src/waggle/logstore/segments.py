@@ -1,0 +1,357 @@
+"""Read log segments from git and verify them before they are used.
+
+Anything that fails verification is rejected with a reason, and tips.py decides what to do with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import DamagedError
+from waggle.git.repo import Repo
+from waggle.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, MissingObjectError
+from waggle.log.chain import Head, Link, Refusal, make_initial_head
+from waggle.log.entry import decode_envelope
+from waggle.log.segment import (
+    CONTENT_DIR,
+    ENTRIES_FILE,
+    SegmentStatement,
+    parse_segment_message,
+    split_entry_lines,
+    validate_segment,
+)
+from waggle.log.sshsig import format_public_key, verify_message
+from waggle.store.identity import encode_reappended_body
+from waggle.store.journal import Journal, PendingLine
+from waggle.utils.clock import SEGMENT_BYTES_MAX, is_in_future
+from waggle.utils.ids import derive_replica_id
+
+
+class Segment(Struct, frozen=True):
+    """A log segment as stored in git: its commit id, statement and raw lines."""
+
+    oid: str
+    statement: SegmentStatement
+    lines: list[bytes]
+
+
+class ReadResult(Struct, frozen=True):
+    """The valid entries of a log in order, and the refusal that ended the read, if any."""
+
+    links: list[Link]
+    refusal: Refusal | None
+
+
+class MissingObjectRefusal(Refusal, frozen=True):
+    """A temporary refusal: an object is missing but may arrive later."""
+
+    name: str
+
+
+class InvalidSegmentError(DamagedError):
+    """A commit is not a valid segment of its log."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(
+            "damaged", message, "Run `waggle verify`, then `waggle sync` to fetch it again."
+        )
+
+
+class SegmentReader:
+    """Reads log segments from a repository."""
+
+    def __init__(self, objects: Repo) -> None:
+        self.objects = objects
+
+    def read_segment(self, oid: str, space: str, replica: str) -> Segment:
+        """Read and authenticate a segment, or raise InvalidSegmentError or MissingObjectError."""
+        try:
+            commit = self.objects.read_bytes(oid, SEGMENT_OBJECT_BYTES_MAX)
+            statement = verify_segment_commit(commit, space, replica)
+            lines = split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE, SEGMENT_BYTES_MAX))
+        except ValueError as error:
+            raise InvalidSegmentError(f"log segment {oid[:12]}: {error}") from error
+        return Segment(oid, statement, lines)
+
+    def get_signing_key(self, oid: str) -> str:
+        """Return the one-line public key that signed an already verified segment."""
+        header, _, text = self.objects.read_bytes(oid).partition(b"\n\n")
+        return format_public_key(verify_message(*_split_signature(header, text)))
+
+    def is_signed(self, oid: str) -> bool:
+        """Return whether a commit has a valid signature from any key. Rewritten commits do not."""
+        try:
+            self.get_signing_key(oid)
+        except (MissingObjectError, ValueError):
+            return False  # missing or unsigned
+        return True
+
+    def get_parents(self, oid: str) -> list[str]:
+        """Return all parents of a commit, or raise MissingObjectError."""
+        return _parse_header_parents(self.objects.read_bytes(oid).partition(b"\n\n")[0])
+
+    def get_last_timestamp(self, oid: str) -> int:
+        """Return the timestamp of the last entry in a verified segment, or 0 if it is unreadable."""
+        try:
+            return decode_envelope(
+                split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))[-1]
+            ).at
+        except (MissingObjectError, ValueError):
+            # Its objects are missing, which reading the chain reports in detail.
+            return 0
+
+    def find_content_tree(self, tip: str, timestamp: int) -> str | None:
+        """Return the `COMMIT:PATH` of the files attached to the entry with `timestamp`, or None."""
+        for oid, statement in self.walk_backward(tip):
+            lines = split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))
+            if decode_envelope(lines[0]).at > timestamp:
+                continue
+            for seq, line in enumerate(lines, statement.first):
+                if decode_envelope(line).at == timestamp:
+                    return f"{oid}:{CONTENT_DIR}/{seq}"
+            break
+        return None
+
+    def walk_backward(self, oid: str) -> Iterator[tuple[str, SegmentStatement]]:
+        """Yield unverified `(commit, statement)` pairs from the segment `oid` back to the first.
+
+        Raise InvalidSegmentError or MissingObjectError if the chain is broken.
+        """
+        commit_id: str | None = oid
+        next_first_seq = 2**62
+        while commit_id is not None:
+            try:
+                commit = self.objects.read_bytes(commit_id, SEGMENT_OBJECT_BYTES_MAX)
+                header, _, text = commit.partition(b"\n\n")
+                statement = parse_segment_message(text.decode())
+            except ValueError as error:
+                raise InvalidSegmentError(f"log segment {commit_id[:12]}: {error}") from error
+            if not 0 < statement.first <= statement.last < next_first_seq:
+                raise InvalidSegmentError(f"log segment {commit_id[:12]}: out of order")
+            next_first_seq = statement.first
+            yield commit_id, statement
+            commit_id = (
+                _parse_header_parents(header)[0]
+                if statement.first > 1 and _parse_header_parents(header)
+                else None
+            )
+
+    def read_links(
+        self, oid: str, space: str, replica: str, after: Head
+    ) -> Iterator[list[Link] | Refusal]:
+        """Yield the verified entries that follow `after`, one list per segment, up to `oid`.
+
+        If the chain is invalid, the last item is a Refusal.
+        """
+        for part in self.walk_forward(oid, space, replica, after):
+            yield part if isinstance(part, Refusal) else part[1]
+
+    def walk_forward(
+        self, oid: str, space: str, replica: str, after: Head
+    ) -> Iterator[tuple[str, list[Link]] | Refusal]:
+        """Yield each segment's commit id with its verified entries, like `read_links`."""
+        commit_ids: list[str] = []
+        head = after
+        try:
+            for commit_id, statement in self.walk_backward(oid):
+                if statement.last <= after.seq:
+                    break
+                commit_ids.append(commit_id)
+                if statement.first <= after.seq + 1:
+                    break
+            for commit_id in reversed(commit_ids):
+                result = validate_segment(
+                    head, *_skip_known_lines(self.read_segment(commit_id, space, replica), head)
+                )
+                if isinstance(result, Refusal):
+                    yield result
+                    return
+                yield commit_id, result
+                head = Head(result[-1].seq, result[-1].id, result[-1].envelope.at)
+        except MissingObjectError as error:
+            yield MissingObjectRefusal(head.seq + 1, f"object {error} is missing", error.name)
+        except InvalidSegmentError as error:
+            yield Refusal(head.seq + 1, str(error))
+
+    def read_all_links(self, oid: str, space: str, replica: str) -> ReadResult:
+        """Read and verify the whole chain that ends at `oid`."""
+        links: list[Link] = []
+        for part in self.read_links(oid, space, replica, make_initial_head(space, replica)):
+            if isinstance(part, Refusal):
+                return ReadResult(links, part)
+            links += part
+        return ReadResult(links, None)
+
+
+def verify_segment_commit(commit: bytes, space: str, replica: str) -> SegmentStatement:
+    """Return the statement of a raw segment commit that the log's own replica has signed.
+
+    Raise ValueError with the reason if the commit is not a segment of that log.
+    """
+    statement = parse_segment_message(commit.partition(b"\n\n")[2].decode())  # may raise ValueError
+    if not (statement.space == space and statement.replica == replica == get_commit_signer(commit)):
+        raise ValueError("signed for another log or by another device")
+    return statement
+
+
+def get_commit_signer(commit: bytes) -> str:
+    """Return the replica that signed a raw commit, or raise ValueError."""
+    header, _, text = commit.partition(b"\n\n")
+    return derive_replica_id(verify_message(*_split_signature(header, text)))
+
+
+def parse_commit_parents(commit: bytes) -> list[str]:
+    """Return the parent ids of a raw commit."""
+    return _parse_header_parents(commit.partition(b"\n\n")[0])
+
+
+def _parse_header_parents(header: bytes) -> list[str]:
+    return [row[7:].decode() for row in header.split(b"\n") if row.startswith(b"parent ")]
+
+
+def _skip_known_lines(segment: Segment, head: Head) -> tuple[SegmentStatement, list[bytes]]:
+    """Drop the lines up to `head`. The final chain hash must still match."""
+    first = segment.statement.first
+    if first > head.seq:
+        return segment.statement, segment.lines
+    original = segment.statement
+    remainder = SegmentStatement(
+        space=original.space,
+        replica=original.replica,
+        first=head.seq + 1,
+        last=original.last,
+        hash=original.hash,
+    )
+    return remainder, segment.lines[head.seq + 1 - first :]
+
+
+def _split_signature(header: bytes, text: bytes) -> tuple[str, bytes]:
+    """Split a commit into its armored signature and the signed payload."""
+    before, separator, rest = header.partition(b"\ngpgsig ")
+    if not separator:
+        raise ValueError("it is not signed")
+    rows = rest.split(b"\n")
+    count = 1
+    while count < len(rows) and rows[count].startswith(b" "):
+        count += 1
+    signature = b"\n".join([rows[0], *(row[1:] for row in rows[1:count])])
+    unsigned_header = b"\n".join([before, *rows[count:]])
+    return signature.decode("ascii"), unsigned_header + b"\n\n" + text
+
+
+# --- entries that exist only in this store -------------------------------------------------------
+# A store that was rolled back (a restored disk, a cloned machine) may commit segments before it
+# sees what its other copy wrote in the meantime. The log continues with one of the two histories.
+# Entries that exist only in this store's segments are read back so that they can be appended again
+# under the new replica.
+
+
+class _AttachmentFields(Struct):
+    """The fields of a log line that name its attached files."""
+
+    files: tuple[str, ...] = ()
+
+
+_attachment_decoder = msgspec.json.Decoder(_AttachmentFields)
+
+
+def collect_diverged_entries(objects: Repo, journal: Journal, space: str) -> list[PendingLine]:
+    """Return the entries in this journal's segments that no other history of the log contains.
+
+    They are ordered oldest first, and there are none unless the log is forked. The segments are
+    verified like any other replica's.
+    """
+    logs = SegmentReader(objects)
+    own_tip, other_tips = _split_own_tips(journal, space)
+    if own_tip is None or not other_tips:
+        return []
+    shared_segments = {
+        oid: statement for tip in other_tips for oid, statement in logs.walk_backward(tip)
+    }
+    after = make_initial_head(space, journal.replica)
+    for oid, statement in logs.walk_backward(own_tip):
+        if oid in shared_segments:
+            after = Head(statement.last, statement.hash, logs.get_last_timestamp(oid))
+            break
+    other_ids = {
+        link.id
+        for tip in other_tips
+        for _, links in _read_valid_segments(logs, tip, space, journal.replica, after)
+        for link in links
+    }
+    return [
+        build_pending_line(objects, logs, oid, link)
+        for oid, links in _read_valid_segments(logs, own_tip, space, journal.replica, after)
+        for link in links
+        if link.id not in other_ids
+    ]
+
+
+def collect_future_entries(
+    objects: Repo, journal: Journal, space: str, wall_ms: int
+) -> list[PendingLine]:
+    """Return the entries in this store's segments whose timestamps are in the future.
+
+    They were written while the clock was wrong, and every device would ignore them until that time.
+    Former replicas of this store are included, because they may have used the same clock.
+    """
+    logs = SegmentReader(objects)
+    tips_by_replica = {
+        replica: [oid for oid, _, _ in journal.get_tips(space, replica)]
+        for replica in journal.list_former_replicas()
+    }
+    tips_by_replica[journal.replica] = [oid for oid in _split_own_tips(journal, space)[:1] if oid]
+    return [
+        build_pending_line(objects, logs, oid, link)
+        for replica, tips in tips_by_replica.items()
+        if len(tips) == 1  # for a fork, the operator chooses the history
+        for oid, link in _iter_future_links(logs, tips[0], (space, replica), wall_ms)
+    ]
+
+
+def _iter_future_links(
+    logs: SegmentReader, tip: str, log: tuple[str, str], wall_ms: int
+) -> Iterator[tuple[str, Link]]:
+    """Yield the entries of a log that are in the future, each with its segment's commit id."""
+    after = make_initial_head(*log)
+    for oid, statement in logs.walk_backward(tip):
+        timestamp = logs.get_last_timestamp(oid)
+        if not is_in_future(timestamp, wall_ms):
+            after = Head(statement.last, statement.hash, timestamp)
+            break
+    for oid, links in _read_valid_segments(logs, tip, *log, after):
+        yield from ((oid, link) for link in links if is_in_future(link.envelope.at, wall_ms))
+
+
+def _split_own_tips(journal: Journal, space: str) -> tuple[str | None, list[str]]:
+    """Return the newest segment that this journal committed, and the tips of other histories."""
+    tips = sorted(journal.get_tips(space, journal.replica), key=lambda tip: (-tip[1], tip[0]))
+    own_tips = [oid for oid, seq, entry_id in tips if journal.get_id_at(space, seq) == entry_id]
+    return (own_tips[0] if own_tips else None), [oid for oid, _, _ in tips if oid not in own_tips]
+
+
+def _read_valid_segments(
+    logs: SegmentReader, oid: str, space: str, replica: str, after: Head
+) -> list[tuple[str, list[Link]]]:
+    """Return the segments that follow `after`, stopping at the first that fails verification."""
+    segments = []
+    for part in logs.walk_forward(oid, space, replica, after):
+        if isinstance(part, Refusal):
+            break
+        segments.append(part)
+    return segments
+
+
+def build_pending_line(objects: Repo, logs: SegmentReader, oid: str, link: Link) -> PendingLine:
+    """Prepare an entry of a segment, with its attached files and commits, to be appended again."""
+    try:
+        paths = _attachment_decoder.decode(link.line).files
+    except msgspec.DecodeError:
+        paths = ()  # an entry kind from a newer version, where `files` means something else
+    content = {path: objects.read_file(oid, f"{CONTENT_DIR}/{link.seq}/{path}") for path in paths}
+    # An entry mentions the id of each commit that is attached for it.
+    commits = [parent for parent in logs.get_parents(oid) if parent.encode() in link.line]
+    return PendingLine(encode_reappended_body(link.id, link.line), content=content, commits=commits)

@@ -1,0 +1,106 @@
+"""The stdio transport of the MCP server, which starts as soon as the process does.
+
+A dedicated thread reads the client's messages. Commands block, so they run on the main thread,
+where signals are delivered. This module imports almost nothing because the client is waiting.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from _queue import Empty, SimpleQueue
+
+from waggle.mcp.protocol import Session, load_schema_cache
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from typing import BinaryIO
+
+OPTIONS = frozenset({"--as", "--model", "--vendor", "--space"})
+SIGNAL_POLL_S = 1.0
+"""The longest delay in handling a signal that arrives just before a wait starts. Python interrupts
+a waiting thread only for signals that arrive during the wait.
+"""
+
+
+class WorkQueue:
+    """A queue of jobs that any thread can add to and one thread runs in order."""
+
+    def __init__(self) -> None:
+        self._queue: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
+
+    def enqueue(self, work: Callable[[], object]) -> None:
+        """Add a job. Any thread may call this."""
+        self._queue.put(work)
+
+    def run_until_closed(self) -> None:
+        """Run queued jobs until the queue is closed."""
+        while True:
+            try:
+                work = self._queue.get(timeout=SIGNAL_POLL_S)
+            except Empty:
+                continue  # any pending signal handler has now run
+            if work is None:
+                return
+            work()
+
+    def close(self) -> None:
+        """Make `run_until_closed` return after the queued jobs. Any thread may call this."""
+        self._queue.put(None)
+
+
+class StdioClient:
+    """The MCP client that started this process."""
+
+    def __init__(self, source: BinaryIO, sink: BinaryIO) -> None:
+        schema_cache = load_schema_cache()
+        self.queue = WorkQueue()
+        self.session = Session(
+            self._write_all,
+            self.queue.enqueue,
+            schema_cache["instructions"],
+            lambda: schema_cache["tools"],
+        )
+        self.disconnected = threading.Event()
+        """Set when the client closes stdin."""
+        self._source = source
+        self._sink = sink
+
+    def read_messages(self) -> None:
+        """Pass the client's lines to the session until it disconnects."""
+        for line in self._source:
+            self.session.receive_line(line)
+        self.disconnected.set()
+
+    def _write_all(self, data: bytes) -> None:
+        try:
+            while data:
+                data = data[self._sink.write(data) :]
+        except BrokenPipeError:
+            return  # the client has stopped reading
+
+
+_client: StdioClient | None = None
+
+
+def start_stdio_client() -> StdioClient:
+    """Start serving the client on stdin and stdout. Later calls return the same client.
+
+    Any other output of this process or its children goes to stderr, and their stdin is empty.
+    """
+    global _client  # noqa: PLW0603 - a process has only one stdin
+    if _client is None:
+        source, sink = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb", buffering=0)
+        with open(os.devnull, "rb") as devnull:
+            os.dup2(devnull.fileno(), 0)
+        os.dup2(2, 1)
+        _client = StdioClient(source, sink)
+        threading.Thread(target=_client.read_messages, daemon=True).start()
+    return _client
+
+
+def is_plain_invocation(arguments: Sequence[str]) -> bool:
+    """Return whether `arguments` will certainly start the server: no help and no errors."""
+    return len(arguments) % 2 == 0 and OPTIONS.issuperset(arguments[::2]) and sys.stdin is not None

@@ -1,0 +1,134 @@
+"""Merge overlapping changes with git, and resolve the one kind of conflict that waggle accepts.
+
+That conflict is two insertions at the same place, such as two candidates that each append a test.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection
+
+from msgspec import Struct
+
+from waggle.git.fsck import GITLINK
+from waggle.git.pack import compute_object_id
+from waggle.git.scratch import MARKER_CHARS, ScratchRepository
+from waggle.git.subprocess_git import TooLargeError
+from waggle.merge.tree_diff import FileEntry, list_changed_files
+
+MERGED_BYTES_MAX = 64 * 1024 * 1024
+"""A merged file is kept in memory until it is written, so a larger one counts as a conflict."""
+
+_MARKER = re.compile(rb"(?m)^([<|=>])\1{%d}(?: .*|\r)?\n" % (MARKER_CHARS - 1))
+
+
+class PathChange(Struct, frozen=True, kw_only=True):
+    """The new state of a path: a file, or None if it is deleted."""
+
+    path: str
+    """The `/`-separated path from the root. Invalid UTF-8 is surrogate-escaped."""
+    file: FileEntry | None
+    data: bytes | None = None
+    """The content of a file that was merged in memory, which git may not have yet."""
+
+
+class MergeConflict(Struct, frozen=True):
+    """The paths at which a change conflicts with a tree; `.` stands for the whole change."""
+
+    paths: tuple[str, ...]
+
+
+MergeResult = tuple[PathChange, ...] | MergeConflict
+Resolver = Callable[[bytes, bytes, bytes], bytes | None]
+"""Takes our lines, the base's and theirs in one conflict; returns what replaces them, or None."""
+
+
+def merge_trees(
+    scratch: ScratchRepository, ours: str, stored_blobs: Collection[str], resolve: Resolver
+) -> MergeResult:
+    """Run the merge prepared in `scratch`, and return how it changes the tree `ours`.
+
+    The changes carry the content of every file whose blob is not among `stored_blobs`.
+    """
+    outcome = scratch.merge()
+    if not outcome.is_clean and not outcome.only_content_conflicts:
+        return MergeConflict(outcome.conflicts or (".",))
+    files = list_changed_files(scratch.git, ours, outcome.tree)
+    marked = dict[str, FileEntry | None]()
+    if outcome.conflicts:
+        marked = list_changed_files(scratch.git, ours, scratch.merge_with_markers().tree)
+    changes, conflicts = list[PathChange](), list[str]()
+    for path in sorted({*files, *outcome.conflicts}):
+        try:
+            if path in outcome.conflicts:
+                change = _resolve_file(scratch, path, marked.get(path), resolve)
+            else:
+                change = _load_change(scratch, path, files[path], stored_blobs)
+        except TooLargeError:  # reported as a conflict, for a person or an agent to resolve
+            change = None
+        if change is None:
+            conflicts.append(path)
+        else:
+            changes.append(change)
+    return MergeConflict(tuple(conflicts)) if conflicts else tuple(changes)
+
+
+def _load_change(
+    scratch: ScratchRepository, path: str, file: FileEntry | None, stored_blobs: Collection[str]
+) -> PathChange:
+    if file is None or file.mode == GITLINK or file.blob in stored_blobs:
+        return PathChange(path=path, file=file)
+    return PathChange(
+        path=path, file=file, data=scratch.objects.read_bytes(file.blob, MERGED_BYTES_MAX)
+    )
+
+
+def _resolve_file(
+    scratch: ScratchRepository, path: str, marked: FileEntry | None, resolve: Resolver
+) -> PathChange | None:
+    """Resolve every conflict in a file, or return None. Binary files never get markers."""
+    if marked is None:
+        return None
+    parts = _MARKER.split(scratch.objects.read_bytes(marked.blob, MERGED_BYTES_MAX))
+    markers, texts = parts[1::2], parts[::2]
+    if not markers or b"".join(markers) != b"<|=>" * (len(markers) // 4):
+        return None
+    merged = [texts[0]]
+    for index in range(1, len(texts), 4):
+        ours, base, theirs, following = texts[index : index + 4]
+        resolved = resolve(ours, base, theirs)
+        if resolved is None:
+            return None
+        merged += [resolved, following]
+    data = b"".join(merged)
+    return PathChange(
+        path=path, file=FileEntry(marked.mode, compute_object_id("blob", data)), data=data
+    )
+
+
+def keep_both_insertions(ours: bytes, base: bytes, theirs: bytes) -> bytes | None:
+    """Return our insertion followed by theirs, or None if a side changed or deleted a line.
+
+    Also return None if one insertion contains the other. The change may have been applied before,
+    for example by a squash merge, so neither repeating nor dropping its lines is safe.
+    """
+    if base or _find_lines(ours, theirs) or _find_lines(theirs, ours):
+        return None
+    return ours + theirs
+
+
+def remove_insertion(ours: bytes, base: bytes, theirs: bytes) -> bytes | None:
+    """Undo `keep_both_insertions` for a revert, in which `base` is the insertion to remove.
+
+    Return None unless `ours` still has those lines, unchanged and exactly once.
+    """
+    offsets = _find_lines(ours, base) if base and not theirs else []
+    if len(offsets) != 1:
+        return None
+    return ours[: offsets[0]] + ours[offsets[0] + len(base) :]
+
+
+def _find_lines(text: bytes, lines: bytes) -> list[int]:
+    """Return the offsets of the first and last occurrences of whole `lines` in `text`."""
+    text, lines = b"\n" + text, b"\n" + lines
+    return sorted({text.find(lines), text.rfind(lines)} - {-1})

@@ -1,0 +1,440 @@
+"""Install or remove agent configuration. Changes are planned first, so an error changes nothing."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.onboarding.jsonc import JsonEntry
+from waggle.onboarding.managed_blocks import (
+    EditResult,
+    ManagedBlock,
+    MarkedLines,
+    TomlEntry,
+    UnsafeEditError,
+)
+from waggle.onboarding.skill import SECTION, SKILL
+from waggle.utils.files import open_atomic_write, translate_write_errors
+from waggle.utils.model import Model
+
+# --- files ---------------------------------------------------------------------------------------
+# Reading and replacing the user's files in a working tree.
+
+FILE_BYTES_MAX = 4 * 1024 * 1024
+"""A larger file is unlikely to be a settings or instructions file."""
+
+
+def resolve_work_tree_path(work_tree: str, path: str) -> str:
+    """Return the real path of `path` in the working tree, following symbolic links.
+
+    Raise UnsafeEditError if it is outside the working tree or inside `.git`.
+    """
+    root, real_path = os.path.realpath(work_tree), os.path.realpath(os.path.join(work_tree, path))
+    if not real_path.startswith(os.path.join(root, "")):
+        raise UnsafeEditError(f"it is a symbolic link to {real_path}, outside the repository")
+    if os.path.relpath(real_path, root).split(os.sep)[0] == ".git":
+        raise UnsafeEditError("it is a symbolic link into .git")
+    return real_path
+
+
+def read_text_file(path: str) -> str | None:
+    """Return a file's text with its original line endings, or None if it does not exist.
+
+    Raise UnsafeEditError if it is too large or not UTF-8, and OSError if it is unreadable.
+    """
+    try:
+        with open(path, "rb") as file:
+            raw = file.read(FILE_BYTES_MAX + 1)
+    except FileNotFoundError:
+        return None
+    if len(raw) > FILE_BYTES_MAX:
+        raise UnsafeEditError(f"it is larger than {FILE_BYTES_MAX} bytes")
+    try:
+        return raw.decode()
+    except UnicodeDecodeError as error:
+        raise UnsafeEditError(
+            f"it is not valid UTF-8 ({error.reason} at byte {error.start})"
+        ) from error
+
+
+def write_or_delete_file(path: str, text: str | None) -> None:
+    """Atomically replace a file, or delete it and its empty parent directories if `text` is None.
+
+    Permissions are preserved. On failure, raise `environment` and leave the file unchanged.
+    """
+    with translate_write_errors(path):
+        if text is None:
+            os.remove(path)
+            _remove_empty_dirs(os.path.dirname(path))
+            return
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open_atomic_write(path) as file:
+        file.write(text.encode())
+
+
+def _remove_empty_dirs(directory: str) -> None:
+    """Remove `directory` and its parents while they are empty. Git does not track empty ones."""
+    while not os.listdir(directory):
+        os.rmdir(directory)
+        directory = os.path.dirname(directory)
+
+
+# --- presets -------------------------------------------------------------------------------------
+# The files in a working tree from which each agent reads its MCP servers and instructions.
+#
+# Only files inside the repository are listed; waggle does not touch the user's home directory.
+# Sources, as of November 2026:
+#
+# - Claude Code: https://code.claude.com/docs/en/mcp (project scope: `.mcp.json`) and
+#   https://code.claude.com/docs/en/memory (`CLAUDE.md` or `.claude/CLAUDE.md`). For what it may do
+#   without asking, see https://code.claude.com/docs/en/permissions (`permissions.allow`;
+#   `mcp__SERVER` covers all of a server's tools).
+# - Codex: https://developers.openai.com/codex/mcp (`mcp_servers` in `.codex/config.toml`, which is
+#   read only in trusted projects; without a server's `default_tools_approval_mode`, `codex exec`
+#   cancels every write: https://github.com/openai/codex/pull/17843) and https://agents.md.
+# - Gemini CLI: https://geminicli.com/docs/tools/mcp-server (`mcpServers` in
+#   `.gemini/settings.json`; `trust` skips the confirmation for a server's tools) and
+#   https://geminicli.com/docs/cli/gemini-md (`GEMINI.md`).
+# - Cursor: https://cursor.com/docs/mcp (`.cursor/mcp.json`) and https://cursor.com/docs/rules
+#   (`AGENTS.md`).
+# - OpenCode: https://opencode.ai/docs/mcp-servers (`mcp` in `opencode.json` or `opencode.jsonc`,
+#   which version 2 also reads, according to https://opencode.ai/docs/migrate-v1) and
+#   https://opencode.ai/docs/rules (`AGENTS.md`).
+# - Copilot CLI: `copilot mcp --help` (`.mcp.json` or `.github/mcp.json`, in Claude Code's format).
+# - Copilot in VS Code: https://code.visualstudio.com/docs/agents/reference/mcp-configuration
+#   (`servers` in `.vscode/mcp.json`) and
+#   https://code.visualstudio.com/docs/agent-customization/custom-instructions (`AGENTS.md`).
+
+MCP_SERVER_NAME = "waggle"
+"""The name of the MCP server."""
+COMMAND, ARGUMENTS = "waggle", ("mcp",)
+_STDIO_SERVER = {"command": COMMAND, "args": [*ARGUMENTS]}
+
+
+class Preset(Struct, frozen=True, kw_only=True):
+    """The files that one agent reads, relative to the working tree. The first existing is used."""
+
+    name: str
+    server_files: tuple[str, ...]
+    """The files that may list MCP servers. The first is created if none exists."""
+    server_entry: ManagedBlock
+    instruction_files: tuple[str, ...]
+    extra_block: tuple[str, ManagedBlock] | None = None
+    """Another file and its block: a permission, or the server for another edition of the agent."""
+    skill_file: str = ".agents/skills/waggle/SKILL.md"
+    """The path of the skill; see https://agentskills.io/specification."""
+    note: str | None = None
+    """Any further step that the user must take."""
+
+    @property
+    def blocks(self) -> Iterator[tuple[tuple[str, ...], ManagedBlock]]:
+        """All blocks that the agent needs, each with the files that may contain it."""
+        yield self.server_files, self.server_entry
+        if self.extra_block is not None:
+            yield (self.extra_block[0],), self.extra_block[1]
+        yield self.instruction_files, SECTION
+        yield (self.skill_file,), SKILL
+
+
+_CODEX_SERVER = TomlEntry(
+    parent_key="mcp_servers",
+    name=MCP_SERVER_NAME,
+    marked=MarkedLines(
+        begin="# waggle:begin",
+        end="# waggle:end",
+        body=" (written by `waggle init`)\n[mcp_servers.waggle]\n"
+        'command = "waggle"\nargs = ["mcp"]\ndefault_tools_approval_mode = "approve"',
+    ),
+    inline='mcp_servers.waggle = { command = "waggle", args = ["mcp"], '
+    'default_tools_approval_mode = "approve" }',
+)
+_AGENTS_MD = ("AGENTS.md",)
+PRESETS = {
+    preset.name: preset
+    for preset in (
+        Preset(
+            name="claude",
+            server_files=(".mcp.json",),
+            server_entry=JsonEntry(
+                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
+            ),
+            instruction_files=("CLAUDE.md", ".claude/CLAUDE.md"),
+            skill_file=".claude/skills/waggle/SKILL.md",
+            extra_block=(
+                ".claude/settings.json",
+                JsonEntry(
+                    parent_key="permissions", name="allow", value=[f"mcp__{MCP_SERVER_NAME}"]
+                ),
+            ),
+            note="Claude Code will ask once whether to trust this project's MCP servers",
+        ),
+        Preset(
+            name="codex",
+            server_files=(".codex/config.toml",),
+            server_entry=_CODEX_SERVER,
+            instruction_files=_AGENTS_MD,
+            note=(
+                "Codex reads .codex/config.toml only in projects that you trust; to enable "
+                "waggle for all projects, run `codex mcp add waggle -- waggle mcp`"
+            ),
+        ),
+        Preset(
+            name="gemini",
+            server_files=(".gemini/settings.json",),
+            server_entry=JsonEntry(
+                parent_key="mcpServers",
+                name=MCP_SERVER_NAME,
+                value={**_STDIO_SERVER, "trust": True},
+                legacy_values=(_STDIO_SERVER,),
+            ),
+            instruction_files=("GEMINI.md",),
+        ),
+        Preset(
+            name="cursor",
+            server_files=(".cursor/mcp.json",),
+            server_entry=JsonEntry(
+                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
+            ),
+            instruction_files=_AGENTS_MD,
+            note=(
+                "in Cursor, enable the server in the settings and allow its tools to run without "
+                "confirmation"
+            ),
+        ),
+        Preset(
+            name="opencode",
+            server_files=("opencode.json", "opencode.jsonc"),
+            server_entry=JsonEntry(
+                parent_key="mcp",
+                name=MCP_SERVER_NAME,
+                value={"type": "local", "command": [COMMAND, *ARGUMENTS], "enabled": True},
+            ),
+            instruction_files=_AGENTS_MD,
+        ),
+        Preset(
+            name="copilot",
+            server_files=(".mcp.json", ".github/mcp.json"),
+            server_entry=JsonEntry(
+                parent_key="mcpServers", name=MCP_SERVER_NAME, value=_STDIO_SERVER
+            ),
+            instruction_files=_AGENTS_MD,
+            extra_block=(
+                ".vscode/mcp.json",
+                JsonEntry(
+                    parent_key="servers",
+                    name=MCP_SERVER_NAME,
+                    value={"type": "stdio", **_STDIO_SERVER},
+                ),
+            ),
+            note=(
+                "Copilot CLI reads .mcp.json only in directories that you trust; in VS Code, "
+                "start the server once from .vscode/mcp.json and allow its tools when prompted"
+            ),
+        ),
+    )
+}
+"""The presets, by the names that `waggle init --agent` accepts."""
+
+
+Action = Literal["made", "changed", "unchanged", "taken out", "removed"]
+"""What happened to a file.
+
+It was created, waggle's block was added or updated, nothing changed, the block was removed, or the
+whole file was deleted because it contained nothing else.
+"""
+
+
+class Change(Model, frozen=True, kw_only=True):
+    """The change made to one file."""
+
+    path: str
+    """The path relative to the working tree."""
+    action: Action
+    note: str | None = None
+
+
+class _EditedFile(Struct):
+    """A file's current and planned content. None means that the file does not exist."""
+
+    path: str
+    before: str | None
+    after: str | None
+    notes: list[str] = []
+
+    def describe_change(self, *, remove: bool) -> Change:
+        """Return the change that is planned for this file."""
+        action: Action = "taken out" if remove else "changed"
+        if self.before == self.after:
+            action = "unchanged"
+        elif self.before is None:
+            action = "made"
+        elif self.after is None:
+            action = "removed"
+        return Change(path=self.path, action=action, note="; ".join(self.notes) or None)
+
+
+class EditPlan(Struct, frozen=True):
+    """A set of changes that can all be applied."""
+
+    files: Mapping[str, _EditedFile]
+    """The files, by their real paths."""
+    notes: tuple[str, ...]
+    """Additional notes for the user."""
+    remove: bool
+
+    def apply(self) -> list[Change]:
+        """Write the files that have changed and return the changes.
+
+        Stop at the first failure and skip the remaining files. Raise `environment` if a file cannot
+        be written, and `would_lose` if it was modified after planning.
+        """
+        for real_path, file in self.files.items():
+            if file.before != file.after:
+                if _has_changed_on_disk(real_path, file):
+                    raise WaggleError(
+                        "would_lose",
+                        f"{file.path} was just modified by another process",
+                        "Run the command again; the changes made so far are kept.",
+                    )
+                write_or_delete_file(real_path, file.after)
+        return [file.describe_change(remove=self.remove) for file in self.files.values()]
+
+
+def find_presets(names: Iterable[str]) -> list[Preset]:
+    """Return the presets for `names` without duplicates. Raise `invalid` for an unknown name."""
+    presets = []
+    for name in dict.fromkeys(names):
+        if name not in PRESETS:
+            raise WaggleError(
+                "invalid", f"unknown agent {name!r}", f"Choose one of: {', '.join(PRESETS)}."
+            )
+        presets.append(PRESETS[name])
+    return presets
+
+
+def plan_edits(work_tree: str | None, presets: Sequence[Preset], *, remove: bool) -> EditPlan:
+    """Plan the edits that add or `remove` the configuration for `presets`, without writing.
+
+    Raise `invalid` if the repository is bare or a file cannot be edited safely, and `environment`
+    if a file is unreadable.
+    """
+    if work_tree is None:
+        raise WaggleError(
+            "invalid",
+            "a bare repository has no working tree for agent configuration",
+            "Run this command in a clone or a worktree of the repository.",
+        )
+    edited_files: dict[str, _EditedFile] = {}
+    notes = [] if remove else [preset.note for preset in presets if preset.note]
+    for paths, block in (item for preset in presets for item in preset.blocks):
+        other_agents = _find_other_users(work_tree, paths, block, presets) if remove else []
+        if other_agents:
+            notes.append(
+                f"{_choose_existing_path(work_tree, paths)} was kept because it is still used by "
+                f"{', '.join(other_agents)}"
+            )
+        else:
+            _plan_block_edit(work_tree, paths, block, edited_files, remove=remove)
+    return EditPlan(edited_files, tuple(dict.fromkeys(notes)), remove)
+
+
+def _choose_existing_path(work_tree: str, paths: Sequence[str]) -> str:
+    """Return the first of `paths` that exists, or else the first one."""
+    return next(
+        (path for path in paths if os.path.lexists(os.path.join(work_tree, path))), paths[0]
+    )
+
+
+def _plan_block_edit(
+    work_tree: str,
+    paths: Sequence[str],
+    block: ManagedBlock,
+    edited_files: dict[str, _EditedFile],
+    *,
+    remove: bool,
+) -> None:
+    """Plan the edit for one block, on top of the edits already planned for its file."""
+    path = _choose_existing_path(work_tree, paths)
+    try:
+        real_path = resolve_work_tree_path(work_tree, path)
+        if real_path not in edited_files:
+            text = _read_or_raise(real_path, path)
+            edited_files[real_path] = _EditedFile(path, text, text)
+        file = edited_files[real_path]
+        if not remove:
+            edited = block.add(file.after)
+        else:
+            edited = EditResult(None) if file.after is None else block.remove(file.after)
+    except UnsafeEditError as error:
+        manual_step = "remove waggle's content" if remove else f"add {block.manual_hint}"
+        raise WaggleError(
+            "invalid",
+            f"cannot edit {path}: {error}",
+            f"Nothing was changed. Fix the file and try again, or {manual_step} manually.",
+        ) from error
+    file.after = edited.text
+    if edited.note is not None:
+        file.notes.append(edited.note)
+
+
+def _read_or_raise(real_path: str, path: str) -> str | None:
+    """Return a file's text. Raise UnsafeEditError, or `environment` if it is unreadable."""
+    try:
+        return read_text_file(real_path)
+    except OSError as error:
+        raise WaggleError(
+            "environment",
+            f"cannot read {path}: {error.strerror}",
+            "Make sure that it is a readable file, then try again.",
+        ) from error
+
+
+def _has_changed_on_disk(real_path: str, file: _EditedFile) -> bool:
+    """Return whether the file has been modified since the edit was planned."""
+    try:
+        return _read_or_raise(real_path, file.path) != file.before
+    except UnsafeEditError:
+        return True  # it was editable text when the plan was made
+
+
+def _find_other_users(
+    work_tree: str, paths: Sequence[str], block: ManagedBlock, removed_presets: Sequence[Preset]
+) -> list[str]:
+    """Return the remaining installed agents that use the same block in the same file."""
+    real_path = _resolve_chosen_path(work_tree, paths)
+    return [
+        other.name
+        for other in PRESETS.values()
+        if other not in removed_presets
+        and any(
+            other_block == block and _resolve_chosen_path(work_tree, other_paths) == real_path
+            for other_paths, other_block in other.blocks
+        )
+        and _is_installed(work_tree, other)
+    ]
+
+
+def _resolve_chosen_path(work_tree: str, paths: Sequence[str]) -> str:
+    return os.path.realpath(os.path.join(work_tree, _choose_existing_path(work_tree, paths)))
+
+
+def _is_installed(work_tree: str, preset: Preset) -> bool:
+    """Return whether all of an agent's server blocks exist, including unshared ones."""
+    server_blocks = [item for item in preset.blocks if item[1] not in (SECTION, SKILL)]
+    try:
+        texts = [
+            read_text_file(
+                resolve_work_tree_path(work_tree, _choose_existing_path(work_tree, paths))
+            )
+            for paths, _ in server_blocks
+        ]
+        return all(
+            text is not None and block.is_present_in(text)
+            for text, (_, block) in zip(texts, server_blocks, strict=True)
+        )
+    except (UnsafeEditError, OSError):
+        return False  # waggle did not set up an unreadable file

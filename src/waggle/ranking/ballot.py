@@ -1,0 +1,463 @@
+"""Load the data needed to rank one task's candidates, without scanning individual votes."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.log.entry import format_writer
+from waggle.ranking import candidates, checks, projection, rulings, tiebreak, votes
+from waggle.ranking.candidates import ProposedCandidate, get_unverified_family
+from waggle.ranking.checks import MUTATED_TESTS, NEVER, PEER_TESTS, CheckResult
+from waggle.ranking.rulings import RulingInForce
+from waggle.ranking.track_records import (
+    EMPTY_TRACK_RECORDS,
+    TrackRecords,
+    VoterGroup,
+    compute_track_records,
+)
+from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.utils.text import escape_confusables
+from waggle.view.view import lookup_interned_names
+
+
+class VoteTally(Struct, frozen=True, gc=False):
+    """The aggregated votes of one voter group on a candidate."""
+
+    group: VoterGroup
+    n: int
+    ups: int
+    downs: int
+    pro: int
+    """The sum of `score - 50` over all scores above 50."""
+    con: int
+    """The sum of `50 - score` over all scores below 50."""
+
+
+class CheckSummary(Struct, frozen=True):
+    """A candidate's results in the task's own tests, as run by trusted devices."""
+
+    passed: int = 0
+    failed: int = 0
+    flaky: int = 0
+    passed_at: int = 0
+    """When the last command first passed, or 0 if a command fails or none ran."""
+    tests: int = 0
+    """The number of test cases that ran, or 0 if the runner does not report it."""
+    fails: int = 0
+    fixes: int = 0
+    breaks: int = 0
+    breaks_edited: int = 0
+    """How many of the broken tests the candidate itself edits."""
+    restored_paths: tuple[str, ...] = ()
+    """Non-test files that the candidate changed and that were restored to the base for testing."""
+    edited_tests: tuple[str, ...] = ()
+    right_answers: int = 0
+    """The number of tie-break answers that it matches. They are included in `passed`."""
+    wrong_answers: int = 0
+    cheated_test: str = ""
+    """A mutated test that it passes although no honest change can."""
+    failed_peer_test: str = ""
+    """A test from another candidate that it fails and most candidates pass."""
+    skipped_commands: int = 0
+    """The number of commands that ran on other candidates but not on this one."""
+    lacks_cheat_check: bool = False
+    """Whether it passes but, unlike other candidates, was not checked for hard-coded answers."""
+
+
+UNTESTED = CheckSummary()
+_NO_VOTES = VoteTally(VoterGroup(""), 0, 0, 0, 0, 0)
+
+
+class BallotCandidate(ProposedCandidate, frozen=True):
+    """A candidate with all the data that the ranking rules use."""
+
+    group: VoterGroup
+    """The author's voter group."""
+    votes: tuple[VoteTally, ...] = ()
+    opinions: tuple[VoteTally, ...] = ()
+    """Implicit votes of groups that ran their own commands on the candidate but cast no vote."""
+    checks: CheckSummary = UNTESTED
+    rejected: str | None = None
+    """The operator's reason for rejecting it, or None if it is not rejected."""
+    local_replica: str | None = None
+    """The reader's replica, or None to treat every author as local."""
+    verdict: Verdict | None = None
+    """The latest verdict of a trusted device; None if there is none."""
+
+    @property
+    def name(self) -> str:
+        """The author's display name on this device."""
+        local_replica = (
+            self.author.partition("/")[0] if self.local_replica is None else self.local_replica
+        )
+        return format_writer(self.author, local_replica)
+
+    @property
+    def vote_count(self) -> int:
+        return sum(tally.n for tally in self.votes)
+
+
+class Ballot(Struct, frozen=True):
+    """All candidates of a task, and its rulings with the newest first."""
+
+    task: str
+    candidates: tuple[BallotCandidate, ...]
+    rulings: tuple[RulingInForce, ...] = ()
+    track_records: TrackRecords = EMPTY_TRACK_RECORDS
+
+    def get_candidate(self, candidate_id: str) -> BallotCandidate:
+        return next(entry for entry in self.candidates if entry.id == candidate_id)
+
+    @property
+    def current(self) -> tuple[BallotCandidate, ...]:
+        """The candidates that their authors have not superseded, plus the one a ruling selects."""
+        by_id = {candidate.id: candidate for candidate in self.candidates}
+        ruled_for = {ruling.candidate for ruling in self.rulings[:1]}
+        superseded = {
+            older.id
+            for candidate in self.candidates
+            if candidate.supersedes
+            and (older := by_id.get(candidate.supersedes))
+            and older.author == candidate.author
+            # Outside a race, anyone can publish under an agent's name.
+            and older.raced <= candidate.raced
+        }
+        superseded -= ruled_for
+        return tuple(candidate for candidate in self.candidates if candidate.id not in superseded)
+
+
+_ANSWER_ENVIRONMENT = "answer"
+"""The environment name for checks against tie-break answers. Older logs use it too."""
+_decode_names = msgspec.json.Decoder(list[str]).decode
+
+
+def read_ballot(
+    db: sqlite3.Connection,
+    task: str,
+    trusted_replicas: Iterable[str] = (),
+    local_replica: str | None = None,
+) -> Ballot:
+    """Read a task's ballot from an up-to-date view. The same entries give the same ballot.
+
+    Only test runs by `trusted_replicas` are used as evidence. `local_replica` is the reader's own.
+    """
+    trusted = frozenset(trusted_replicas)
+    if db.in_transaction:
+        return _read_ballot_with_votes(db, task, trusted, local_replica)
+    # Use one transaction, since another process may update or rebuild the view between queries.
+    db.execute("BEGIN")
+    try:
+        return _read_ballot_with_votes(db, task, trusted, local_replica)
+    finally:
+        db.execute("COMMIT")
+
+
+def _read_ballot_with_votes(
+    db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str], local_replica: str | None
+) -> Ballot:
+    cached = _get_cached_ballot(db, task, trusted_replicas)
+    tallies_by_number = _read_vote_tallies(db, cached.numbers, cached.ballot.track_records)
+    entries = []
+    for number, candidate in zip(cached.numbers, cached.ballot.candidates, strict=True):
+        tallies, opinions = tallies_by_number.get(number, ()), candidate.opinions
+        if tallies and opinions:
+            voted = {tally.group.key for tally in tallies}
+            opinions = tuple(opinion for opinion in opinions if opinion.group.key not in voted)
+        entries.append(
+            replace(candidate, votes=tuple(tallies), opinions=opinions, local_replica=local_replica)
+        )
+    return replace(cached.ballot, candidates=tuple(entries))
+
+
+class _CachedBallot(Struct, frozen=True):
+    """A ballot without its votes. Most entries are votes, and they change nothing else in it."""
+
+    version: int | None
+    """The fold's state version when the ballot was read."""
+    ballot: Ballot
+    numbers: Sequence[int]
+    """The numbers that identify the candidates in the vote tables, in ballot order."""
+
+
+_CACHE_ENTRIES_MAX = 16
+_ballot_cache: dict[tuple[str, frozenset[str]], _CachedBallot] = {}
+
+
+def _get_cached_ballot(
+    db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str]
+) -> _CachedBallot:
+    """Return the cached ballot without votes, and reload it if the fold's state has changed."""
+    version, cached = projection.get_state_version(db), _ballot_cache.get((task, trusted_replicas))
+    if cached is None or version is None or cached.version != version:
+        if len(_ballot_cache) >= _CACHE_ENTRIES_MAX:
+            _ballot_cache.clear()
+        cached = _ballot_cache[task, trusted_replicas] = _CachedBallot(
+            version, *_read_ballot_without_votes(db, task, trusted_replicas)
+        )
+    return cached
+
+
+def _read_ballot_without_votes(
+    db: sqlite3.Connection, task: str, trusted_replicas: frozenset[str]
+) -> tuple[Ballot, list[int]]:
+    track_records = compute_track_records(db, trusted_replicas, task)
+    rows = candidates.list_for_task(db, task, trusted_replicas)
+    runs = checks.read_checks_by_others(db, {row.number: row.author for row in rows})
+    for number, answers in _read_answer_checks(
+        db, {row.number: task for row in rows}, trusted_replicas
+    ).items():
+        runs.setdefault(number, []).extend(answers)
+    test_runs_by_number = {
+        number: [
+            item
+            for item in results
+            if item.is_test_run and item.checker.partition("/")[0] in trusted_replicas
+        ]
+        for number, results in runs.items()
+    }
+    expected_checks = frozenset(
+        [
+            _get_comparable_check_name(item)
+            for test_runs in test_runs_by_number.values()
+            for item in test_runs
+        ]
+    )
+    entries, rejections = [], rulings.get_rejections(db, task)
+    verdicts = read_verdicts(db, [row.fields[0] for row in rows], trusted_replicas)
+    for row in rows:
+        results, test_runs = runs.get(row.number, ()), test_runs_by_number.get(row.number)
+        extra_fields: tuple[Any, ...] = (
+            track_records.get_group(row.family),
+            (),
+            _derive_implicit_votes(
+                [item for item in results if not test_runs or item not in test_runs], track_records
+            )
+            if results
+            else (),
+            _summarize_checks(test_runs, expected_checks) if test_runs else UNTESTED,
+        )
+        item = BallotCandidate(*row.fields, *extra_fields)
+        if item.id in verdicts:
+            item = replace(item, verdict=verdicts[item.id])
+        rejection = rejections.get(item.id)
+        entries.append(replace(item, rejected=rejection.reason) if rejection else item)
+    ballot = Ballot(task, tuple(entries), tuple(rulings.list_for_task(db, task)), track_records)
+    return ballot, [row.number for row in rows]
+
+
+def _read_vote_tallies(
+    db: sqlite3.Connection, candidate_numbers: Sequence[int], track_records: TrackRecords
+) -> dict[int, list[VoteTally]]:
+    """Return one tally per voter group for each candidate, keyed by candidate number."""
+    numbers, families, *sums = votes.read_tallies(db, candidate_numbers)
+    groups = {
+        number: track_records.get_group(text)
+        for number, text in lookup_interned_names(db, {*families}).items()
+    }
+    tallies: dict[int, dict[str, VoteTally]] = defaultdict(dict)
+    for number, family, n, ups, downs, pro, con in zip(numbers, families, *sums, strict=True):
+        group, cells = groups[family], tallies[number]
+        previous = cells.get(group.key, _NO_VOTES)  # several families can share a group
+        cells[group.key] = VoteTally(
+            group,
+            previous.n + n,
+            previous.ups + ups,
+            previous.downs + downs,
+            previous.pro + pro,
+            previous.con + con,
+        )
+    return {
+        number: [tally for _, tally in sorted(cells.items())] for number, cells in tallies.items()
+    }
+
+
+def _read_answer_checks(
+    db: sqlite3.Connection, tasks: Mapping[int, str], trusted_replicas: frozenset[str]
+) -> dict[int, list[CheckResult]]:
+    """Return the checks against tie-break answers. An operator's answers override a judge's."""
+    results: dict[int, tuple[list[CheckResult], list[CheckResult]]] = {}
+    for graded in tiebreak.grade_values(db, tasks):
+        if graded.device in trusted_replicas:
+            right = graded.right
+            run = CheckResult(
+                graded.device,
+                1,
+                graded.call,
+                _ANSWER_ENVIRONMENT,
+                right,
+                0 if right else NEVER,
+                graded.at,
+            )
+            results.setdefault(graded.candidate, ([], []))[graded.signed].append(run)
+    return {
+        number: operator_results or judge_results
+        for number, (judge_results, operator_results) in results.items()
+    }
+
+
+def _derive_implicit_votes(
+    runs: Iterable[CheckResult], track_records: TrackRecords
+) -> tuple[VoteTally, ...]:
+    failed: dict[str, tuple[VoterGroup, bool]] = {}
+    for run in runs:
+        group = track_records.get_group(get_unverified_family(run.checker))
+        failed_before = failed.get(group.key, (group, False))[1]
+        failed[group.key] = group, failed_before or run.failed > run.passed * run.first_pass
+    return tuple(
+        VoteTally(
+            group, 1, int(not has_failed), int(has_failed), 50 * (not has_failed), 50 * has_failed
+        )
+        for _, (group, has_failed) in sorted(failed.items())
+    )
+
+
+def _get_comparable_check_name(run: CheckResult) -> str:
+    """Return the name by which a run is compared across candidates, or "" if only some get it."""
+    if run.environment == MUTATED_TESTS:
+        return MUTATED_TESTS
+    return "" if run.environment in {_ANSWER_ENVIRONMENT, PEER_TESTS} else run.command
+
+
+def _summarize_checks(runs: Sequence[CheckResult], expected_checks: frozenset[str]) -> CheckSummary:
+    """Summarize a candidate's test runs by command.
+
+    `expected_checks` names the checks of all candidates. A command that ran in several environments
+    is counted once, with its worst result.
+    """
+    commands: dict[str, dict[str, list[CheckResult]]] = {}
+    for run in runs:
+        if run.environment not in {MUTATED_TESTS, PEER_TESTS}:
+            commands.setdefault(run.command, {}).setdefault(run.environment, []).append(run)
+    cheated_test, failed_peer_test = (
+        _find_failing_test_name(runs, environment) for environment in (MUTATED_TESTS, PEER_TESTS)
+    )
+    passed = failed = flaky = passed_at = 0
+    answers = [0, 0]
+    counted: list[CheckResult] = []
+    worst: list[CheckResult] = []
+    for environments in commands.values():
+        outcomes = [
+            _summarize_command_runs(environment_runs) for environment_runs in environments.values()
+        ]
+        fails = any(outcome.fails for outcome in outcomes)
+        passed += not fails
+        failed += fails
+        flaky += any(outcome.flaky for outcome in outcomes)
+        passed_at = max(passed_at, *[outcome.since for outcome in outcomes])
+        answers[fails] += _ANSWER_ENVIRONMENT in environments
+        command_runs = [run for outcome in outcomes for run in outcome.runs]
+        counted += command_runs
+        worst.append(min(command_runs, key=_run_sort_key))
+    failed += bool(cheated_test)
+    skipped = expected_checks - {"", *map(_get_comparable_check_name, runs)}
+    return CheckSummary(
+        passed,
+        failed,
+        flaky,
+        0 if failed else passed_at,
+        sum([result.tests or 0 for result in worst]),
+        sum([result.fails for result in worst]),
+        sum([result.fixes for result in worst]),
+        sum([result.breaks for result in worst]),
+        sum([result.breaks_edited for result in worst]),
+        _merge_path_lists([result.restored_paths for result in counted]),
+        _merge_path_lists([result.edited_tests for result in counted]),
+        right_answers=answers[0],
+        wrong_answers=answers[1],
+        cheated_test=cheated_test,
+        failed_peer_test=failed_peer_test,
+        skipped_commands=len(skipped - {MUTATED_TESTS}),
+        lacks_cheat_check=MUTATED_TESTS in skipped and not failed,
+    )
+
+
+class _CommandOutcome(Struct, frozen=True):
+    """The outcome of a command in one environment, with the runs that determine it."""
+
+    fails: bool
+    flaky: bool
+    since: int
+    """When it first passed, or 0 if it never did."""
+    runs: Sequence[CheckResult]
+
+
+def _summarize_command_runs(runs: Sequence[CheckResult]) -> _CommandOutcome:
+    """Summarize the runs of one command in one environment.
+
+    A command that failed and has passed ever since is treated as fixed: a service was down, or the
+    task's limits were too tight. A command that fails after passing is flaky and is treated as
+    failed.
+    """
+    passing = [run for run in runs if run.passed]
+    since = min([run.first_pass for run in passing], default=0)
+    fails = max([run.failed for run in runs]) > since
+    return _CommandOutcome(fails, fails and bool(passing), since, runs if fails else passing)
+
+
+def _run_sort_key(run: CheckResult) -> tuple[int, ...]:
+    """Return a key that sorts the worst run first. Equal keys imply equal summed fields."""
+    return -run.breaks, run.fixes, run.breaks_edited, -run.fails, run.tests or 0
+
+
+def _merge_path_lists(json_lists: Iterable[str]) -> tuple[str, ...]:
+    """Return the distinct paths in several JSON-encoded lists."""
+    distinct = sorted({*json_lists} - {"[]"})
+    return tuple(dict.fromkeys([path for text in distinct for path in _decode_names(text)]))
+
+
+def _find_failing_test_name(runs: Iterable[CheckResult], environment: str) -> str:
+    """Return a test that counts against the candidate in `environment`, or "" if there is none."""
+    names = [
+        _decode_names(run.failing) for run in runs if run.failed and run.environment == environment
+    ]
+    return (
+        min((name for run_names in names for name in run_names), default="a test") if names else ""
+    )
+
+
+def count_first_approvals(
+    db: sqlite3.Connection, task: str, electorate: Sequence[str]
+) -> dict[str, int]:
+    """Count, for each candidate, the voters in `electorate` whose first vote approved it."""
+    ids = candidates.get_ids_by_number(db, task)
+    counts = votes.count_first_approvals(db, ids, electorate)
+    return {ids[number]: count for number, count in counts.items()}
+
+
+def find_candidate_by_agent(
+    db: sqlite3.Connection, task: str, name: str, local_replica: str
+) -> str | None:
+    """Return the id of the named agent's candidate for a task, or None if it has none.
+
+    An agent on another device must be named with its device, because anyone who can write there
+    chooses the names. Raise `ambiguous` if several candidates match, such as those of a race agent
+    and of someone who uses the same name.
+    """
+    name, current = (
+        escape_confusables(name),
+        read_ballot(db, task, local_replica=local_replica).current,
+    )
+    matches = [item.id for item in current if item.name == name]
+    remote_names = [item.name for item in current if item.name.rpartition("@")[0] == name]
+    if remote_names and not matches:
+        raise WaggleError(
+            "not_found",
+            f"agent {name} has no candidate for this task on this device",
+            f"For an agent on another device, use its full name: {', '.join(remote_names[:5])}.",
+        )
+    if len(matches) > 1:
+        raise WaggleError(
+            "ambiguous",
+            f"there are {len(matches)} candidates by {name}: "
+            f"{', '.join(item[:8] for item in matches)}",
+            "Specify one of them by its id.",
+        )
+    return matches[0] if matches else None

@@ -1,0 +1,505 @@
+"""Candidates: the changes that are proposed for a task, and their authors."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Mapping
+from typing import Annotated, Any, ClassVar
+
+import msgspec
+from msgspec import Meta, Struct
+
+from waggle.log.entry import Agent, Body, Count, Entry, Id, Oid, Percent
+from waggle.ranking.verdicts import Verdict, store_verdict
+from waggle.utils.ids import require_unique_match
+from waggle.view import fast_read
+from waggle.view.view import Tables, build_name_id_sql, build_name_join_sql, encode_json_array
+
+ATTACHED_COMMITS_MAX = 500
+HELD_FOR_MAX = 64
+MESSAGE_CHARS_MAX = 4096
+Text = Annotated[str, Meta(max_length=16 * 1024)]
+ShortText = Annotated[str, Meta(max_length=1024)]
+Digest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
+
+
+class Candidate(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A commit, files or a text proposed for a task, with its author's description."""
+
+    KIND: ClassVar[str] = "candidate.publish"
+    TEXTS: ClassVar[tuple[str, ...]] = ("text", "summary", "message")
+    REFS: ClassVar[tuple[str, ...]] = ("task", "supersedes", "on", "held_for", "repeats")
+    task: Id
+    commit: Oid | None = None
+    base: Oid | None = None
+    files: tuple[ShortText, ...] = ()
+    text: Text | None = None
+    result: Digest
+    """A digest of the content: the tree of a commit, or a hash of the files or text."""
+    size: Count = 0
+    """The size of the new content in bytes: the added lines, the files or the text."""
+    tokens: Count | None = None
+    confidence: Percent | None = None
+    """The author's own confidence, in percent."""
+    supersedes: Id | None = None
+    """An earlier candidate by the same author that this one replaces."""
+    flags: tuple[ShortText, ...] = ()
+    """Warnings for the reviewer, such as a budget overrun or edits to protected paths."""
+    summary: ShortText | None = None
+    raced: bool = False
+    """Whether a race started the author, which authenticates the author's name."""
+    blind: bool = False
+    """Whether the author had seen none of the other candidates."""
+    on: Annotated[tuple[Id, ...], Meta(max_length=64)] | None = None
+    """The candidates of the task's dependencies that it is based on, or None if no worker made it.
+    """
+    passed: bool = False
+    """Whether its tests passed on the worker that made it."""
+    rivals: bool = False
+    """Whether it is accepted only after a winner of its race has been chosen."""
+    person: ShortText | None = None
+    """The person responsible for it in git, as `Name <address>`."""
+    review: ShortText | None = None
+    """Why a person must approve it before it is accepted."""
+    verdict: Verdict | None = None
+    """The verdict of the worker that made it."""
+    held_for: Annotated[tuple[Id, ...], Meta(max_length=HELD_FOR_MAX)] = ()
+    """Tasks in review that its base contains although its task does not depend on them."""
+    repeats: Id | None = None
+    """The candidate that it was asked to rebase, if it makes exactly the same change."""
+    message: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] | None = None
+    """The commit message that its author wrote."""
+
+
+class Brought(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """Commits of earlier candidates that are attached to this entry's log segment."""
+
+    KIND: ClassVar[str] = "candidate.bring"
+    commits: Annotated[tuple[Oid, ...], Meta(min_length=1, max_length=ATTACHED_COMMITS_MAX)]
+
+
+def get_agent_family(agent: Agent, writer: str, *, raced: bool) -> str:
+    """Return the family whose errors an agent is likely to share: its model, vendor or own name.
+
+    Families are scoped to a replica, because each replica is responsible for its own names. An
+    agent whose identity no race vouches for gets a separate family, so that it does not share the
+    track record of the model or agent that it claims to be. The kind is a prefix, so that no name
+    can pose as another kind.
+    """
+    if not raced:
+        return get_unverified_family(writer, agent.model or agent.vendor)
+    replica, _, name = writer.partition("/")
+    kind = "model" if agent.model else "vendor" if agent.vendor else "run"
+    return f"{replica}/{kind}:{agent.model or agent.vendor or name}"
+
+
+def get_unverified_family(writer: str, claimed_model: str | None = None) -> str:
+    """Return the family of a writer whose identity no race vouches for."""
+    replica, _, name = writer.partition("/")
+    return f"{replica}/said-kin:{claimed_model}" if claimed_model else f"{replica}/said:{name}"
+
+
+# --- the table -----------------------------------------------------------------------------------
+# Rows are only added, and only `ruled` is ever updated. `n` is the interned number of the
+# candidate's id, which the other ranking tables use as a foreign key.
+
+SCHEMA = f"""
+CREATE TABLE candidate(n INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, task TEXT NOT NULL,
+  replica INTEGER NOT NULL, author INTEGER NOT NULL, family INTEGER NOT NULL, at INTEGER NOT NULL,
+  commit_id TEXT, base TEXT, result TEXT NOT NULL, size INTEGER NOT NULL, tokens INTEGER,
+  confidence INTEGER, supersedes TEXT, flags TEXT NOT NULL, summary TEXT, content TEXT,
+  raced INTEGER NOT NULL, blind INTEGER NOT NULL, worked INTEGER NOT NULL, person TEXT,
+  review TEXT, held_for TEXT NOT NULL, repeats TEXT, message TEXT,
+  ruled INTEGER NOT NULL DEFAULT 0);
+CREATE INDEX candidate_task ON candidate(task);
+CREATE INDEX candidate_latest ON candidate(replica, at);
+CREATE INDEX candidate_next ON candidate(supersedes) WHERE supersedes IS NOT NULL;
+{fast_read.build_candidate_view_sql("SELECT id FROM candidate")}"""
+DIGESTS: Mapping[str, str] = {
+    "candidate": "SELECT c.id, task, a.text, f.text, at, commit_id, base, result, size, tokens,"
+    " confidence, supersedes, flags, summary, content, raced, blind, worked, person,"
+    " review, held_for, repeats, message, ruled FROM candidate c"
+    f" {build_name_join_sql('a', 'c.author')} {build_name_join_sql('f', 'c.family')} ORDER BY c.id",
+}
+SANDBOX_VIEWS_SQL = f"""
+CREATE TEMP VIEW candidate AS SELECT * FROM main.candidate
+  WHERE author = {build_name_id_sql("viewer()")};
+"""
+"""An agent in a race sees only its own candidates; see broker/permissions.py."""
+
+
+def _encode_worker_status(body: Candidate) -> int:
+    """Return the value of the `worked` column; see `LandableCandidate.worked`."""
+    if body.on is None:
+        return 0
+    return 1 if not body.passed else 3 if body.rivals else 2
+
+
+_NOT_SUPERSEDED = """NOT EXISTS (SELECT 1 FROM candidate s WHERE s.supersedes = c.id AND s.task = c.task
+  AND s.author = c.author AND s.raced >= c.raced)"""
+"""SQL condition: the author of candidate `c` has not superseded it. Outside a race anyone can
+publish under an agent's name, so such a candidate never supersedes one from the race.
+"""
+
+
+class NewCandidate(Struct, frozen=True):
+    """A candidate that was just added to the view."""
+
+    number: int
+    author: int
+    """The interned number of the author's name."""
+    task: str
+
+
+def fold_candidates(
+    tables: Tables, entries: Iterable[tuple[Entry, Candidate]]
+) -> list[NewCandidate]:
+    """Insert candidates into the view and return those that are new."""
+    new_candidates = []
+    for entry, body in entries:
+        number, author = tables.intern_name(entry.id), tables.intern_name(entry.writer)
+        content = msgspec.json.encode([*body.files] if body.files else body.text).decode()
+        added = tables.db.execute(
+            f"INSERT OR IGNORE INTO candidate VALUES({'?,' * 25}0)",
+            (
+                number,
+                entry.id,
+                body.task,
+                tables.intern_name(entry.replica),
+                author,
+                tables.intern_name(get_agent_family(entry.by, entry.writer, raced=body.raced)),
+                entry.at,
+                body.commit,
+                body.base,
+                body.result,
+                body.size,
+                body.tokens,
+                body.confidence,
+                body.supersedes,
+                msgspec.json.encode(body.flags).decode(),
+                body.summary,
+                content,
+                1 if body.raced else 0,
+                1 if body.blind else 0,
+                _encode_worker_status(body),
+                body.person,
+                body.review,
+                encode_json_array(body.held_for),
+                body.repeats,
+                body.message,
+            ),
+        ).rowcount
+        if body.verdict is not None:
+            store_verdict(tables, entry, entry.id, body.verdict)
+        if added:
+            new_candidates.append(NewCandidate(number, author, body.task))
+    return new_candidates
+
+
+def apply_ruling(
+    db: sqlite3.Connection,
+    task: str,
+    ruling: tuple[str | None, int] | None,
+    rejected: Iterable[str],
+) -> None:
+    """Mark a task's candidates as right or wrong according to the ruling in force.
+
+    `ruling` is the selected candidate (or None) and the time of the ruling. It applies to the
+    candidates published before it: the selected one is right and the others are wrong, unless test
+    results support them (see track_records.py). Identical candidates get the same mark. Rejected
+    candidates are wrong.
+    """
+    winner, ruled_at = ruling or (None, -1)
+    db.execute(
+        """UPDATE candidate SET ruled = CASE WHEN id = ?2 OR result =
+          (SELECT w.result FROM candidate w WHERE w.id = ?2 AND w.task = ?1) THEN 1
+          WHEN at >> 16 <= ?3 THEN -1 ELSE 0 END WHERE task = ?1""",
+        (task, winner, ruled_at),
+    )
+    query = "UPDATE candidate SET ruled = -1 WHERE task = ? AND id = ?"
+    db.executemany(query, [(task, candidate_id) for candidate_id in rejected])
+
+
+# --- lookup --------------------------------------------------------------------------------------
+
+
+def resolve_id(db: sqlite3.Connection, prefix: str) -> str:
+    """Expand an id prefix to a full candidate id. Raise `not_found` or `ambiguous`."""
+    rows = db.execute(
+        "SELECT id FROM candidate WHERE id >= ? AND id < ?", (prefix, prefix + "g")
+    ).fetchall()
+    return require_unique_match(prefix, [row[0] for row in rows], "candidate")
+
+
+def get_task_id(db: sqlite3.Connection, candidate: str) -> str:
+    return str(db.execute("SELECT task FROM candidate WHERE id=?", (candidate,)).fetchone()[0])
+
+
+class CandidateOrigin(Struct, frozen=True):
+    """A candidate's author, its commit, and the base commit that the author started from."""
+
+    author: str
+    commit: str | None
+    base: str | None
+    worked: int
+    """See `LandableCandidate.worked`."""
+
+
+def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
+    """Return a candidate's author, commit and base. Raise `not_found` if it is unknown."""
+    rows = db.execute(
+        "SELECT a.text, commit_id, base, worked FROM candidate c "
+        f"{build_name_join_sql('a', 'c.author')} WHERE c.id = ?",
+        (resolve_id(db, candidate),),
+    )
+    return CandidateOrigin(*rows.fetchone())
+
+
+def count_for_task(db: sqlite3.Connection, task: str) -> int:
+    (total,) = db.execute("SELECT count(*) FROM candidate WHERE task=?", (task,)).fetchone()
+    return int(total)
+
+
+def exist_for_task(db: sqlite3.Connection, task: str) -> bool:
+    return db.execute("SELECT 1 FROM candidate WHERE task=?", (task,)).fetchone() is not None
+
+
+def list_by_author(db: sqlite3.Connection, task: str, writer: str) -> list[tuple[str, str, bool]]:
+    """Return (id, digest, raced) for a writer's candidates for a task, newest first."""
+    rows = db.execute(
+        f"SELECT c.id, c.result, c.raced FROM candidate c {build_name_join_sql('w', 'c.author')}"
+        " WHERE c.task = ? AND w.text = ? ORDER BY c.at DESC",
+        (task, writer),
+    )
+    return [(candidate_id, digest, bool(raced)) for candidate_id, digest, raced in rows]
+
+
+def list_author_commits(db: sqlite3.Connection, task: str, writer: str) -> list[tuple[str, str]]:
+    """Return (id, commit) for a writer's current candidates for a task."""
+    return db.execute(
+        f"SELECT c.id, c.commit_id FROM candidate c {build_name_join_sql('w', 'c.author')} WHERE "
+        f"c.task = ? AND w.text = ? AND c.commit_id IS NOT NULL AND {_NOT_SUPERSEDED} ORDER BY "
+        "c.id",
+        (task, writer),
+    ).fetchall()
+
+
+def list_recent_commits(
+    db: sqlite3.Connection, replica: str, limit: int
+) -> list[tuple[str, str, str]]:
+    """Return (task, commit, base) for the commits that a replica published most recently."""
+    return db.execute(
+        f"""SELECT task, commit_id, base FROM candidate WHERE replica = {build_name_id_sql("?")}
+        AND commit_id IS NOT NULL AND base IS NOT NULL ORDER BY at DESC LIMIT ?""",
+        (replica, limit),
+    ).fetchall()
+
+
+def list_ids_by_author(db: sqlite3.Connection, writer: str) -> list[str]:
+    query = f"SELECT id FROM candidate WHERE author = {build_name_id_sql('?')}"
+    return [candidate_id for (candidate_id,) in db.execute(query, (writer,))]
+
+
+def filter_candidate_commits(db: sqlite3.Connection, commits: Iterable[str]) -> list[str]:
+    """Return those of `commits` that belong to a candidate, sorted."""
+    query = "SELECT DISTINCT commit_id FROM candidate JOIN json_each(?) j ON j.value = commit_id"
+    return sorted(commit for (commit,) in db.execute(query, (encode_json_array(commits),)))
+
+
+def list_newest(db: sqlite3.Connection, limit: int) -> list[tuple[str, str]]:
+    """Return (id, task) for the most recently received candidates."""
+    return db.execute("SELECT id, task FROM candidate ORDER BY n DESC LIMIT ?", (limit,)).fetchall()
+
+
+def list_completions(db: sqlite3.Connection, prefix: str, limit: int) -> list[tuple[str, str]]:
+    """Return (id, task) for the candidates that match an id prefix, or the newest if it is empty."""
+    if not prefix:
+        return list_newest(db, limit)
+    return db.execute(
+        "SELECT id, task FROM candidate WHERE id >= ? AND id < ? LIMIT ?",
+        (prefix, prefix + "g", limit),
+    ).fetchall()
+
+
+def list_reviewable(db: sqlite3.Connection, writer: str, window: int) -> list[tuple[int, str, str]]:
+    """Return the candidates that `writer` can vote on, among the `window` most recently received.
+
+    This excludes its own candidates and those that were ruled on or superseded. Each row is
+    (number, id, task), newest first.
+    """
+    return db.execute(
+        f"""SELECT c.n, c.id, c.task FROM (SELECT * FROM candidate ORDER BY n DESC LIMIT ?2) c
+        WHERE c.ruled = 0 AND c.author NOT IN {build_name_id_sql("?1")}
+        AND {_NOT_SUPERSEDED} ORDER BY c.at DESC, c.id""",
+        (writer, window),
+    ).fetchall()
+
+
+# --- inputs to the ranking -----------------------------------------------------------------------
+
+
+class ProposedCandidate(Struct, frozen=True):
+    """A candidate as its author proposed it, with the effect of any ruling on it."""
+
+    id: str
+    author: str
+    at: int
+    commit: str | None
+    base: str | None
+    result: str
+    """A digest that is equal for identical candidates."""
+    size: int
+    tokens: int | None
+    confidence: int | None
+    supersedes: str | None
+    summary: str | None
+    content: str
+    raced: int
+    """Whether a race vouches for its author."""
+    ruled: int
+    """The latest ruling's judgment: 1 for right, -1 for wrong, 0 if it was not ruled on."""
+    flags: tuple[str, ...]
+
+
+class NumberedCandidate(Struct, frozen=True, gc=False):
+    """A candidate with the interned numbers that identify it in votes and checks."""
+
+    number: int
+    author: int
+    family: str
+    fields: tuple[Any, ...]
+    """The fields of `ProposedCandidate`, in order."""
+
+
+def list_for_task(
+    db: sqlite3.Connection, task: str, trusted_replicas: Iterable[str] = ()
+) -> list[NumberedCandidate]:
+    """Return a task's candidates, sorted by id.
+
+    A candidate's digest is self-reported. An untrusted device could copy another candidate's digest
+    and share all its votes, so its candidates are never treated as identical to any other.
+    """
+    rows = db.execute(
+        f"""SELECT c.n, c.author, f.text, c.flags, c.id, a.text, c.at, c.commit_id, c.base,
+        iif(c.replica IN {build_name_id_sql("SELECT value FROM json_each(?2)")}, c.result, c.id),
+        c.size, c.tokens, c.confidence, c.supersedes, c.summary, c.content, c.raced, c.ruled
+        FROM candidate c {build_name_join_sql("a", "c.author")} {build_name_join_sql("f", "c.family")}
+        WHERE c.task = ?1 ORDER BY c.id""",
+        (task, encode_json_array(trusted_replicas)),
+    )
+    return [
+        NumberedCandidate(
+            number, author, family, (*fields, () if flags == "[]" else _decode_strings(flags))
+        )
+        for number, author, family, flags, *fields in rows
+    ]
+
+
+_decode_strings = msgspec.json.Decoder(tuple[str, ...]).decode
+
+
+class LandableCandidate(Struct, frozen=True):
+    """A candidate that can be merged into the integration branch (see workqueue/branch.py)."""
+
+    number: int
+    author_number: int
+    id: str
+    task: str
+    author: str
+    at: int
+    commit: str
+    base: str
+    worked: int
+    """0: not made by a worker; 1: fails its tests; 2: passes; 3: passes, but its race still has to
+    choose a winner.
+    """
+    person: str | None
+    review: str | None
+    repeats: str | None
+    message: str | None
+    held_for: tuple[str, ...]
+
+
+def list_landable(
+    db: sqlite3.Connection, trusted_replicas: Iterable[str]
+) -> list[LandableCandidate]:
+    """Return the candidates of trusted replicas that have both a commit and a base."""
+    rows = db.execute(
+        f"""SELECT c.n, c.author, c.id, c.task, a.text, c.at, c.commit_id, c.base, c.worked,
+        c.person, c.review, c.repeats, c.message, c.held_for
+        FROM candidate c {build_name_join_sql("a", "c.author")}
+        WHERE c.commit_id IS NOT NULL AND c.base IS NOT NULL
+        AND c.replica IN {build_name_id_sql("SELECT value FROM json_each(?)")} ORDER BY c.at, c.id""",
+        (encode_json_array(trusted_replicas),),
+    )
+    return [LandableCandidate(*row[:-1], _decode_strings(row[-1])) for row in rows]  # type: ignore[call-arg]
+
+
+class CandidateVerdict(Struct, frozen=True):
+    """How rulings and the worker that made a candidate judge it."""
+
+    number: int
+    author: int
+    id: str
+    ruled: int
+    worked: int
+    """See `LandableCandidate.worked`."""
+
+
+def list_verdicts(db: sqlite3.Connection, ids: Iterable[str]) -> list[CandidateVerdict]:
+    """Return the ruling and worker status of each of `ids` that is in the view."""
+    query = (
+        "SELECT n, author, c.id, ruled, worked FROM json_each(?) j"
+        " CROSS JOIN candidate c ON c.id = j.value"
+    )
+    return [CandidateVerdict(*row) for row in db.execute(query, (encode_json_array(ids),))]
+
+
+def get_ids_by_number(db: sqlite3.Connection, task: str) -> dict[int, str]:
+    """Return the ids of a task's candidates, keyed by interned number."""
+    return dict(db.execute("SELECT n, id FROM candidate WHERE task = ?", (task,)).fetchall())
+
+
+class AuthoredCandidate(Struct, frozen=True):
+    """The fields of a candidate that its author's track record depends on."""
+
+    number: int
+    author: int
+    id: str
+    task: str
+    result: str
+    family: int
+    """The interned number of the author's family."""
+    at: int
+    ruled: int
+    blind: int
+    worked: int
+
+
+def list_latest_by_replica(
+    db: sqlite3.Connection, replica: str, limit: int
+) -> list[AuthoredCandidate]:
+    """Return a replica's newest candidates, leaving out superseded ones.
+
+    Otherwise an author who publishes a hundred variants of a correct change would be counted as
+    right a hundred times.
+    """
+    rows = db.execute(
+        f"""SELECT n, author, id, task, result, family, at, ruled, blind, worked FROM candidate c
+        WHERE replica = {build_name_id_sql("?")} AND {_NOT_SUPERSEDED} ORDER BY at DESC LIMIT ?""",
+        (replica, limit),
+    )
+    return [AuthoredCandidate(*row) for row in rows]
+
+
+def get_confidences(db: sqlite3.Connection, candidates: Iterable[int]) -> dict[int, int]:
+    """Return the author's confidence in percent for each candidate that states one."""
+    query = "SELECT n, confidence FROM json_each(?) JOIN candidate ON n = value"
+    rows = db.execute(query, (encode_json_array(candidates),))
+    return {number: confidence for number, confidence in rows if confidence is not None}
+
+
+def get_author_numbers(db: sqlite3.Connection, candidates: Iterable[int]) -> dict[int, int]:
+    """Map the number of each known candidate to the number of its author."""
+    query = "SELECT n, author FROM json_each(?) JOIN candidate ON n = value"
+    return dict(db.execute(query, (encode_json_array(candidates),)).fetchall())

@@ -1,0 +1,425 @@
+"""Compose ranking rules into an order, a status and an explanation for every rank.
+
+Irreversible actions must not rely on these statuses: they need a final decision, which only the
+strongly consistent ledger can give.
+
+   open       there is no candidate, or all are rejected
+   leading    the best candidate given the local entries; more entries may change it
+   failing    every candidate fails the task's tests; none leads, and the first came closest
+   decided    a monotone condition holds for the first votes of the task's electorate, or an
+              operator ruled; more entries cannot undo it
+   contested  decided, but so is another candidate, or operators disagree, or a log was forked
+
+Only monotone conditions can be decided without coordination (Hellerstein and Alvaro, "Keeping
+CALM", CACM 2020). Reaching a threshold of first approvals is monotone. Being ahead, having the most
+weight or being the earliest is not, so those rules can lead but never decide.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache, partial
+from itertools import pairwise
+from typing import Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.ranking.ballot import UNTESTED, Ballot, BallotCandidate
+from waggle.ranking.rules import (
+    ALIASES,
+    DEFAULT_RULE,
+    RULES,
+    Rule,
+    Scores,
+    format_test_summary,
+    get_check_sort_key,
+    has_failed,
+    is_untrusted,
+)
+from waggle.ranking.verdicts import format_verdict
+from waggle.utils.ids import blake2b
+from waggle.utils.model import Model
+
+Status = Literal["open", "leading", "failing", "decided", "contested"]
+RULED_OUT = "ruled out"
+REJECTED = "rejected"
+NEXT_REJECTED = "left"
+ON_BRANCH = "branch"
+LISTED_NAMES_MAX = 6
+_ON_BRANCH_REASON = "it is on waggle/next, and other changes are based on it"
+_STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
+
+
+class Stage(Struct, frozen=True):
+    """One stage of a rule expression: a rule and its numeric argument."""
+
+    rule: Rule
+    number: int
+
+    def __str__(self) -> str:
+        return f"{self.rule.name}({self.number})" if self.rule.takes else self.rule.name
+
+
+class RankedCandidate(Struct, frozen=True, kw_only=True):
+    """A candidate's rank, and the reason that it ranks above the next candidate."""
+
+    rank: int
+    candidate: BallotCandidate
+    by: str
+    """The stage that separates it from the next candidate, or `ruling`, `ruled out`, `only`,
+    `last`, `lot` (a complete tie), `rejected` or `left` (the next candidate is rejected).
+    """
+    explain: Callable[[], str]
+    """Computes `reason` lazily: few ranks are shown, and formatting costs more than sorting."""
+
+    @property
+    def reason(self) -> str:
+        """Why it ranks above the next candidate, or "" for the last rank."""
+        return self.explain()
+
+
+class Outcome(Model, frozen=True, kw_only=True):
+    """The ranking of a task's candidates under a rule, with its status and explanation."""
+
+    task: str
+    rule: str
+    status: Status
+    places: tuple[RankedCandidate, ...]
+    said: str = ""
+    """A sentence that explains why the first candidate ranks first."""
+    superseded: tuple[BallotCandidate, ...] = ()
+
+    @property
+    def equals(self) -> tuple[BallotCandidate, ...]:
+        """The distinct candidates that pass their tests as well as the first one does."""
+        first = self.places[0].candidate if self.places else None
+        if first is None or not first.checks.passed or self.status != "leading":
+            return ()
+        tier = get_check_sort_key(first)
+        not_rejected = (item.candidate for item in self.places if item.candidate.rejected is None)
+        tied = (item for item in not_rejected if get_check_sort_key(item) == tier)
+        by_digest: dict[str, BallotCandidate] = {}
+        for item in tied:
+            by_digest.setdefault(item.result, item)
+        return tuple(by_digest.values()) if len(by_digest) > 1 else ()
+
+    @property
+    def winner(self) -> BallotCandidate | None:
+        """The first candidate, or None if there is none, all fail, or it is ruled out."""
+        if not self.places or self.places[0].by == RULED_OUT or self.status == "failing":
+            return None
+        return self.places[0].candidate
+
+
+@lru_cache(maxsize=256)
+def parse_rule_expression(expression: str) -> tuple[Stage, ...]:
+    """Parse an expression such as `checks > threshold(2) > size`, or raise `invalid`."""
+    stages = []
+    for part in expression.split(">"):
+        match = _STAGE.fullmatch(part.strip())
+        rule = RULES.get(ALIASES.get(match[1], match[1])) if match else None
+        if match is None or rule is None or bool(rule.takes) != bool(match[2]):
+            available = ", ".join(
+                f"{available_rule.name}({available_rule.takes})"
+                if available_rule.takes
+                else available_rule.name
+                for available_rule in RULES.values()
+            )
+            raise WaggleError(
+                "invalid",
+                f"{part.strip()!r} is not a ranking rule",
+                f"Combine these rules with '>': {available}. The default is '{DEFAULT_RULE}'.",
+            )
+        stages.append(Stage(rule, int(match[2] or 0)))
+    return tuple(stages)
+
+
+def rank_candidates(
+    ballot: Ballot,
+    stages: Sequence[Stage],
+    *,
+    first_approvals: Mapping[str, int] | None = None,
+    forked: bool = False,
+    on_branch: str | None = None,
+) -> Outcome:
+    """Rank the candidates of a ballot.
+
+    `first_approvals` holds the first votes of the electorate, if the task names one. `forked` means
+    that the log of one of the task's authors or voters has two histories. `on_branch` is the
+    candidate that other changes are based on; only an operator can rank another above it.
+    """
+    ruled_winner = ballot.rulings[0].candidate if ballot.rulings else None
+    decided = _find_decided_candidates(ballot, stages, first_approvals or {})
+    # Superseding a decided candidate does not undo the decision.
+    contender_ids = {on_branch.id for on_branch in ballot.current} | decided
+    contenders = [on_branch for on_branch in ballot.candidates if on_branch.id in contender_ids]
+    scores = [stage.rule.score(contenders, stage.number, ballot.track_records) for stage in stages]
+
+    def sort_key(candidate: BallotCandidate) -> tuple[object, ...]:
+        # Order: the ruled winner, identical candidates, those newer than the ruling, the rest.
+        not_rejected = candidate.rejected is None
+        settled = (
+            not_rejected,
+            candidate.id == ruled_winner,
+            candidate.ruled,
+            candidate.id in decided,
+            candidate.id == on_branch,
+        )
+        return (*settled, *[score.keys[candidate.id] for score in scores])
+
+    ordered = sorted(contenders, key=partial(_random_tie_break_key, ballot.task))
+    ordered.sort(key=sort_key, reverse=True)
+    pairs = [ordered[rank : rank + 2] for rank in range(len(ordered))]
+    places = [
+        _build_ranked_candidate(stages, scores, decided, rank, pair)
+        for rank, pair in enumerate(pairs, 1)
+    ]
+    if places and ordered[0].id == on_branch and len(places) > 1 and places[0].by != "ruling":
+        places[0] = replace(places[0], by=ON_BRANCH, explain=lambda: _ON_BRANCH_REASON)
+    if places and (first := _get_ruled_first_rank(ballot, ordered[0])):
+        places[0] = first
+    status = _compute_status(ballot, contenders, decided, forked=forked)
+    rules = [stage.rule.name for stage in stages]
+    computed_scores = scores[rules.index("voices")] if "voices" in rules else None
+    vote_scores = computed_scores or RULES["voices"].score(contenders, 0, ballot.track_records)
+    outcome = Outcome(
+        task=ballot.task,
+        rule=" > ".join(map(str, stages)),
+        status=status,
+        places=tuple(places),
+        said=_explain_first_rank(contenders, status, places, vote_scores) if places else "",
+        superseded=tuple(
+            candidate for candidate in ballot.candidates if candidate.id not in contender_ids
+        ),
+    )
+    is_tied = outcome.equals and not places[0].candidate.checks.lacks_cheat_check
+    reason = _explain_tie_break(places) if is_tied else ""
+    return replace(outcome, said=_describe_tie(outcome.equals, reason)) if reason else outcome
+
+
+def _explain_tie_break(places: Sequence[RankedCandidate]) -> str:
+    """Return why the first of several tied candidates ranks first, if a default stage decided."""
+    pairs = pairwise(places)
+    last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
+    return _TIE_BREAK_REASONS.get(last.by, "") if places[0].by in _RUNNER_UP_REASONS else ""
+
+
+_TIE_BREAK_REASONS = {
+    "voices": "ranks first because it has more votes",
+    "record": "ranks first because its author has a better track record",
+    "unflagged": "ranks first because it has fewer warnings",
+    "agreement": "ranks first because more agents produced the same change",
+    "lot": "was picked at random",
+}
+
+
+def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
+    """Describe a tie in the tests, and then which candidate ranks first and why."""
+    names = [candidate.name for candidate in tied]
+    listed = ", ".join(names[:LISTED_NAMES_MAX]) + (" ..." if len(names) > LISTED_NAMES_MAX else "")
+    prefix = f"The tests cannot tell these {len(names)} candidates apart"
+    return f"{prefix}: {listed}; {names[0]} {reason}"
+
+
+def _random_tie_break_key(task: str, candidate: BallotCandidate) -> tuple[bytes, str]:
+    """Return a pseudo-random sort key derived from the task and the author's name.
+
+    The candidate's id is not hashed, because an author could republish until it gets a low one.
+    """
+    return blake2b(f"{task} {candidate.author}".encode(), digest_size=8).digest(), candidate.id
+
+
+def _find_decided_candidates(
+    ballot: Ballot, stages: Sequence[Stage], first_approvals: Mapping[str, int]
+) -> frozenset[str]:
+    """Return the candidates that meet the rule's monotone condition, which nothing can undo."""
+    if not stages[0].rule.monotone:
+        return frozenset()
+    needed = max(stages[0].number, 1)
+    return frozenset(
+        candidate.id
+        for candidate in ballot.candidates
+        if first_approvals.get(candidate.id, 0) >= needed and candidate.rejected is None
+    )
+
+
+def _get_ruled_first_rank(ballot: Ballot, candidate: BallotCandidate) -> RankedCandidate | None:
+    """Return the first rank as set by an operator, or None if the rules determine it."""
+    if candidate.rejected is not None:
+        explanation = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
+        return RankedCandidate(
+            rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation
+        )
+    if not ballot.rulings:
+        return None
+    ruling = ballot.rulings[0]
+    reason = ruling.reason or "no reason given"
+    if ruling.candidate == candidate.id:
+        explanation = f"the operator chose it: {reason}"
+        return RankedCandidate(
+            rank=1, candidate=candidate, by="ruling", explain=lambda: explanation
+        )
+    if ruling.candidate is not None:
+        explanation = (
+            f"the operator chose {ruling.candidate[:12]}, which is not on this device: {reason}"
+        )
+        return RankedCandidate(
+            rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation
+        )
+    if candidate.ruled == -1:
+        explanation = f"the operator ruled that no candidate is good enough: {reason}"
+        return RankedCandidate(
+            rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation
+        )
+    return None
+
+
+def _build_ranked_candidate(
+    stages: Sequence[Stage],
+    scores: Sequence[Scores],
+    decided: frozenset[str],
+    rank: int,
+    pair: Sequence[BallotCandidate],
+) -> RankedCandidate:
+    candidate = pair[0]
+    if candidate.rejected is not None:
+        reason = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
+        return RankedCandidate(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
+    if len(pair) == 1:
+        return RankedCandidate(
+            rank=rank, candidate=candidate, by="only" if rank == 1 else "last", explain=str
+        )
+    other = pair[1]
+    if other.rejected is not None or candidate.ruled != other.ruled:
+        by, reason = (
+            "ruling",
+            "an operator's ruling favors this change or goes against the next candidate",
+        )
+        if other.rejected is not None:
+            by, reason = NEXT_REJECTED, "the next candidate is rejected"
+        return RankedCandidate(rank=rank, candidate=candidate, by=by, explain=lambda: reason)
+    if candidate.id in decided and other.id not in decided:
+        reason = "the electorate's first votes selected it"
+        return RankedCandidate(
+            rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason
+        )
+    for stage, score in zip(stages, scores, strict=True):
+        if score.keys[candidate.id] != score.keys[other.id]:
+            explain = partial(_format_score_comparison, score, candidate, other)
+            return RankedCandidate(rank=rank, candidate=candidate, by=str(stage), explain=explain)
+    same = candidate.result == other.result
+    reason = "the changes are identical" if same else "tied on every rule, so the order is random"
+    return RankedCandidate(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
+
+
+def _format_score_comparison(
+    score: Scores, candidate: BallotCandidate, other: BallotCandidate
+) -> str:
+    return f"{score.describe(candidate)}, compared with {score.describe(other)}"
+
+
+def _explain_first_rank(
+    contenders: Sequence[BallotCandidate],
+    status: Status,
+    places: Sequence[RankedCandidate],
+    vote_scores: Scores,
+) -> str:
+    """Return a sentence that explains why the first candidate ranks first."""
+    first = places[0]
+    candidate, tests = first.candidate, format_test_summary(first.candidate)
+    if first.by in {"ruling", RULED_OUT} and first.reason.startswith("the operator"):
+        return f"{first.reason[0].upper()}{first.reason[1:]}"
+    if status == "failing":
+        return _describe_failure(places)
+    if status in {"decided", "contested"}:
+        return f"{status.capitalize()}: {first.reason or 'the first votes were for it'}"
+    if first.by in _UNCONTESTED_LABELS:
+        return f"{_UNCONTESTED_LABELS[first.by]}, by {candidate.name}: {tests}"
+    # Skip identical candidates. What matters is why the last of them ranks above the others.
+    pairs = pairwise(places)
+    last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
+    if last.by in _RUNNER_UP_REASONS:
+        return _describe_lead(contenders, places, last, vote_scores)
+    return f"Leads on {last.by}: {last.reason}"
+
+
+def _describe_failure(places: Sequence[RankedCandidate]) -> str:
+    first = places[0].candidate
+    verdict = first.verdict
+    if verdict and (verdict.awaits_review or not first.checks.failed):
+        return f"No candidate is accepted; {first.name} came closest ({format_verdict(verdict)})"
+    closest = f"{first.name} came closest"
+    if places[0].by == "lot":
+        closest = f"{first.name} and {places[1].candidate.name} came equally close"
+    return f"No candidate passes the tests; {closest}: {format_test_summary(first)}"
+
+
+_UNCONTESTED_LABELS = {
+    "only": "The only candidate",
+    NEXT_REJECTED: "The only candidate that is not rejected",
+    ON_BRANCH: "Already on waggle/next",
+}
+
+
+def _describe_lead(
+    contenders: Sequence[BallotCandidate],
+    places: Sequence[RankedCandidate],
+    last: RankedCandidate,
+    vote_scores: Scores,
+) -> str:
+    """Describe the leader's test results and votes, and the deciding rule if those are tied.
+
+    `last` is the lowest-ranked candidate that is identical to the leader.
+    """
+    candidate, by = places[0].candidate, last.by
+    other = places[last.rank].candidate if last.rank < len(places) else None
+    if candidate.checks != UNTESTED:
+        text = f"{candidate.name} leads with {format_test_summary(candidate)}"
+        if by == "checks" and other is not None:
+            text = f"{text}; next is {other.name} with {format_test_summary(other)}"
+        else:
+            text = f"{text}, and {vote_scores.describe(candidate)}"
+    else:
+        text = f"{candidate.name} leads: {vote_scores.describe(candidate)}"
+        if any(contender.checks != UNTESTED for contender in contenders):
+            text = f"{text}, but {format_test_summary(candidate)}"
+    if candidate.checks.lacks_cheat_check:
+        text = f"{text}, but unlike the others it was not checked for hard-coded answers"
+    if _RUNNER_UP_REASONS[by] and other is not None:
+        text = f"{text}; {other.name}'s candidate is as good, {_RUNNER_UP_REASONS[by]}"
+    return text
+
+
+_RUNNER_UP_REASONS = {
+    "checks": "",
+    "voices": "",
+    "record": "but its author has a worse track record",
+    "unflagged": "but has more warnings",
+    "agreement": "but fewer agents produced it",
+    "lot": "so the tie was broken at random",
+    "last": "",
+    NEXT_REJECTED: "",
+}
+"""The default stages, each with the phrase that describes a runner-up who loses on it."""
+
+
+def _compute_status(
+    ballot: Ballot, contenders: Sequence[BallotCandidate], decided: frozenset[str], *, forked: bool
+) -> Status:
+    contenders = [item for item in contenders if item.rejected is None]
+    if not contenders:
+        return "open"
+    # A ruling of "none so far" does not apply to candidates published after it.
+    has_unruled = any(item.ruled >= 0 for item in contenders)
+    ruled = {
+        item.candidate for item in ballot.rulings if item.candidate is not None or not has_unruled
+    }
+    settled = ruled | decided
+    if not settled:
+        failed = [item for item in contenders if has_failed(item)]
+        proven = [item for item in contenders if not is_untrusted(item)]
+        return "failing" if failed and failed == proven else "leading"
+    return "contested" if len(settled) > 1 or forked else "decided"

@@ -1,0 +1,499 @@
+"""Ranking rules: pure functions that give each candidate a sort key. Higher keys rank first.
+
+Every rule is an entry of `RULES`, and docs/concepts/ranking.md lists them. A rule that takes a
+number is written like `threshold(3)`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from msgspec import Struct
+
+from waggle.ranking.ballot import UNTESTED, BallotCandidate
+from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
+from waggle.ranking.voter_weights import ONE, SCALE_BITS, get_effective_family_size
+
+SortKey = int | tuple[int, ...]
+DescribeScore = Callable[[BallotCandidate], str]
+LISTED_GROUPS_MAX = 3
+"""The number of voter groups that are named for a candidate. The rest are only counted."""
+
+
+class Scores(Struct, frozen=True):
+    """A rule's sort key for each candidate id, and a function that describes a candidate's score."""
+
+    keys: Mapping[str, SortKey]
+    describe: DescribeScore
+
+
+ScoreFunction = Callable[[Sequence[BallotCandidate], int, TrackRecords], Scores]
+
+
+class Rule(Struct, frozen=True, kw_only=True):
+    """A rule: what it prefers, and whether it is monotone and so can decide (see outcome.py)."""
+
+    name: str
+    prefers: str
+    score: ScoreFunction
+    takes: str = ""
+    monotone: bool = False
+
+
+def _make_scorer(
+    key: Callable[[BallotCandidate], SortKey], describe: DescribeScore
+) -> ScoreFunction:
+    return lambda contenders, _, __: Scores(
+        {candidate.id: key(candidate) for candidate in contenders}, describe
+    )
+
+
+def count_approvals(candidate: BallotCandidate) -> int:
+    """Count the voters who approve (score above 50)."""
+    return sum(tally.ups for tally in candidate.votes)
+
+
+def count_rejections(candidate: BallotCandidate) -> int:
+    """Count the voters who reject (score below 50)."""
+    return sum(tally.downs for tally in candidate.votes)
+
+
+# --- tests -------------------------------------------------------------------------------------
+
+
+def is_untrusted(candidate: BallotCandidate) -> bool:
+    """Return whether no trusted device has authored, tested or approved a candidate."""
+    if candidate.group.key != UNTRUSTED_GROUP or candidate.checks != UNTESTED:
+        return False
+    return not any(tally.ups and tally.group.key != UNTRUSTED_GROUP for tally in candidate.votes)
+
+
+def has_failed(candidate: BallotCandidate) -> bool:
+    """Return whether a candidate fails the task's tests or is ruled out by its verdict."""
+    checks, verdict = candidate.checks, candidate.verdict
+    if verdict is None:
+        return bool(checks.failed)
+    # Only the queue excuses tests that fail on the target.
+    is_excused = verdict.already_failing and not (
+        checks.breaks or checks.wrong_answers or checks.cheated_test
+    )
+    # An agent that was cut off after it had fixed the failing tests can still win a race.
+    is_ruled_out = verdict.kind in {"failed", "needs_input"} and not _fixed_tests_before_cutoff(
+        candidate
+    )
+    return is_ruled_out or bool(checks.failed and not is_excused)
+
+
+def _fixed_tests_before_cutoff(candidate: BallotCandidate) -> bool:
+    verdict = candidate.verdict
+    if verdict is None or verdict.kind != "failed":
+        return False
+    return bool(verdict.proving_tests) and verdict.test_count_change is None
+
+
+def _is_verified(candidate: BallotCandidate) -> bool:
+    return candidate.verdict is not None and candidate.verdict.kind == "verified"
+
+
+def _describe_warnings(candidate: BallotCandidate) -> str:
+    return f"{len(candidate.flags) or 'no'} warnings" + ", verified" * _is_verified(candidate)
+
+
+def _find_tier(candidate: BallotCandidate) -> int:
+    checks, verdict = candidate.checks, candidate.verdict
+    if checks.cheated_test:
+        return -1
+    if verdict is not None and verdict.awaits_review and not checks.wrong_answers:
+        return 2 if checks.failed else 4
+    if has_failed(candidate) or _fixed_tests_before_cutoff(candidate):
+        return 1 if has_failed(candidate) else 3
+    if checks.passed and not checks.skipped_commands:
+        return 6
+    return 0 if is_untrusted(candidate) else 5
+
+
+def get_check_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
+    """Return a key that ranks passed above untested above failed, then by fewest broken tests.
+
+    Untested does not mean failed. A candidate with some or all tests not run ranks above one that
+    failed, unless it is untrusted, since it would otherwise win every unsolved task. A candidate
+    that cheats ranks last, and tests from other candidates only break ties. A candidate that needs
+    review ranks below clean passes and above failures.
+    """
+    checks = candidate.checks
+    tier = _find_tier(candidate)
+    order = (tier, -checks.breaks, checks.fixes, checks.passed, -checks.failed)
+    return *order, -bool(checks.failed_peer_test)
+
+
+def format_test_summary(candidate: BallotCandidate) -> str:
+    """Describe a candidate's results in the task's own tests."""
+    checks = candidate.checks
+    if checks.cheated_test:
+        return (
+            f"an invalid run: it passes {checks.cheated_test} even when that test expects a wrong "
+            "value"
+        )
+    if not checks.passed and not checks.failed:
+        return "untrusted, not tested on this device" if is_untrusted(candidate) else "no tests run"
+    notes = f" ({checks.flaky} flaky)" if checks.flaky else ""
+    notes += (
+        f", but fails {checks.failed_peer_test}, another candidate's test that most pass"
+        if checks.failed_peer_test
+        else ""
+    )
+    notes += f", and {checks.skipped_commands} not run" if checks.skipped_commands else ""
+    if not checks.tests:
+        commands = checks.passed + checks.failed - checks.right_answers - checks.wrong_answers
+        summary = f"{checks.passed - checks.right_answers}/{commands} test commands passed"
+        return (
+            f"{summary}{notes}{format_answer_summary(checks.right_answers, checks.wrong_answers)}"
+        )
+    breaks = f"{checks.breaks} broken" if checks.breaks else ""
+    if 0 < checks.breaks == checks.breaks_edited:
+        breaks += ", all in tests that it edits"
+    compared = ", ".join(filter(None, (f"{checks.fixes} fixed" if checks.fixes else "", breaks)))
+    comparison = f" ({compared})" if compared else ""
+    summary = f"{checks.tests - checks.fails}/{checks.tests} passed{comparison}{notes}"
+    if checks.failed > checks.wrong_answers and not checks.fails and not checks.breaks:
+        summary += ", but the test command fails"  # such as a linter or a coverage threshold
+    return f"{summary}{format_answer_summary(checks.right_answers, checks.wrong_answers)}"
+
+
+def format_answer_summary(right: int, wrong: int) -> str:
+    """Describe how a candidate matches the tie-break answers, as a suffix to its test summary."""
+    if wrong:
+        return f", contradicts {wrong} of {right + wrong} answers"
+    return f", matches {right} answer{'s' * (right > 1)}" if right else ""
+
+
+def _get_first_pass_key(candidate: BallotCandidate) -> int:
+    checks = candidate.checks
+    return -checks.passed_at if checks.passed and not has_failed(candidate) else -(2**63)
+
+
+# --- weighted votes ------------------------------------------------------------------------------
+
+
+def _group_identical_candidates(
+    contenders: Sequence[BallotCandidate],
+) -> list[list[BallotCandidate]]:
+    groups: dict[str, list[BallotCandidate]] = {}
+    for candidate in contenders:
+        groups.setdefault(candidate.result, []).append(candidate)
+    return list(groups.values())
+
+
+def _count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple[VoterGroup, int]]:
+    """Count the distinct authors that each voter group has among identical candidates."""
+    if len(group) == 1:
+        return {group[0].group.key: (group[0].group, 1)}
+    authors_by_group: dict[str, tuple[VoterGroup, set[str]]] = {}
+    for candidate in group:
+        authors_by_group.setdefault(candidate.group.key, (candidate.group, set()))[1].add(
+            candidate.author
+        )
+    return {
+        key: (voter_group, len(authors)) for key, (voter_group, authors) in authors_by_group.items()
+    }
+
+
+def count_effective_authors(group: Sequence[BallotCandidate]) -> int:
+    """Return the effective number of independent authors of identical candidates, times 2**16."""
+    return sum(get_effective_family_size(n) for _, n in _count_authors_by_group(group).values())
+
+
+def _score_by_agreement(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
+    keys: dict[str, SortKey] = {}
+    counts: dict[str, int] = {}
+    for group in _group_identical_candidates(contenders):
+        author_count = count_effective_authors(group)
+        for candidate in group:
+            keys[candidate.id], counts[candidate.id] = author_count, len(group)
+    return Scores(
+        keys, lambda candidate: f"{counts[candidate.id]} candidates with this exact change"
+    )
+
+
+GroupSupport = dict[str, tuple[VoterGroup, int, int]]
+"""For each voter group: its number of voters and their total strength, times 2**16."""
+
+
+def _collect_support(
+    group: Sequence[BallotCandidate], competing_groups: frozenset[str]
+) -> tuple[GroupSupport, GroupSupport]:
+    """Return the voter groups for and against a set of identical candidates.
+
+    Approving a candidate is equivalent to authoring it. A group is counted for only one of the
+    identical candidates, because the same voters may vote on each. `competing_groups` have a
+    candidate of their own for the task, so their rejections are ignored, unless the group stands
+    for many unverified names.
+    """
+    pro: GroupSupport = {
+        key: (voter_group, n, n * ONE)
+        for key, (voter_group, n) in _count_authors_by_group(group).items()
+    }
+    con: GroupSupport = {}
+    for candidate in group:
+        for tally in (*candidate.votes, *candidate.opinions):
+            voter_group = tally.group
+            if tally.ups:
+                own = voter_group.key == candidate.group.key
+                _record_support(
+                    pro, voter_group, own + tally.ups, own * ONE + tally.pro * ONE // 50
+                )
+            if tally.downs and (voter_group.unverified or voter_group.key not in competing_groups):
+                _record_support(con, voter_group, tally.downs, tally.con * ONE // 50)
+    return pro, con
+
+
+def _record_support(support: GroupSupport, voter_group: VoterGroup, n: int, strength: int) -> None:
+    """Record a group's support, unless it already gave more to an identical candidate."""
+    before = support.get(voter_group.key)
+    if before is None or _combine_group_strength(
+        voter_group, n, strength
+    ) > _combine_group_strength(*before):
+        support[voter_group.key] = voter_group, n, strength
+
+
+def _list_trusted_support(support: GroupSupport) -> list[tuple[int, int]]:
+    """Return (weight index, combined strength) for each trusted voter group."""
+    return [
+        (voter_group.number, _combine_group_strength(voter_group, n, strength))
+        for key, (voter_group, n, strength) in support.items()
+        if key != UNTRUSTED_GROUP
+    ]
+
+
+def _combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> int:
+    """Return the combined strength of `n` voters of a group. It stays below 1 if unverified."""
+    if n == 1 and not voter_group.unverified:
+        return strength
+    effective_voters = (
+        ONE - (ONE >> min(n + 2, SCALE_BITS))
+        if voter_group.unverified
+        else get_effective_family_size(n)
+    )
+    return effective_voters * (strength // n) >> 16
+
+
+def _score_by_weighted_votes(
+    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
+) -> Scores:
+    keys: dict[str, SortKey] = {}
+    competing_groups = frozenset([candidate.group.key for candidate in contenders])
+    support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
+    for group in _group_identical_candidates(contenders):
+        pro, con = _collect_support(group, competing_groups)
+        support_by_digest[group[0].result] = group, pro, con
+        weight = track_records.weights.weigh_approvals(
+            _list_trusted_support(pro)
+        ) + track_records.weights.weigh_rejections(_list_trusted_support(con))
+        # Ties are broken by rejections that carry no weight, and then by untrusted votes.
+        rejected = sum([strength for _, strength in _list_trusted_support(con)])
+        untrusted = _combine_group_strength(*pro[UNTRUSTED_GROUP]) if UNTRUSTED_GROUP in pro else 0
+        keys.update(
+            dict.fromkeys([candidate.id for candidate in group], (weight, -rejected, untrusted))
+        )
+    group_count = len(set[str]().union(*[pro for _, pro, _ in support_by_digest.values()]))
+    descriptions: dict[str, str] = {}
+
+    def describe(candidate: BallotCandidate) -> str:
+        if candidate.result not in descriptions:
+            descriptions[candidate.result] = _describe_support(
+                *support_by_digest[candidate.result], group_count, track_records
+            )
+        return descriptions[candidate.result]
+
+    return Scores(keys, describe)
+
+
+def _describe_support(
+    group: Sequence[BallotCandidate],
+    pro: GroupSupport,
+    con: GroupSupport,
+    group_count: int,
+    track_records: TrackRecords,
+) -> str:
+    """Describe which of the task's voter groups support a candidate, and how many reject it."""
+    weights = track_records.weights.approvals
+    order = sorted(pro.values(), key=lambda item: (-weights[item[0].number], item[0].key))
+    names: dict[str, list[str]] = {}
+    for item in group:
+        names.setdefault(item.group.key, []).append(item.name)
+    named = [
+        _format_group_name(voter_group, names.get(voter_group.key, ()), n)
+        for voter_group, n, _ in order[:LISTED_GROUPS_MAX]
+    ]
+    more = f" and {len(order) - LISTED_GROUPS_MAX} more" if len(order) > LISTED_GROUPS_MAX else ""
+    against = sum([n for key, (_, n, _) in con.items() if key != UNTRUSTED_GROUP])
+    rejected = f" ({against} reject{'s' * (against == 1)} it)" if against else ""
+    return f"{len(pro)} of {group_count} in favor: {', '.join(named)}{more}{rejected}"
+
+
+def _format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int = 1) -> str:
+    """Return a voter group's name with its track record, or a note that it is unverified."""
+    if voter_group.key == UNTRUSTED_GROUP:
+        return "strangers"
+    # A family's key ends with its kind and name. A device's key is only its id.
+    name = authors[0] if authors else voter_group.key.partition(":")[2] or "a voter"
+    if voter_group.unverified and n > 1:
+        return f"{name} and {n - 1} more unverified names"
+    return (
+        f"{name} (right in {voter_group.right} of {voter_group.judged})"
+        if voter_group.judged
+        else f"{name} (new)"
+    )
+
+
+def _score_by_track_record(
+    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
+) -> Scores:
+    weights = track_records.weights.approvals
+    return Scores(
+        {candidate.id: weights[candidate.group.number] for candidate in contenders},
+        lambda candidate: _format_group_name(candidate.group, (candidate.name,)),
+    )
+
+
+# --- counting votes ----------------------------------------------------------------------------
+
+
+def _score_by_threshold(
+    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
+) -> Scores:
+    return _make_scorer(
+        lambda candidate: int(count_approvals(candidate) >= k),
+        lambda candidate: f"{count_approvals(candidate)} of {k} approvals",
+    )(contenders, k, track_records)
+
+
+def _score_by_lead(
+    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
+) -> Scores:
+    counts = sorted((count_approvals(candidate) for candidate in contenders), reverse=True)
+
+    def get_lead(candidate: BallotCandidate) -> int:
+        own = count_approvals(candidate)
+        best_other = counts[1] if len(counts) > 1 and own == counts[0] else counts[0]
+        return own - (best_other if len(counts) > 1 else 0)
+
+    return _make_scorer(
+        lambda candidate: int(get_lead(candidate) >= k),
+        lambda candidate: f"ahead by {get_lead(candidate)} of {k} required approvals",
+    )(contenders, k, track_records)
+
+
+def _count_net_votes(candidate: BallotCandidate) -> int:
+    return count_approvals(candidate) - count_rejections(candidate)
+
+
+_ALL_RULES = (
+    Rule(
+        name="newest",
+        prefers="the newest; useful for superseding your own, but no evidence of quality",
+        score=_make_scorer(lambda candidate: candidate.at, lambda _: "published later"),
+    ),
+    Rule(
+        name="earliest",
+        prefers="the earliest; breaks ties without rewarding late submissions",
+        score=_make_scorer(lambda candidate: -candidate.at, lambda _: "published earlier"),
+    ),
+    Rule(
+        name="approvals",
+        prefers="more approvals (score above 50)",
+        score=_make_scorer(
+            count_approvals, lambda candidate: f"{count_approvals(candidate)} approvals"
+        ),
+    ),
+    Rule(
+        name="votes",
+        prefers="more approvals minus rejections",
+        score=_make_scorer(
+            _count_net_votes, lambda candidate: f"{_count_net_votes(candidate):+d} net votes"
+        ),
+    ),
+    Rule(
+        name="checks",
+        prefers="passed, then untested, then failed; within each, the fewest broken tests",
+        score=_make_scorer(get_check_sort_key, format_test_summary),
+    ),
+    Rule(
+        name="first_pass",
+        prefers="the first to pass all its checks",
+        score=_make_scorer(_get_first_pass_key, lambda _: "passed its checks first"),
+    ),
+    Rule(
+        name="threshold",
+        prefers="at least k approvals",
+        takes="k",
+        monotone=True,
+        score=_score_by_threshold,
+    ),
+    Rule(
+        name="ahead",
+        prefers="at least k more approvals than any other candidate",
+        takes="k",
+        score=_score_by_lead,
+    ),
+    Rule(
+        name="agreement",
+        prefers="the identical change produced by the most independent authors",
+        score=_score_by_agreement,
+    ),
+    Rule(
+        name="size",
+        prefers="the smaller change, in bytes",
+        score=_make_scorer(
+            lambda candidate: -candidate.size, lambda candidate: f"{candidate.size} bytes"
+        ),
+    ),
+    Rule(
+        name="confidence",
+        prefers="the higher confidence stated by its author",
+        score=_make_scorer(
+            lambda candidate: -1 if candidate.confidence is None else candidate.confidence,
+            lambda candidate: (
+                "no confidence stated"
+                if candidate.confidence is None
+                else f"{candidate.confidence} % stated confidence"
+            ),
+        ),
+    ),
+    Rule(
+        name="voices",
+        prefers=(
+            "more support from votes and identical changes, weighted by track record; correlated "
+            "voters count once"
+        ),
+        score=_score_by_weighted_votes,
+    ),
+    Rule(
+        name="record",
+        prefers="the author with the better track record",
+        score=_score_by_track_record,
+    ),
+    Rule(
+        name="unflagged",
+        prefers="fewer warnings, then a verified change",
+        score=_make_scorer(
+            lambda candidate: (-len(candidate.flags), _is_verified(candidate)), _describe_warnings
+        ),
+    ),
+)
+RULES: Mapping[str, Rule] = {rule.name: rule for rule in _ALL_RULES}
+ALIASES: Mapping[str, str] = {"calibrated": "voices"}
+"""Former rule names that are still accepted."""
+DEFAULT_RULE = "checks > voices > record > unflagged > agreement"
+"""The rule for tasks that name none. docs/benchmarks/ranking.md compares it with the others."""
+
+
+def count_effective_voters(candidate: BallotCandidate) -> int:
+    """Return the effective number of independent voters on a candidate, times 2**16."""
+    return sum(get_effective_family_size(tally.ups + tally.downs) for tally in candidate.votes)
+
+
+def format_fixed_point(value: int) -> str:
+    """Format a fixed-point number of voters or authors with one decimal place."""
+    tenths = (value * 10 + ONE // 2) >> SCALE_BITS
+    return f"{tenths // 10}.{tenths % 10}"

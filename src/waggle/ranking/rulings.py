@@ -1,0 +1,194 @@
+"""Rulings: the operator's decisions, which override every ranking rule."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Mapping
+from typing import ClassVar
+
+from msgspec import Struct
+
+from waggle.log.entry import Entry, Id
+from waggle.log.statements import SignedStatement
+from waggle.ranking.candidates import Text
+from waggle.view.view import Tables, build_upsert_sql, encode_json_array
+
+
+class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """The operator's choice of a candidate, signed with the operator's key. It overrides rules."""
+
+    KIND: ClassVar[str] = "ruling.make"
+    SEAL: ClassVar[str] = "waggle-ruling"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
+    task: Id
+    candidate: Id | None = None
+    """None means that no candidate so far is good enough."""
+    reason: Text = ""
+
+    def said(self, space: str) -> bytes:
+        """Return the bytes that the operator signs."""
+        fields = (space, self.task, self.candidate or "none", str(self.made), self.reason)
+        return "\n".join(("waggle ruling", *fields)).encode()
+
+
+class Rejection(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
+    """The operator's decision to reject a candidate. A later ruling for it lifts the rejection.
+
+    This is a separate entry kind. As a field of a ruling it would not be covered by the signature
+    that older versions check, and they would mistake it for an approval.
+    """
+
+    KIND: ClassVar[str] = "ruling.reject"
+    SEAL: ClassVar[str] = "waggle-rejection"
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
+    REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")
+    task: Id
+    candidate: Id
+    reason: Text = ""
+
+    def said(self, space: str) -> bytes:
+        """Return the bytes that the operator signs."""
+        fields = (space, self.task, self.candidate, str(self.made), self.reason)
+        return "\n".join(("waggle rejection", *fields)).encode()
+
+
+SCHEMA = """
+CREATE TABLE ruling(task TEXT, operator TEXT, made INTEGER NOT NULL, id TEXT NOT NULL,
+  candidate TEXT, reason TEXT NOT NULL, PRIMARY KEY(task, operator)) WITHOUT ROWID;
+CREATE TABLE verdict(task TEXT, candidate TEXT, operator TEXT, made INTEGER NOT NULL,
+  rejects INTEGER NOT NULL, id TEXT NOT NULL, reason TEXT NOT NULL,
+  PRIMARY KEY(task, candidate, operator)) WITHOUT ROWID;
+"""
+"""Each operator's latest decision on a task (`ruling`) and on a candidate (`verdict`)."""
+DIGESTS: Mapping[str, str] = {
+    "ruling": "SELECT * FROM ruling ORDER BY task, operator",
+    "verdict": "SELECT * FROM verdict ORDER BY task, candidate, operator",
+}
+SANDBOX_VIEWS_SQL = """
+CREATE TEMP VIEW ruling AS SELECT * FROM main.ruling
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+CREATE TEMP VIEW verdict AS SELECT * FROM main.verdict
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+"""
+"""An agent in a race sees only the rulings on its own candidates; see broker/permissions.py."""
+_UPSERT_RULING = build_upsert_sql(
+    "ruling", "task, operator", "made, id, candidate, reason", order_columns="made, id"
+)
+_UPSERT_CANDIDATE_DECISION = build_upsert_sql(
+    "verdict",
+    "task, candidate, operator",
+    "made, rejects, id, reason",
+    order_columns="made, rejects, id",
+)
+
+
+class RulingInForce(Struct, frozen=True):
+    """A ruling in force: the candidate (None if none is good enough), reason, operator and time."""
+
+    candidate: str | None
+    reason: str
+    operator: str
+    made: int
+
+
+def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejection]]) -> set[str]:
+    """Store the decisions that an operator of this store signed, and return their tasks."""
+    tasks = set()
+    for entry, body in entries:
+        if not tables.is_signed_by_operator(body, body.said(tables.space)):
+            continue
+        tasks.add(body.task)
+        if isinstance(body, Ruling):
+            row = (body.task, body.operator, body.made, entry.id, body.candidate, body.reason)
+            tables.db.execute(_UPSERT_RULING, row)
+        if body.candidate is not None:
+            rejects = int(isinstance(body, Rejection))
+            key = (body.task, body.candidate, body.operator)
+            tables.db.execute(
+                _UPSERT_CANDIDATE_DECISION, (*key, body.made, rejects, entry.id, body.reason)
+            )
+    return tasks
+
+
+def list_for_task(db: sqlite3.Connection, task: str) -> list[RulingInForce]:
+    """Return each operator's latest ruling on a task, newest first. The first one applies.
+
+    Rulings for a candidate that was later rejected are left out.
+    """
+    rows = db.execute(
+        "SELECT candidate, reason, operator, made FROM ruling WHERE task = ?"
+        " ORDER BY made DESC, operator DESC",
+        (task,),
+    )
+    rejected_candidates = get_rejections(db, task)
+    return [
+        ruling
+        for ruling in (RulingInForce(*row) for row in rows)
+        if ruling.candidate not in rejected_candidates
+    ]
+
+
+def filter_approved(db: sqlite3.Connection, candidates: Iterable[str]) -> set[str]:
+    """Return those of `candidates` that an operator's latest ruling on their task selects."""
+    query = "SELECT candidate FROM json_each(?) JOIN ruling ON candidate = value"
+    return {candidate for (candidate,) in db.execute(query, (encode_json_array(candidates),))}
+
+
+def get_rejections(db: sqlite3.Connection, task: str) -> dict[str, RulingInForce]:
+    """Return the rejected candidates of a task, each with the decision that rejected it.
+
+    The latest decision of any operator applies. If two have the same time, the rejection wins.
+    """
+    rows = db.execute(
+        "SELECT rejects, candidate, reason, operator, made FROM verdict WHERE task = ?"
+        " ORDER BY made, rejects, operator",
+        (task,),
+    )
+    latest = {candidate: (rejects, candidate, *rest) for rejects, candidate, *rest in rows}
+    return {
+        candidate_id: RulingInForce(*fields)
+        for candidate_id, (rejects, *fields) in latest.items()
+        if rejects
+    }
+
+
+def get_rejection_times(db: sqlite3.Connection) -> dict[str, int]:
+    """Return every rejected candidate with the time of its rejection in milliseconds."""
+    tasks = db.execute("SELECT DISTINCT task FROM verdict WHERE rejects").fetchall()
+    return {
+        candidate: rejection.made
+        for (task,) in tasks
+        for candidate, rejection in get_rejections(db, task).items()
+    }
+
+
+def get_latest_decision_time(db: sqlite3.Connection, task: str) -> int:
+    """Return the time of the latest decision on a task in milliseconds, or 0 if there is none."""
+    row = db.execute(
+        "SELECT max(made) FROM (SELECT made FROM ruling WHERE task = ?1"
+        " UNION ALL SELECT made FROM verdict WHERE task = ?1)",
+        (task,),
+    ).fetchone()
+    return int(row[0] or 0)
+
+
+def get_first_decision_times(db: sqlite3.Connection) -> dict[str, int]:
+    """Return the timestamp of the first ruling or rejection for each task that has one."""
+    query = """SELECT task, min(made) << 16 FROM (SELECT task, made FROM ruling
+      UNION ALL SELECT task, made FROM verdict WHERE rejects) GROUP BY task"""
+    return dict(db.execute(query).fetchall())
+
+
+def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return those of `tasks` that have a ruling or a decision on one of their candidates."""
+    query = "SELECT task FROM json_each(?) JOIN verdict ON task = value"
+    return filter_tasks_with_rulings(db, tasks) | {
+        task for (task,) in db.execute(query, (encode_json_array(tasks),))
+    }
+
+
+def filter_tasks_with_rulings(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return those of `tasks` that have a ruling."""
+    query = "SELECT task FROM json_each(?) JOIN ruling ON task = value"
+    return {task for (task,) in db.execute(query, (encode_json_array(tasks),))}

@@ -1,0 +1,262 @@
+"""Track records: the voter groups of a space, and how often each has been right.
+
+Each reader decides whose test runs it trusts, so track records are not part of the fold. They are
+computed from the newest candidates of trusted devices and cached with the ballot (ballot.py).
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+
+from waggle.ranking import candidates, checks, rulings, tiebreak, votes
+from waggle.ranking.candidates import AuthoredCandidate
+from waggle.ranking.voter_weights import (
+    ESTABLISHED_RECORD_MIN,
+    OutcomeTotals,
+    VoterHistory,
+    Weights,
+    compute_weights,
+)
+from waggle.view.view import lookup_interned_names
+
+CANDIDATES_MAX = 4096
+"""The number of recent candidates to consider, divided equally among trusted devices."""
+SHOWN_MAX = 1000
+"""The number of candidates per device whose outcomes are reported."""
+REVIEWED_MAX = 256
+"""The number of judged candidates against which votes are scored."""
+GROUPS_MAX = 32
+"""The number of voter groups to compare pairwise. Those with the longest records are kept."""
+UNTRUSTED_GROUP = "strangers"
+"""The single voter group that all untrusted devices share."""
+
+
+class VoterGroup(Struct, frozen=True):
+    """A family of agents, or all unverified names on one device."""
+
+    key: str
+    number: int = 0
+    """Its index in the weights."""
+    right: int = 0
+    judged: int = 0
+    unverified: bool = False
+    """Whether it stands for names that anyone could have invented."""
+
+
+class TrackRecords(Struct, frozen=True):
+    """The voter groups of a space, as one reader sees them."""
+
+    trusted_replicas: frozenset[str]
+    weights: Weights
+    groups: Mapping[str, VoterGroup]
+    newcomer_indexes: Mapping[str | None, int] = {}
+    """The weight index for newcomers, by device. The key None is for agents that a race vouches
+    for. Without an entry, the last index is used.
+    """
+
+    def get_group(self, family: str) -> VoterGroup:
+        """Return the voter group of a family, given its name in the tables.
+
+        Names that no race started and that have no track record could be invented, so they all
+        share the group of their device.
+        """
+        key, device = _get_group_key(family, self.trusted_replicas)
+        group = self.groups.get(key)
+        last = len(self.weights.approvals) - 1
+        newcomer_index = self.newcomer_indexes.get(device, self.newcomer_indexes.get(None, last))
+        return group or VoterGroup(device or key, newcomer_index, unverified=device is not None)
+
+
+EMPTY_TRACK_RECORDS = TrackRecords(
+    frozenset(), compute_weights([VoterHistory()], OutcomeTotals()), {}
+)
+
+
+def _get_group_key(family: str, trusted_replicas: frozenset[str]) -> tuple[str, str | None]:
+    """Return a family's group key across trusted devices, and its device if it is unverified.
+
+    A model that a race vouched for is one group on all devices, whereas a plain name is a different
+    group on each. An agent that no race vouches for is attributed to its device.
+    """
+    replica, _, name = family.partition("/")
+    if replica not in trusted_replicas:
+        return UNTRUSTED_GROUP, UNTRUSTED_GROUP
+    kind = name.partition(":")[0]
+    if kind in {"model", "vendor"}:
+        return name, None
+    return family, None if kind == "run" else replica
+
+
+def compute_track_records(
+    db: sqlite3.Connection, trusted_replicas: frozenset[str], excluded_task: str
+) -> TrackRecords:
+    """Compute the voter groups and their weights for a reader who trusts these replicas.
+
+    Outcomes on `excluded_task` are ignored, because the weights are used to rank that task.
+    """
+    recent = [
+        item
+        for replica in sorted(trusted_replicas)
+        for item in candidates.list_latest_by_replica(
+            db, replica, CANDIDATES_MAX // len(trusted_replicas) + 1
+        )
+        if item.task != excluded_task
+    ]
+    recent.sort(key=lambda item: (item.at, item.id))
+    outcomes, known_since = _determine_outcomes(db, recent, trusted_replicas)
+    judged = [item for item in recent if item.number in outcomes]
+    recent_judged = [item.number for item in judged[-REVIEWED_MAX:]]
+    cast_votes = [
+        (number, family, score > 50)
+        for number, family, score, at in votes.read_track_record_votes(db, recent_judged)
+        if at < known_since[number]
+    ]
+    families = lookup_interned_names(
+        db, {item.family for item in recent} | {family for _, family, _ in cast_votes}
+    )
+    keys = {number: _get_group_key(text, trusted_replicas) for number, text in families.items()}
+    histories = {
+        key: _HistoryBuilder(device) for key, device in keys.values() if key != UNTRUSTED_GROUP
+    }
+    for item in recent:
+        histories[keys[item.family][0]].add_candidate(item, outcomes.get(item.number))
+    for number, family, approves in cast_votes:
+        if (voter := histories.get(keys[family][0])) is not None:
+            voter.add_vote(outcomes[number], approves=approves)
+    longest = sorted(
+        histories,
+        key=lambda key: (-len(histories[key].judged), -len(histories[key].submissions), key),
+    )
+    compared = {key: histories[key] for key in sorted(longest[:GROUPS_MAX])}
+    devices = [
+        None,
+        *sorted({item.device for item in compared.values() if item.device is not None}),
+    ]
+    newcomer_indexes = {device: len(compared) + number for number, device in enumerate(devices)}
+    sources = [item.build() for item in compared.values()]
+    sources += [VoterHistory(device=device) for device in devices]
+    correct = [item for item in judged if outcomes[item.number]]
+    tasks: dict[str, set[str]] = {item.task: set() for item in judged}
+    for item in correct:
+        tasks[item.task].add(item.result)
+    judged_tasks = [(task, frozenset(recent)) for task, recent in tasks.items()]
+    weights = compute_weights(
+        sources, OutcomeTotals(len(tasks), len(correct), len(judged)), judged_tasks
+    )
+    groups = {
+        key: VoterGroup(key, number, sum(item.judged), len(item.judged))
+        for number, (key, item) in enumerate(compared.items())
+        if item.device is None or len(item.judged) >= ESTABLISHED_RECORD_MIN
+    }
+    return TrackRecords(trusted_replicas, weights, groups, newcomer_indexes)
+
+
+class JudgedCandidate(Struct, frozen=True):
+    """A candidate that is now known to be right or wrong."""
+
+    author: str
+    confidence: int | None
+    """The author's confidence, in percent."""
+    right: bool
+
+
+def list_judged_candidates(
+    db: sqlite3.Connection, trusted_replicas: frozenset[str]
+) -> list[JudgedCandidate]:
+    """Return the outcomes of the recent candidates of trusted devices, oldest first."""
+    recent = [
+        candidate
+        for replica in trusted_replicas
+        for candidate in candidates.list_latest_by_replica(db, replica, SHOWN_MAX)
+    ]
+    recent.sort(key=lambda candidate: (candidate.at, candidate.id))
+    outcomes, _ = _determine_outcomes(db, recent, trusted_replicas)
+    authors = lookup_interned_names(db, {candidate.author for candidate in recent})
+    confidences = candidates.get_confidences(db, outcomes)
+    return [
+        JudgedCandidate(
+            authors[candidate.author], confidences.get(candidate.number), outcomes[candidate.number]
+        )
+        for candidate in recent
+        if candidate.number in outcomes
+    ]
+
+
+class _HistoryBuilder:
+    """Collects the history of one voter group."""
+
+    def __init__(self, device: str | None) -> None:
+        self.device = device
+        self.judged: list[bool] = []
+        self.rejected: list[bool] = []
+        self.submissions: dict[str, str] = {}
+        self.blind = True
+
+    def add_candidate(self, candidate: AuthoredCandidate, right: bool | None) -> None:  # noqa: FBT001 - data
+        self.submissions.setdefault(candidate.task, candidate.result)
+        self.blind &= bool(candidate.blind)
+        if right is not None:
+            self.judged.append(right)
+
+    def add_vote(self, right: bool, *, approves: bool) -> None:  # noqa: FBT001 - data
+        (self.judged if approves else self.rejected).append(right)
+
+    def build(self) -> VoterHistory:
+        return VoterHistory(
+            judged=self.judged,
+            rejected=self.rejected,
+            submissions=self.submissions,
+            device=self.device,
+            blind=self.blind and bool(self.submissions),
+        )
+
+
+def _determine_outcomes(
+    db: sqlite3.Connection, recent: Sequence[AuthoredCandidate], trusted_replicas: frozenset[str]
+) -> tuple[dict[int, bool], dict[int, int]]:
+    """Return whether each candidate was right, and since when that has been known.
+
+    A ruling for a candidate overrides test results, which override a ruling against it. A candidate
+    that was published after its task had a correct one may be a copy, so it says nothing about its
+    author. If a worker accepted a candidate while unrelated bugs still failed the tests, only the
+    tests that it breaks count against it.
+    """
+    ruled_since = rulings.get_first_decision_times(db)
+    passed: dict[int, bool] = {}
+    known_since: dict[int, int] = {}
+    accepted = {item.number for item in recent if item.worked > 1}
+    test_runs = [
+        (number, checker.partition("/")[0], failed and (breaks or number not in accepted), at)
+        for number, checker, failed, breaks, at in checks.read_test_runs(
+            db, {item.number: item.author for item in recent}
+        )
+    ]
+    graded = tiebreak.grade_values(db, {item.number: item.task for item in recent})
+    test_runs += [
+        (item.candidate, item.device, not item.right, item.at) for item in graded if item.signed
+    ]
+    for number, replica, failed, at in test_runs:
+        if replica in trusted_replicas:
+            passed[number] = passed.get(number, True) and not failed
+            known_since[number] = min(known_since.get(number, at), at)
+    outcomes: dict[int, bool] = {}
+    solved: dict[str, int] = {}
+    for item in recent:
+        right = True if item.ruled == 1 else passed.get(item.number, False if item.ruled else None)
+        if right is None:
+            continue
+        outcomes[item.number] = right
+        known_at = min(
+            known_since.get(item.number, ruled_since.get(item.task, 0)),
+            ruled_since.get(item.task, 1 << 63),
+        )
+        known_since[item.number] = known_at
+        if right:
+            solved[item.task] = min(solved.get(item.task, known_at), known_at)
+    late = [item for item in recent if not item.blind and item.at > solved.get(item.task, item.at)]
+    for item in late:
+        outcomes.pop(item.number, None)
+    return outcomes, known_since

@@ -1,0 +1,140 @@
+"""Verdicts: whether a candidate completes its task, with the evidence, as stored in the log.
+
+`testrunner/verdict.py` decides them. A worker publishes the verdict inside the candidate's own
+entry, so no device ever sees one without the other. `race`, `combine` and `check` test a candidate
+after it is published and append a `candidate.verdict` entry.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Annotated, ClassVar, Literal
+
+import msgspec
+from msgspec import Meta
+
+from waggle.log.entry import Body, Entry, Id
+from waggle.utils.model import Model
+from waggle.utils.text import format_truncated_list
+from waggle.view.view import Tables, build_upsert_sql, encode_json_array
+
+NAMES_MAX = 20
+"""A verdict lists at most this many tests, files or packages of each kind."""
+NAME_CHARS_MAX = 200
+REASON_CHARS_MAX = 1000
+
+VerdictKind = Literal[
+    "verified", "unverified", "no_code_change", "needs_review", "needs_input", "failed"
+]
+Names = Annotated[
+    tuple[Annotated[str, Meta(max_length=NAME_CHARS_MAX)], ...], Meta(max_length=NAMES_MAX)
+]
+Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
+
+
+class Verdict(Model, frozen=True, kw_only=True):
+    """Whether a candidate does its task, and the evidence for that."""
+
+    kind: VerdictKind
+    reason: Reason = ""
+    """One sentence that explains `kind`."""
+    proving_tests: Names = ()
+    """Tests that pass with the change, and fail or do not build without it."""
+    changed_expectations: Names = ()
+    """Existing tests that fail, vanish or are skipped because of the change."""
+    failing_tests: Names = ()
+    """Tests that fail with the change and count against it."""
+    already_failing: Names = ()
+    """Tests that fail both with and without the change."""
+    edited_tests: Names = ()
+    """Existing test files that the candidate edits or deletes."""
+    added_packages: Names = ()
+    """Dependencies that the candidate adds."""
+    test_count_change: Annotated[int, Meta(ge=-(2**31), le=2**31)] | None = None
+    """How many more tests run than on the start commit; None if that was not measured."""
+    counted_with: Reason = ""
+    """The digest of the queue's test commands, if that number was measured with them."""
+    approved_by: Reason = ""
+    """The reviewer agent that approved it, or `--work` if the task allows these edits."""
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether the candidate may land without the operator's approval."""
+        if self.kind == "needs_review":
+            return bool(self.approved_by)
+        return self.kind in {"verified", "unverified", "no_code_change"}
+
+    @property
+    def awaits_review(self) -> bool:
+        """Whether only a missing approval keeps the candidate from being accepted."""
+        return self.kind == "needs_review" and not self.approved_by
+
+
+def format_verdict_label(verdict: Verdict) -> str:
+    """Return the verdict's name as users read it, such as `no code change`."""
+    if verdict.kind == "needs_review" and verdict.approved_by:
+        return "reviewed"
+    return verdict.kind.replace("_", " ")
+
+
+def format_verdict(verdict: Verdict) -> str:
+    """Return the verdict's name and reason on one line."""
+    label = format_verdict_label(verdict)
+    return f"{label}: {verdict.reason}" if verdict.reason else label
+
+
+def list_evidence(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
+    """Yield one line for each kind of evidence in `verdict`, with at most `names_max` names."""
+    groups = (
+        ("proven by", verdict.proving_tests),
+        ("changed expectations", verdict.changed_expectations),
+        ("failing tests", verdict.failing_tests),
+        ("already failing", verdict.already_failing),
+        ("edited test files", verdict.edited_tests),
+        ("added packages", verdict.added_packages),
+    )
+    yield from (
+        f"{title}: {format_truncated_list(names, names_max)}" for title, names in groups if names
+    )
+    if verdict.approved_by:
+        yield f"approved by: {verdict.approved_by}"
+
+
+class VerdictRecord(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """The verdict on a candidate that was tested after it was published."""
+
+    KIND: ClassVar[str] = "candidate.verdict"
+    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
+    candidate: Id
+    verdict: Verdict
+
+
+SCHEMA = """
+CREATE TABLE candidate_verdict(candidate TEXT, replica TEXT, verdict TEXT NOT NULL,
+  at INTEGER NOT NULL, PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
+"""
+DIGESTS: Mapping[str, str] = {
+    "candidate_verdict": "SELECT * FROM candidate_verdict ORDER BY candidate, replica"
+}
+_UPSERT = build_upsert_sql("candidate_verdict", "candidate, replica", "verdict, at")
+_decode_verdict = msgspec.json.Decoder(Verdict).decode
+
+
+def store_verdict(tables: Tables, entry: Entry, candidate: str, verdict: Verdict) -> None:
+    """Fold the verdict on `candidate` that `entry` carries; each device's latest one is kept."""
+    encoded = msgspec.json.encode(verdict).decode()
+    tables.db.execute(_UPSERT, (candidate, entry.replica, encoded, entry.at))
+
+
+def read_verdicts(
+    db: sqlite3.Connection, candidates: Iterable[str], trusted: Iterable[str]
+) -> dict[str, Verdict]:
+    """Return the latest verdict by a `trusted` device for each of `candidates` that has one."""
+    rows = db.execute(
+        "SELECT candidate, verdict FROM json_each(?) AS wanted"
+        " JOIN candidate_verdict ON candidate = wanted.value"
+        " WHERE replica IN (SELECT value FROM json_each(?)) ORDER BY at, replica",
+        (encode_json_array(candidates), encode_json_array(trusted)),
+    )
+    return {candidate: _decode_verdict(verdict) for candidate, verdict in rows}

@@ -1,0 +1,89 @@
+"""A log file for a program's output that keeps only the start and the end if it grows too large.
+
+The program writes directly to the file, so it never waits for a reader. While it runs, the middle
+is deallocated without changing any offsets. Afterwards `truncate_middle` rewrites the file.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import re
+import shutil
+from typing import IO
+
+from waggle.utils.clock import OUTPUT_BYTES_MAX
+
+MARKER_BYTES = 64
+"""The space for the marker line that states how much was omitted."""
+KEPT_END_BYTES = OUTPUT_BYTES_MAX // 2 - MARKER_BYTES
+"""The number of bytes that are kept at each end."""
+_TRUNCATION_MARKER = re.compile(rb"\n\[waggle left out (\d+) bytes here\]\n")
+_KEEP_SIZE, _PUNCH_HOLE = 1, 2
+
+
+def deallocate_middle(log_path: str) -> None:
+    """Free the disk space of the middle of a log that is still being written; see fallocate(2).
+
+    If the system or file system cannot do that, the space is freed only by `truncate_middle`.
+    """
+    libc = ctypes.CDLL(None)
+    fallocate = getattr(libc, "fallocate64", None) or getattr(libc, "fallocate", None)
+    with open(log_path, "r+b") as file:
+        size = os.fstat(file.fileno()).st_size
+        if size > OUTPUT_BYTES_MAX and fallocate is not None:
+            offset, length = (
+                ctypes.c_int64(KEPT_END_BYTES + MARKER_BYTES),
+                ctypes.c_int64(size - 2 * KEPT_END_BYTES - MARKER_BYTES),
+            )
+            fallocate(file.fileno(), _KEEP_SIZE | _PUNCH_HOLE, offset, length)
+
+
+def truncate_middle(log_path: str) -> None:
+    """Replace the middle of an oversized log with a marker.
+
+    Call this only when nothing writes to the log. Open readers continue to see the old file.
+    """
+    # The file does not exist if nothing was printed yet.
+    with contextlib.suppress(FileNotFoundError), open(log_path, "rb") as source:
+        size = os.fstat(source.fileno()).st_size
+        if size <= OUTPUT_BYTES_MAX:
+            return
+        with open(f"{log_path}.new", "wb", opener=_open_private) as target:
+            _copy_bytes(source, target, KEPT_END_BYTES)
+            old_marker, omitted = (
+                _TRUNCATION_MARKER.match(source.read(MARKER_BYTES)),
+                size - 2 * KEPT_END_BYTES,
+            )
+            if old_marker:  # a resumed agent's log was already truncated once
+                omitted += int(old_marker[1]) - len(old_marker[0])
+            target.write(b"\n[waggle left out %d bytes here]\n" % omitted)
+            source.seek(size - KEPT_END_BYTES)
+            shutil.copyfileobj(source, target)
+        os.replace(f"{log_path}.new", log_path)
+
+
+def _copy_bytes(source: IO[bytes], sink: IO[bytes], size: int) -> None:
+    while size and (chunk := source.read(min(size, 1 << 20))):
+        sink.write(chunk)
+        size -= len(chunk)
+
+
+def _open_private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)
+
+
+def read_capped_log(log_path: str) -> bytes:
+    """Return the retained parts of a log, even while it is written. Return b"" if it is missing."""
+    try:
+        with open(log_path, "rb") as file:
+            size = os.fstat(file.fileno()).st_size
+            if size <= OUTPUT_BYTES_MAX:
+                return file.read()
+            head = file.read(KEPT_END_BYTES)
+            file.seek(size - KEPT_END_BYTES)
+            marker = b"\n[waggle left out %d bytes here]\n" % (size - 2 * KEPT_END_BYTES)
+            return head + marker + file.read(KEPT_END_BYTES)
+    except FileNotFoundError:
+        return b""

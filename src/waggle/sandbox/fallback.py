@@ -1,0 +1,220 @@
+"""The fallback without a sandbox: a run stays in its own directory, with copies of what it needs.
+
+Some copies contain the repository's original path, such as the scripts of virtual environments and
+editable installs. That path is rewritten so that they refer to the candidate. Nothing hides the
+user's files from an agent, but if Linux has Landlock, it can write only to its own directories.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+import stat
+import subprocess
+import sys
+import sysconfig
+from collections.abc import Callable, Mapping, Sequence
+
+from msgspec import structs
+
+from waggle.git.locate import Repository
+from waggle.sandbox import host_tools, landlock, mounts
+from waggle.sandbox.base import (
+    BROKER_VARIABLE,
+    ProgramStart,
+    SandboxAccess,
+    SandboxKind,
+    deny_all_keys,
+    require_on_path,
+)
+from waggle.worktree import run_dirs
+from waggle.worktree.run_dirs import Worktree
+
+
+class CopyingSandbox:
+    """Runs one race's programs in copies. Kind "open" is the user's choice and is never confined."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        access: SandboxAccess,
+        environ: Mapping[str, str],
+        *,
+        kind: SandboxKind,
+        fallback_reason: str,
+        next_step: str = "",
+    ) -> None:
+        self.kind = kind
+        self.supports_overlays = False
+        self.provision_layered = None
+        self.repository = repository
+        self.access = access
+        self.environ = environ
+        self.fallback_reason = fallback_reason
+        self.next_step = next_step
+        self.is_confined = kind == "copies" and landlock.get_abi_version() > 0
+        self.home = environ.get("HOME") or os.path.expanduser("~")
+
+    def provision_worktree(
+        self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
+    ) -> None:
+        """Copy into a run what git does not track: environments, submodules and setup output."""
+        if mounts.is_provisioned(tree, sandboxed=False):
+            return
+        run_dirs.write_alternates(tree, run_dirs.list_object_dirs(self.repository))
+        paths = mounts.list_provisionable_paths(self.repository)
+        provisions, copied = mounts.provision_files(
+            self.repository, tree, paths, prepared, method="copies", withheld=withheld
+        )
+        path_map = self._build_path_map(tree)
+        if prepared is not None:
+            path_map[prepared.tree] = tree.tree
+        for environment in self._external_venvs:
+            mounts.copy_path(environment, path_map[environment])
+        for path in (*(os.path.join(tree.tree, path) for path in copied), *path_map.values()):
+            if path != tree.tree:
+                _replace_paths_in_files(path, path_map)
+        _symlink_if_missing(
+            os.path.join(sysconfig.get_path("scripts"), "waggle"), f"{tree.folder}/bin/waggle"
+        )
+        if self.is_confined:
+            for path in self._list_home_paths():
+                _symlink_if_missing(path, os.path.join(tree.home, os.path.relpath(path, self.home)))
+            if prepared is not None:
+                mounts.copy_caches(prepared, tree)
+        mounts.write_provisions(tree, structs.replace(provisions, boxed=False))
+
+    def get_home_dir(self, tree: Worktree) -> str:
+        return tree.home
+
+    def to_sandbox_path(self, tree: Worktree, path: str) -> str:  # noqa: ARG002  # paths are not remapped
+        return path
+
+    def wrap_command(
+        self,
+        tree: Worktree,
+        argv: Sequence[str],
+        environ: Mapping[str, str],
+        *,
+        network: bool,  # noqa: ARG002  # blocking it would also block tests' own servers
+        broker_socket: str | None = None,
+        exposed_paths: Sequence[str] = (),  # noqa: ARG002  # every path is visible
+        is_key_allowed: Callable[[str], bool] = deny_all_keys,
+        directory: str = "",
+    ) -> ProgramStart:
+        key_filter = is_key_allowed if self.kind == "copies" else _allow_any_key
+        path_map = self._build_path_map(tree)
+        env = {
+            name: _replace_paths(value, path_map)
+            for name, value in host_tools.filter_environment(environ, key_filter).items()
+        }
+        path = env.get("PATH") or os.defpath
+        cwd = os.path.join(tree.tree, directory) if directory else tree.tree
+        env.update(PWD=cwd, PATH=f"{tree.folder}/bin{os.pathsep}{path}")
+        if broker_socket is not None:
+            env[BROKER_VARIABLE] = broker_socket
+        command = [_replace_paths(arg, path_map) for arg in argv]
+        require_on_path(command[0], env)
+        if self.is_confined:
+            env.update(HOME=tree.home, TMPDIR=tree.tmp)
+            command = [
+                sys.executable,
+                "-I",
+                "-S",
+                landlock.__file__,
+                *self._list_writable_paths(tree),
+                "--",
+                *command,
+            ]
+        return ProgramStart(argv=tuple(command), cwd=cwd, env=env)
+
+    def _list_writable_paths(self, tree: Worktree) -> list[str]:
+        caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
+        return [tree.tree, tree.home, tree.tmp, tree.overlay_dir, *caches, *self.access.writable]
+
+    def _list_home_paths(self) -> list[str]:
+        """Return the tools, settings and caches in the user's home directory that a run may need."""
+        caches = [os.path.join(self.home, name) for name in host_tools.CACHE_DIRS]
+        paths = [
+            *host_tools.find_tool_paths(self.home, self.environ, ()),
+            *host_tools.find_safe_settings_files(self.home),
+            *caches,
+        ]
+        return [path for path in paths if path.startswith(f"{self.home}/") and os.path.exists(path)]
+
+    def _build_path_map(self, tree: Worktree) -> dict[str, str]:
+        """Return a mapping from the user's paths to the run's copies."""
+        repo_root = self.repository.work_tree
+        root_map = (
+            {repo_root: tree.tree, os.path.realpath(repo_root): tree.tree} if repo_root else {}
+        )
+        copies = {
+            environment: os.path.join(tree.overlay_dir, f"environment-{n}")
+            for n, environment in enumerate(self._external_venvs)
+        }
+        return {**root_map, **copies}
+
+    @functools.cached_property
+    def _external_venvs(self) -> list[str]:
+        """The virtual environments outside the repository in which the project is installed."""
+        repo_root = self.repository.work_tree
+        if repo_root is None:
+            return []
+        entries = self.environ.get("PATH", "").split(os.pathsep)
+        prefixes = dict.fromkeys(
+            os.path.dirname(os.path.normpath(entry)) for entry in entries if entry
+        )
+        return [
+            prefix
+            for prefix in prefixes
+            if os.path.exists(os.path.join(prefix, "pyvenv.cfg"))
+            and not f"{prefix}/".startswith(f"{repo_root}/")
+            and _find_files_mentioning(os.path.join(prefix, "lib"), [repo_root])
+        ]
+
+
+def _allow_any_key(_name: str) -> bool:
+    return True
+
+
+def _symlink_if_missing(path: str, link_path: str) -> None:
+    """Create a symlink to `path`, unless a linked parent directory already provides it."""
+    os.makedirs(os.path.dirname(link_path), exist_ok=True)
+    if not os.path.lexists(link_path):
+        os.symlink(path, link_path)
+
+
+def _find_files_mentioning(directory: str, paths: Sequence[str]) -> list[str]:
+    """Return the text files under `directory` that contain any of `paths`."""
+    pattern_args = [arg for path in paths for arg in ("-e", path)]
+    completed = subprocess.run(
+        ["grep", "-rlIFZ", *pattern_args, "--", directory], capture_output=True, check=False
+    )
+    return [os.fsdecode(path) for path in completed.stdout.split(b"\0") if path]
+
+
+def _replace_paths(text: str, path_map: Mapping[str, str]) -> str:
+    """Replace the paths in `text`, longest first. `/a/b` does not match within `/a/bc`."""
+    if not path_map:
+        return text
+    pattern = "|".join(re.escape(path) for path in sorted(path_map, key=len, reverse=True))
+    return re.sub(rf"({pattern})(?![\w.-])", lambda match: path_map[match[1]], text)
+
+
+def _replace_paths_in_files(directory: str, path_map: Mapping[str, str]) -> None:
+    """Replace paths in all text files and symlinks under `directory`, which may be a single file."""
+    for path in _find_files_mentioning(directory, list(path_map)):
+        os.chmod(path, os.stat(path).st_mode | stat.S_IWUSR)
+        with open(path, "r+", encoding="utf-8", errors="surrogateescape", newline="") as file:
+            text = _replace_paths(file.read(), path_map)
+            file.seek(0)
+            file.write(text)
+            file.truncate()
+    for parent, subdirs, files in os.walk(directory):
+        for path in (os.path.join(parent, name) for name in (*subdirs, *files)):
+            if os.path.islink(path):
+                target = os.readlink(path)
+                if (new_target := _replace_paths(target, path_map)) != target:
+                    os.remove(path)
+                    os.symlink(new_target, path)

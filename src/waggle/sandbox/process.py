@@ -1,0 +1,245 @@
+"""Running agents and tests, which can take hours, each in its own process group with a time limit.
+
+Unlike the short commands of utils/process.py, these are awaited in an event loop, write their
+output to a file, and have a PID file, so that they can be found and killed after a crash.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import signal
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from typing import IO
+
+import psutil
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.sandbox import capped_log
+from waggle.utils.process import STOPS_CHILDREN_ENV, open_stdin_file, signal_process_group
+
+PID_FILE_VARIABLE = "WAGGLE_PROCESS"
+"""Passes the path of a program's PID file to it and to all its descendants."""
+GRACE_S = 3.0
+"""The time between SIGTERM and SIGKILL."""
+TRIM_INTERVAL_S = 0.25
+"""How often a log is checked for exceeding its size limit."""
+_SANDBOX_PROGRAMS = frozenset({"bwrap", "unshare"})
+
+
+class ProcessEnd(Struct, frozen=True, kw_only=True):
+    """How a program ended: its exit status (negative for a signal), and whether it timed out."""
+
+    exit: int
+    timed_out: bool
+    duration_ms: int
+
+
+def build_shell_argv(command: str) -> tuple[str, ...]:
+    """Return the argument list that runs `command` unchanged in the system shell."""
+    if sys.platform == "win32":
+        return ("cmd", "/d", "/c", command)
+    return ("sh", "-c", command)
+
+
+async def start_process(
+    argv: Sequence[str],
+    *,
+    cwd: str,
+    env: Mapping[str, str],
+    stdin: bytes,
+    log_path: str,
+    pid_file: str,
+) -> asyncio.subprocess.Process:
+    """Start a program as the leader of a new process group, appending its output to `log_path`.
+
+    Standard input comes from a file, so a program that never reads it cannot block the caller. The
+    process is recorded in `pid_file` for `kill_orphans`. Raises `environment` if it cannot be
+    started.
+    """
+    _write_pid_file(pid_file, None)
+    try:
+        with _open_streams(stdin, log_path) as (source, sink):
+            process = await asyncio.create_subprocess_exec(
+                *argv,
+                cwd=cwd,
+                env={**env, PID_FILE_VARIABLE: pid_file},
+                stdin=source,
+                stdout=sink,
+                stderr=asyncio.subprocess.STDOUT,
+                start_new_session=True,
+            )
+    except (OSError, ValueError) as error:
+        raise WaggleError(
+            "environment",
+            f"cannot start {argv[0]!r}: {error}",
+            "Check that the program is installed and on PATH, or give its full path.",
+        ) from error
+    _write_pid_file(pid_file, process.pid)
+    return process
+
+
+@contextlib.contextmanager
+def _open_streams(stdin: bytes, log_path: str) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+    """Yield a file that contains `stdin`, and the log file opened for appending."""
+    os.makedirs(os.path.dirname(log_path), exist_ok=True)
+    fd = os.open(log_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+    with open(fd, "ab") as sink, open_stdin_file(stdin) as source:
+        yield source, sink
+
+
+async def stop_process(process: asyncio.subprocess.Process) -> None:
+    """Terminate a program and its descendants, and kill them if they do not exit in time."""
+    await asyncio.to_thread(_terminate_process_tree, process.pid)
+    try:
+        await asyncio.wait_for(process.wait(), GRACE_S)
+    except TimeoutError:
+        signal_process_group(process.pid, force=True)
+        await process.wait()
+
+
+def _terminate_process_tree(pid: int) -> None:
+    """Send SIGTERM to a program and its descendants, but not to the sandbox process.
+
+    Terminating the sandbox would kill everything immediately. If some processes shut down their own
+    children, only those are signaled.
+    """
+    try:
+        leader = psutil.Process(pid)
+        processes = [leader, *leader.children(recursive=True)]
+        for process in list(filter(_manages_own_children, processes)) or processes:
+            with contextlib.suppress(psutil.Error):  # it has already exited
+                if process.name() not in _SANDBOX_PROGRAMS:
+                    process.terminate()
+    except psutil.Error:  # all have exited
+        return
+
+
+def _manages_own_children(process: psutil.Process) -> bool:
+    try:
+        return STOPS_CHILDREN_ENV in process.environ()
+    except (psutil.Error, OSError):
+        return False  # it has exited
+
+
+def kill_detached_descendants(pid_file: str) -> None:
+    """Kill the descendants that started their own sessions, found by an inherited variable."""
+    for process in psutil.process_iter():
+        try:
+            if process.environ().get(PID_FILE_VARIABLE) == pid_file:
+                process.kill()
+        except (psutil.Error, OSError):
+            continue  # it has exited, or belongs to another user
+
+
+async def wait_for_process(
+    process: asyncio.subprocess.Process, timeout_s: float | None, pid_file: str, log_path: str
+) -> ProcessEnd:
+    """Wait up to `timeout_s` for a program, then kill all its remaining descendants.
+
+    At most OUTPUT_BYTES_MAX of its output is kept in `log_path`.
+    """
+    loop = asyncio.get_running_loop()
+    start_time = loop.time()
+    timed_out = False
+    trim_task = asyncio.create_task(_trim_log_periodically(log_path))
+    try:
+        await asyncio.wait_for(process.wait(), timeout_s)
+    except TimeoutError:
+        timed_out = True
+    finally:
+        if process.returncode is None:
+            await asyncio.shield(stop_process(process))
+        signal_process_group(process.pid, force=True)  # children that outlived their leader
+        await asyncio.shield(asyncio.to_thread(kill_detached_descendants, pid_file))
+        trim_task.cancel()
+        await asyncio.shield(asyncio.to_thread(capped_log.truncate_middle, log_path))
+    duration_ms = int((loop.time() - start_time) * 1000)
+    code = process.returncode if process.returncode is not None else -signal.SIGKILL
+    return ProcessEnd(exit=code, timed_out=timed_out, duration_ms=duration_ms)
+
+
+async def _trim_log_periodically(log_path: str) -> None:
+    while True:
+        await asyncio.sleep(TRIM_INTERVAL_S)
+        await asyncio.to_thread(capped_log.deallocate_middle, log_path)
+
+
+def get_start_time(pid: int) -> float | None:
+    """Return when process `pid` started, or None. The PID and this time identify a process."""
+    try:
+        return psutil.Process(pid).create_time()
+    except psutil.Error:  # it has exited, or access is denied
+        return None
+
+
+def _write_pid_file(pid_file: str, pid: int | None) -> None:
+    """Record the process, so that it can be killed after a crash.
+
+    The file is first written with `pid` None, because a crash may come before the PID is known.
+    """
+    start_time = None if pid is None else get_start_time(pid)
+    with open(f"{pid_file}.new", "w", encoding="utf-8") as file:
+        json.dump({"pid": pid, "born": start_time}, file)
+    os.replace(f"{pid_file}.new", pid_file)
+
+
+def remove_pid_file(pid_file: str) -> None:
+    """Remove the PID file of a program that has exited along with all its descendants."""
+    with contextlib.suppress(FileNotFoundError):  # already removed
+        os.remove(pid_file)
+
+
+def kill_orphans(pid_file: str) -> bool:
+    """Kill what remains of the process group in `pid_file`, and return whether anything did.
+
+    Only the recorded process and its descendants are ever killed. A PID is not reused while its
+    group exists, so a group without a leader is identified by its members' start times. If the
+    crash came before the PID was known, the processes are identified by their inherited variable.
+    """
+    try:
+        with open(pid_file, encoding="utf-8") as file:
+            record = json.load(file)
+    except FileNotFoundError:
+        return False
+    remove_pid_file(pid_file)
+    pid, start_time = record["pid"], record["born"]
+    if pid is None:
+        groups = [
+            process.pid
+            for process in psutil.process_iter()
+            if _is_marked_group_leader(process, pid_file)
+        ]
+    elif get_start_time(pid) in {None, start_time} and any(
+        _is_live_group_member(process, pid, start_time) for process in psutil.process_iter()
+    ):
+        groups = [pid]
+    else:
+        groups = []  # all have exited, or the PID was reused
+    for group in groups:
+        signal_process_group(group, force=True)
+    return bool(groups)
+
+
+def _is_marked_group_leader(process: psutil.Process, pid_file: str) -> bool:
+    """Return whether `process` leads a group and was started with this `pid_file`."""
+    try:
+        is_leader = sys.platform == "win32" or os.getpgid(process.pid) == process.pid
+        return is_leader and process.environ().get(PID_FILE_VARIABLE) == pid_file
+    except (psutil.Error, OSError):
+        return False  # it has just exited, or belongs to another user
+
+
+def _is_live_group_member(process: psutil.Process, group: int, start_time: float | None) -> bool:
+    try:
+        is_member = (
+            process.pid == group if sys.platform == "win32" else os.getpgid(process.pid) == group
+        )
+        alive = is_member and process.status() != psutil.STATUS_ZOMBIE
+        return alive and (start_time is None or process.create_time() >= start_time)
+    except (psutil.Error, OSError):
+        return False  # it has just exited

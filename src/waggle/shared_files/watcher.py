@@ -1,0 +1,120 @@
+"""Synchronize shared files while the sync daemon runs, and read each one as soon as it changes."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from typing import TYPE_CHECKING
+
+from waggle.errors import WaggleError
+from waggle.shared_files.disk import SharedFiles
+from waggle.shared_files.known_versions import DB_FILE, VersionStore
+from waggle.shared_files.reader import SharedFileReader
+from waggle.shared_files.synchronizer import FileSynchronizer
+from waggle.shared_files.syscalls import ChangeNotifier
+from waggle.utils.files import hold_lock
+
+if TYPE_CHECKING:
+    from waggle.space import LocalSpace
+
+LOCK_NAME = "files"
+"""Held by the process that synchronizes the files. Other processes leave the work to it."""
+TICK_S = 0.2
+IDLE_POLL_S = 1.0
+"""How often to check whether any files are shared."""
+
+
+@contextmanager
+def open_synchronizer(
+    space: LocalSpace, *, long_running: bool, wait_ms: int = 0
+) -> Iterator[FileSynchronizer]:
+    """Yield the synchronizer for a working tree, or raise `busy` if another process has it.
+
+    A `long_running` synchronizer also tracks whether the files are read.
+    """
+    root, store_dir = space.repository.work_tree, space.store_dir
+    if root is None:
+        raise WaggleError(
+            "environment", "this repository has no working tree", "Use a clone that is not bare."
+        )
+    with hold_lock(store_dir, LOCK_NAME, wait_ms), closing(VersionStore(store_dir)) as store:
+        last_texts = {path: reader.text for path, reader in store.load_file_states().items()}
+        files = SharedFiles(root, store_dir)
+        with closing(
+            SharedFileReader(
+                files, last_texts, lambda: space.runtime.now_ms() / 1000, long_running=long_running
+            )
+        ) as reader:
+            yield FileSynchronizer(space, store, reader)
+
+
+def start_watcher(
+    store_dir: str, open_space: Callable[[], LocalSpace], report: Callable[[str], None]
+) -> Callable[[], None]:
+    """Start a thread that synchronizes files once any are shared, and return its stop function."""
+    stopped = threading.Event()
+
+    def run_watcher() -> None:
+        while not os.path.exists(os.path.join(store_dir, DB_FILE)):
+            if stopped.wait(IDLE_POLL_S):
+                return
+        last_error = ""
+        while not stopped.is_set():
+            try:
+                with (
+                    closing(open_space()) as space,
+                    open_synchronizer(space, long_running=True, wait_ms=5000) as synchronizer,
+                ):
+                    _sync_until_stopped(synchronizer, stopped)
+            except (
+                WaggleError,
+                OSError,
+                sqlite3.Error,
+            ) as error:  # may be temporary, such as a full disk
+                if str(error) != last_error:
+                    last_error = str(error)
+                    report(f"shared files are not syncing: {last_error}")
+                stopped.wait(IDLE_POLL_S)
+
+    thread = threading.Thread(target=run_watcher, name="waggle-files", daemon=True)
+    thread.start()
+
+    def stop() -> None:
+        stopped.set()
+        thread.join()
+
+    return stop
+
+
+def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:
+    """Save and write back in this thread, while another thread reads changes immediately."""
+    shared_paths = synchronizer.store.list_shared_paths()
+    finished, errors = threading.Event(), list[BaseException]()
+
+    def read_changes() -> None:
+        notifier = ChangeNotifier()
+        try:
+            while not finished.is_set():
+                notifier.watch(synchronizer.files.list_watch_dirs(shared_paths))
+                synchronizer.reader.scan(shared_paths)
+                notifier.wait(TICK_S, time.sleep)
+        except OSError as error:
+            errors.append(error)
+        finally:
+            notifier.close()
+
+    thread = threading.Thread(target=read_changes, name="waggle-read", daemon=True)
+    thread.start()
+    try:
+        while not stopped.wait(TICK_S) and not errors:
+            synchronizer.sync_files(synchronizer.space.runtime.now_ms() / 1000)
+            shared_paths[:] = synchronizer.store.list_shared_paths()
+        if errors:
+            raise errors[0]
+    finally:
+        finished.set()
+        thread.join()

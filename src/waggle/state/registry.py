@@ -1,0 +1,29 @@
+"""All folds that this version knows: what a space is opened with.
+
+Most calls read a view that is up to date, or fold entries of a kind or two. So a fold is loaded
+when an entry comes whose kind begins with one of its words. Its name and version tell before that
+whether a view is of this version.
+
+Written by `make docs` from the folds themselves; do not edit.
+"""
+
+from waggle.view.view import Fold, LazyFold
+
+FOLDS: tuple[Fold, ...] = (
+    LazyFold(
+        "choice", 16, "candidate check question ruling vote", "ranking.projection:RANKING_FOLD"
+    ),
+    LazyFold("agent_questions", 1, "run", "state.agent_questions:AGENT_QUESTION_FOLD"),
+    LazyFold("asks", 1, "ask", "state.query_costs:QUERY_COST_FOLD"),
+    LazyFold("branch", 3, "result tree", "state.branch:BRANCH_FOLD"),
+    LazyFold("claims", 1, "task", "state.claims:CLAIM_FOLD"),
+    LazyFold("effects", 2, "effect", "state.effects:EFFECT_FOLD"),
+    LazyFold("facts", 2, "fact", "state.facts:FACT_FOLD"),
+    LazyFold("members", 2, "agent", "state.members:MEMBER_FOLD"),
+    LazyFold("pauses", 1, "work", "state.pauses:PAUSE_FOLD"),
+    LazyFold("remarks", 1, "remark", "state.remarks:REMARK_FOLD"),
+    LazyFold("runs", 3, "run", "state.runs:RUN_FOLD"),
+    LazyFold("checkpoints", 1, "checkpoint", "state.runs:CHECKPOINT_FOLD"),
+    LazyFold("files", 2, "file", "state.file_saves:FILE_FOLD"),
+    LazyFold("tasks", 7, "task", "state.tasks:TASK_FOLD"),
+)

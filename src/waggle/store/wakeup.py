@@ -1,0 +1,165 @@
+"""Wake the store's sync daemon after an append in any process, so that it need not poll the disk.
+
+The daemon listens on a loopback UDP socket and writes its port and a random token to a file in the
+store. After an append is durable, the writer sends one datagram to that port. Sending never blocks
+or fails. The datagram has no content; the daemon reads the journal.
+
+No wake-up is lost as long as the daemon drains the socket before reading the journal, and reads it
+once after creating the socket. Processes that share a store but not a loopback interface, such as
+containers, cannot wake the daemon, so it also polls occasionally.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack, contextmanager
+
+from waggle.errors import WaggleError
+from waggle.utils.files import hold_lock, write_private_file
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Callable, Iterator
+
+WAKEUP_FILE = "bell"
+PID_FILE = "node.pid"
+TOKEN_BYTES = 16
+DRAIN_MAX = 1024
+"""The most datagrams that one `drain` reads. If more are queued, the socket stays readable."""
+DAEMON_LOCK_WAIT_MS = 500
+"""How long a daemon waits for its lock, which `is_daemon_running` holds briefly."""
+_LOOPBACK = "127.0.0.1"
+_FILE_BYTES_MAX = 64
+_READ_ONLY = os.O_RDONLY | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_BINARY", 0)
+
+
+def wake_daemon(store_dir: str) -> None:
+    """Wake the store's sync daemon if there is one. This never blocks or raises."""
+    try:
+        fd = os.open(os.path.join(store_dir, WAKEUP_FILE), _READ_ONLY)
+    except OSError:
+        return  # no reachable daemon; any that exists will poll eventually
+    try:
+        try:
+            address_line = os.read(fd, _FILE_BYTES_MAX)
+        finally:
+            os.close(fd)
+        _send_wakeup(address_line)
+    except (OSError, ValueError, OverflowError):
+        return  # the append is already durable, so a lost wake-up is harmless
+
+
+def _send_wakeup(address_line: bytes) -> None:
+    # The `socket` module takes longer to import than everything else that a vote does.
+    import _socket
+
+    port, _, token = address_line.partition(b" ")
+    sender = _socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM)
+    try:
+        sender.settimeout(0)
+        sender.sendto(token, (_LOOPBACK, int(port)))
+    finally:
+        sender.close()
+
+
+class WakeupListener:
+    """The daemon's wake-up socket. Create and close it while holding the daemon lock."""
+
+    def __init__(self, store_dir: str, entropy: Callable[[int], bytes]) -> None:
+        """Bind a port and publish it. Raise OSError if binding fails, `environment` if writing."""
+        import socket
+
+        self._path = os.path.join(store_dir, WAKEUP_FILE)
+        self._token = entropy(TOKEN_BYTES).hex().encode()
+        self.socket: socket.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        try:
+            self.socket.settimeout(0)
+            self.socket.bind((_LOOPBACK, 0))
+            self._address_line = b"%d %s" % (self.socket.getsockname()[1], self._token)
+            write_private_file(self._path, self._address_line.decode())
+        except BaseException:
+            self.socket.close()
+            raise
+
+    def fileno(self) -> int:
+        """Return the socket's descriptor, which becomes readable on a wake-up."""
+        return self.socket.fileno()
+
+    def drain(self) -> bool:
+        """Read queued datagrams without blocking and return whether any had the right token."""
+        was_woken = False
+        for _ in range(DRAIN_MAX):
+            try:
+                was_woken = self.socket.recv(_FILE_BYTES_MAX) == self._token or was_woken
+            except BlockingIOError:
+                break  # the queue is empty
+            except OSError:
+                # Windows reports an oversized datagram this way. It did not come from waggle.
+                continue
+        return was_woken
+
+    def close(self) -> None:
+        """Close the socket and delete the wake-up file unless another daemon has replaced it."""
+        self.socket.close()
+        try:
+            if _read_small_file(self._path) == self._address_line:
+                os.remove(self._path)
+        except OSError:
+            return  # a leftover file only names a port that nobody listens on
+
+
+@contextmanager
+def hold_daemon_lock(store_dir: str) -> Iterator[None]:
+    """Hold the lock that makes this process the store's only sync daemon.
+
+    The lock is released if the process dies. Raise `busy` after DAEMON_LOCK_WAIT_MS if another
+    process holds it, and `environment` if the store is not writable.
+    """
+    path = os.path.join(store_dir, PID_FILE)
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(hold_lock(store_dir, "node", DAEMON_LOCK_WAIT_MS))
+        except WaggleError as error:
+            if error.code != "busy":
+                raise
+            raise _make_daemon_running_error(store_dir, path) from error
+        write_private_file(path, str(os.getpid()))
+        try:
+            yield
+        finally:
+            _remove_pid_file(path)
+
+
+def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
+    try:
+        holder = f"process {int(_read_small_file(path))}"
+    except (OSError, ValueError):
+        holder = "another process"  # it has just started and has not written its pid yet
+    return WaggleError(
+        "busy",
+        f"{holder} is already running the sync daemon for {store_dir}",
+        "All commands work while it is running. To run the daemon here instead, stop that "
+        "process first.",
+    )
+
+
+def _remove_pid_file(path: str) -> None:
+    try:
+        os.remove(path)
+    except OSError:
+        return  # harmless: the file is read only while the lock is held
+
+
+def _read_small_file(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read(_FILE_BYTES_MAX)
+
+
+def is_daemon_running(store_dir: str) -> bool:
+    """Return whether the store's sync daemon is running."""
+    try:
+        with hold_lock(store_dir, "node", wait_ms=0):
+            return False
+    except WaggleError as error:
+        return error.code == "busy"  # on a full disk locking fails, but no daemon holds the lock

@@ -1,0 +1,666 @@
+"""One sync: fetch from the remotes, verify, commit the journal, and push what they lack.
+
+A `SyncRound` decides the next step for one remote from the result of the previous step, without
+git, threads or a clock. `GitSync` runs the rounds concurrently, so a slow or unreachable remote
+delays no other. The fetch comes first: if a remote has entries of ours that this store never wrote,
+the store is a copy and takes a new identity before it commits anything. Journaled entries do not
+wait for an unresponsive host, however.
+
+Each replica pushes its own log, whatever is in its place. A ref that was deleted or rolled back is
+advanced again. A ref that does not verify as that log is replaced, provided that it has not changed
+since it was fetched. Any other log that a remote lacks is relayed to it byte for byte.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.git.locate import LOG_REF_PREFIX
+from waggle.git.private_refs import LEGACY_PREFIXES, migrate_legacy_refs
+from waggle.git.remote import (
+    LocalState,
+    Mirror,
+    Remote,
+    load_mirror,
+    save_mirror,
+    select_refs_under,
+)
+from waggle.git.remote_errors import Trouble, make_remote_failure
+from waggle.git.transport import FetchResult, PushResult, Transport
+from waggle.log.entry import Agent
+from waggle.logstore.commit import CommittedSegment, LostSegmentError, format_log_ref
+from waggle.logstore.tips import Finding, get_verified_seq
+from waggle.ranking import candidates
+from waggle.ranking.candidates import ATTACHED_COMMITS_MAX, Brought
+from waggle.space import Draft
+from waggle.store import unpushed
+from waggle.sync.heartbeats import Carried, GitHeartbeatSync
+from waggle.sync.receive import ReceiveResult, get_entry_bytes_max, receive_logs
+from waggle.sync.replication_status import RemoteStatus, save_remote_statuses
+from waggle.utils.model import Model
+
+if TYPE_CHECKING:
+    from waggle.space import LocalSpace
+
+PUSHES_MAX = 6
+"""The number of pushes to one remote in one sync.
+
+It allows a first push, one under a new identity, one for other replicas' logs, and those needed to
+clear a ref that is in the way.
+"""
+
+
+class LocalTips(Struct, frozen=True):
+    """This store's replica id, and the newest verified segment of each log."""
+
+    own: str
+    logs: Mapping[str, str]
+
+
+class Fetch(Struct, frozen=True):
+    """Action: fetch the remote's logs."""
+
+
+class Receive(Struct, frozen=True):
+    """Action: verify what was fetched, even if it is partial, and commit the journal."""
+
+
+class Push(Struct, frozen=True):
+    """Action: update refs on the remote."""
+
+    refs: Mapping[str, str]
+    """The new commit for each ref. An empty string deletes the ref."""
+    expected: Mapping[str, str]
+    """The refs that may be replaced or deleted, provided that they still point to this commit."""
+
+
+class Done(Struct, frozen=True):
+    """Action: stop, because nothing is left to do or nothing can be done."""
+
+
+class SyncRound:
+    """The state machine for one remote in one sync.
+
+    Invariant: when it is done without an error, the remote has this replica's log up to its tip, or
+    accepts no logs at all.
+
+    Logs have their names from the remote, which are replica ids or whatever an untrusted device
+    pushed.
+    """
+
+    def __init__(
+        self,
+        should_relay: Callable[[str], bool] = lambda _replica: True,
+        hidden: frozenset[str] = frozenset(),
+        *,
+        accepts_logs: bool = True,
+    ) -> None:
+        """Start a round. `should_relay` selects the other replicas' logs to push.
+
+        The logs in `hidden` are never pushed. If `accepts_logs` is false, the remote is only
+        fetched from.
+        """
+        self._should_relay = should_relay
+        self._hidden = hidden
+        self._accepts_logs = accepts_logs
+        self._has_started = self._has_extra_refs = False
+        self._diverged: frozenset[str] = frozenset()
+        self._invalid_refs: dict[str, str] = {}
+        self._refused: dict[str, Trouble] = {}
+        """The logs whose push was refused. Those of other replicas are not retried in this sync."""
+        self._replace_attempts: set[str] = set()
+        """The commits that the remote refused to replace. Their ref is deleted first instead."""
+        self._push_count = 0
+        self.fetched = False
+        self.remote_tips: dict[str, str] = {}
+        """The remote's logs as far as they are known, each with its newest segment."""
+        self.pushed: set[str] = set()
+        self.error: Trouble | None = None
+
+    def next_action(
+        self, result: FetchResult | ReceiveResult | PushResult | None, tips: LocalTips
+    ) -> _Action:
+        """Return the next action, given the result of the previous one.
+
+        The first `None` starts the round. A later one checks whether other remotes delivered
+        something that this one lacks.
+        """
+        if isinstance(result, FetchResult):
+            self.error, self.fetched = result.failure, result.failure is None
+            return Receive()
+        if isinstance(result, ReceiveResult):
+            self.remote_tips, self._diverged = dict(result.remote_tips), result.diverged
+            self._invalid_refs, self._has_extra_refs = (
+                dict(result.invalid_refs),
+                result.has_extra_refs,
+            )
+        elif isinstance(result, PushResult):
+            return self._handle_push_result(result, tips)
+        elif not self._has_started:
+            self._has_started = True
+            return Fetch()
+        return self._plan_push(tips)
+
+    def _plan_push(self, tips: LocalTips) -> Push | Done:
+        if self.error is not None or not self._accepts_logs:
+            return Done()
+        push = self._compute_ref_updates(tips)
+        if not push.refs and not self._has_extra_refs:
+            return Done()
+        if self._push_count >= PUSHES_MAX:
+            if any(name.partition("/")[0] == tips.own for name in push.refs):
+                self.error = self._refused.get(tips.own) or make_remote_failure(
+                    "busy", "other devices are pushing at the same time"
+                )
+            return Done()
+        self._push_count += 1
+        self._has_extra_refs = False
+        return push
+
+    def _compute_ref_updates(self, tips: LocalTips) -> Push:
+        refs, expected = {}, {}
+        occupied = {name.partition("/")[0] for name in self.remote_tips if "/" in name}
+        for replica, oid in tips.logs.items():
+            is_own = replica == tips.own
+            if self.remote_tips.get(replica) == oid or replica in self._diverged | self._hidden:
+                continue
+            must_push = is_own or replica in self._invalid_refs
+            if not is_own and (
+                replica in self._refused or not (must_push or self._should_relay(replica))
+            ):
+                continue
+            if replica in occupied:  # git cannot have a ref and a directory with the same name
+                nested_refs = [name for name in self.remote_tips if name.startswith(f"{replica}/")]
+                refs.update(dict.fromkeys(nested_refs, ""))
+                expected.update({name: self.remote_tips[name] for name in nested_refs})
+                continue
+            refs[replica] = oid
+            if replica in self._invalid_refs:
+                expected[replica] = self._invalid_refs[replica]
+                if is_own and expected[replica] in self._replace_attempts:
+                    refs[replica] = ""
+        return Push(refs=refs, expected=expected)
+
+    def _handle_push_result(self, result: PushResult, tips: LocalTips) -> _Action:
+        """Record a push's result, and fetch again if this replica's own log was refused.
+
+        That means that a copy of this store wrote it, another process is pushing the same commit,
+        or the host will not let go of what is there. If another replica's log is refused, someone
+        else has advanced it in the meantime.
+        """
+        self.error = result.failure
+        should_refetch = False
+        for name, outcome in result.refs.items():
+            if outcome.failure is None:
+                self._record_ref_update(name, outcome.oid)
+                continue
+            self._refused[name.partition("/")[0]] = outcome.failure
+            if name.partition("/")[0] != tips.own:
+                continue
+            replaced = self._invalid_refs.get(name)
+            should_refetch = should_refetch or outcome.failure.kind in {"rewound", "busy"}
+            if replaced is not None and replaced not in self._replace_attempts:
+                self._replace_attempts.add(replaced)
+                should_refetch = True
+            self.error = self.error or outcome.failure
+        if should_refetch and result.failure is None and self._push_count < PUSHES_MAX:
+            return Fetch()
+        return self._plan_push(tips)
+
+    def _record_ref_update(self, name: str, oid: str) -> None:
+        self._invalid_refs.pop(name, None)
+        if oid:
+            self.remote_tips[name] = oid
+            self.pushed.add(name)
+        else:
+            self.remote_tips.pop(name, None)
+
+
+_Action = Fetch | Receive | Push | Done
+
+CONCURRENT_REMOTES_MAX = 8
+"""The number of remotes that are contacted concurrently."""
+COMMIT_WAIT_S = 5.0
+"""How long journaled entries wait for a remote's response before they are committed."""
+LOCAL_REMOTE = Remote(name="this repository", location=".", cache_key="here", prefix=LOG_REF_PREFIX)
+SYNC_AGENT = Agent(name="waggle-sync")
+"""The author of the entries that publish the commits of earlier candidates."""
+
+
+def publish_withheld_commits(
+    space: LocalSpace,
+    remotes: Sequence[Remote],
+    confirm: Callable[[Sequence[str]], bool] = lambda _kept: False,
+) -> list[str]:
+    """Append entries that publish withheld commits (store/unpushed.py), and return the rest.
+
+    A commit is published if its history has been pushed in the meantime. All are published if the
+    user agrees through `confirm`.
+    """
+    withheld = unpushed.list_withheld_commits(space.objects, space.name)
+    if not withheld:
+        return []
+    # Git has no remote-tracking refs in a bare clone, or if only a commit was fetched.
+    transport = Transport(space.repository.common_dir, space.objects.git.environ, COMMIT_WAIT_S)
+    remote_refs = [transport.list_refs(item, ("refs/heads/", "refs/tags/")) for item in remotes]
+    remote_commits = [
+        oid for item in remote_refs if not isinstance(item, Trouble) for oid in item.values()
+    ]
+    publishable = unpushed.filter_publishable(
+        space.objects.list_unpublished_commits(withheld, remote_commits), withheld
+    )
+    remaining = [commit for commit in withheld if commit not in publishable]
+    if space.config.unpushed == "publish" or (remaining and confirm(remaining)):
+        publishable, remaining = withheld, []
+    proposed = candidates.filter_candidate_commits(
+        space.refresh_view(), publishable
+    )  # the candidate's append may have failed
+    for start in range(0, len(proposed), ATTACHED_COMMITS_MAX):
+        batch = tuple(proposed[start : start + ATTACHED_COMMITS_MAX])
+        space.append(Draft(body=Brought(commits=batch), commits=batch, with_past=True), SYNC_AGENT)
+    if publishable:
+        unpushed.release_withheld(space.objects, space.name, publishable)
+    return remaining
+
+
+class Exchanged(Model, frozen=True, kw_only=True):
+    """What this store and one remote exchanged in one sync."""
+
+    remote: str
+    fetched: bool
+    received: Mapping[str, int]
+    """The number of new, verified entries, by replica."""
+    pushed: tuple[str, ...]
+    """The replicas whose logs the remote now has as far as they are verified here."""
+    own: int
+    """The sequence number up to which the remote is known to have this replica's log."""
+    takes: bool = True
+    """Whether logs are pushed to this remote at all."""
+    untaken: tuple[str, ...] = ()
+    """The known replicas whose logs on the remote contain something that was rejected."""
+    findings: tuple[Finding, ...]
+    trouble: Trouble | None
+    beats: Carried = Carried()
+    """The heartbeats that were exchanged. They are not entries."""
+
+
+class First(Model, frozen=True, kw_only=True):
+    """What is about to be published to a remote that has never had this replica's log."""
+
+    remote: str
+    entries: int
+    bytes: int
+    """Its size on this disk, including the commits of candidates."""
+
+
+class Report(Model, frozen=True, kw_only=True):
+    """The result of one sync."""
+
+    space: str
+    replica: str
+    was: str | None
+    """The previous replica id, if this store had to take a new one."""
+    sealed: int
+    """The number of entries that this sync committed."""
+    head: int
+    """The last sequence number of this replica's log."""
+    remotes: tuple[Exchanged, ...]
+
+
+_Job = Callable[[], FetchResult | PushResult]
+"""One run of git, executed on a worker thread."""
+
+
+class _RemoteSync:
+    """The state of one remote in one sync: its round, and the data for its report."""
+
+    def __init__(
+        self, remote: Remote, round_: SyncRound, mirror: Mirror, heartbeats: GitHeartbeatSync
+    ) -> None:
+        self.remote = remote
+        self.round = round_
+        self.mirror = mirror
+        self.heartbeats = heartbeats
+        self.received: dict[str, int] = {}
+        self.findings: dict[tuple[str, str], Finding] = {}
+        self.rejected: frozenset[str] = frozenset()
+
+    def record_received(self, received: ReceiveResult) -> None:
+        for replica, count in received.entries.items():
+            self.received[replica] = self.received.get(replica, 0) + count
+        self.findings.update(
+            {(finding.replica, finding.what): finding for finding in received.findings}
+        )
+        self.rejected = received.rejected
+
+    def warn_about_other_prefix(self, prefix: str) -> None:
+        if prefix:
+            problem = (
+                f"{self.remote.name} has logs under {prefix}, which this device does not fetch"
+            )
+            remedy = f'set `prefix = "{prefix}"` in .git/waggle/config.toml'
+            self.findings["", prefix] = Finding(
+                replica="", seq=0, what=f"{problem}: {remedy}", kind="stray"
+            )
+
+
+class GitSync:
+    """Runs sync rounds, with git on worker threads and store access on the space's own thread."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        transport: Transport,
+        *,
+        hidden: frozenset[str] = frozenset(),
+        should_relay: Callable[[Remote, str], bool] = lambda _remote, _replica: True,
+        heartbeat_interval_ms: int = 0,
+        on_first_push: Callable[[First], None] | None = None,
+    ) -> None:
+        """Prepare a sync. The logs of `hidden` (distrusted) replicas are not transferred.
+
+        `should_relay` decides whether this store pushes another replica's log to a remote.
+        Heartbeats are exchanged with a remote at most every `heartbeat_interval_ms`.
+        `on_first_push` is called before a remote gets this device's log for the first time.
+        """
+        self.space = space
+        self.transport = transport
+        self.hidden = hidden
+        self.should_relay = should_relay
+        self.heartbeat_interval_ms = heartbeat_interval_ms
+        self.on_first_push = on_first_push
+        self.committed: list[CommittedSegment] = []
+        """The log segments that were committed during the sync."""
+
+    def sync(
+        self, remotes: Sequence[Remote], report: Callable[[Exchanged], None] = lambda _one: None
+    ) -> Report:
+        """Sync once with all remotes, and call `report` for each as soon as it finishes.
+
+        A remote's failure goes into its report and does not affect the others. Errors from
+        committing the journal are raised.
+        """
+        previous_replica = self.space.journal.replica
+        remote_syncs = [self._start_remote_sync(remote) for remote in remotes]
+        with ThreadPoolExecutor(max_workers=CONCURRENT_REMOTES_MAX) as pool:
+            try:
+                self._run_rounds(pool, remote_syncs, report)
+            except BaseException:
+                self.transport.cancel()
+                raise
+        self._commit_journal_or_raise(remote_syncs)
+        replica = self.space.replica
+        reports = tuple(map(self._build_remote_report, remote_syncs))
+        self._save_remote_status(remote_syncs, reports)
+        return Report(
+            space=self.space.name,
+            replica=replica,
+            was=previous_replica if previous_replica != replica else None,
+            sealed=sum(segment.last - segment.first + 1 for segment in self.committed),
+            head=self.space.journal.get_head(self.space.name)[0],
+            remotes=reports,
+        )
+
+    def _start_remote_sync(self, remote: Remote) -> _RemoteSync:
+        should_relay = partial(self.should_relay, remote)
+        round_ = SyncRound(should_relay, self.hidden, accepts_logs=remote.can_push)
+        mirror = load_mirror(self.space.store_dir, remote, self.space.name)
+        round_.remote_tips = mirror.get_refs_under(remote.get_ref_dir(self.space.name))
+        return _RemoteSync(
+            remote, round_, mirror, GitHeartbeatSync(self.space, remote, self.heartbeat_interval_ms)
+        )
+
+    def commit_journal(self) -> None:
+        """Commit the journaled entries. A copied store takes its new identity here.
+
+        A segment of our own log that git has lost may still arrive from another remote.
+        """
+        with suppress(LostSegmentError):  # the sync's final commit reports it
+            self.committed += self.space.commit_journal()
+
+    def _commit_journal_or_raise(self, remote_syncs: Sequence[_RemoteSync]) -> None:
+        try:
+            self.committed += self.space.commit_journal()
+        except LostSegmentError as error:
+            if not all(remote_sync.round.fetched for remote_sync in remote_syncs):
+                raise
+            raise WaggleError(
+                error.code,
+                f"{error.message}; none of the remotes that were contacted has it",
+                "Run `waggle sync PATH` with the path of another device's clone that has it. If "
+                "there is none, clone the project again and run `waggle init` there.",
+            ) from error
+
+    def _run_rounds(
+        self,
+        pool: ThreadPoolExecutor,
+        remote_syncs: Sequence[_RemoteSync],
+        report: Callable[[Exchanged], None],
+    ) -> None:
+        running: dict[Future[FetchResult | PushResult], _RemoteSync] = {}
+
+        def submit_next_job(
+            remote_sync: _RemoteSync, result: FetchResult | PushResult | None
+        ) -> bool:
+            job = self._advance_round(remote_sync, result)
+            if job is not None:
+                running[pool.submit(job)] = remote_sync
+            return job is not None
+
+        for remote_sync in remote_syncs:
+            submit_next_job(remote_sync, None)
+        timeout_s: float | None = COMMIT_WAIT_S
+        while running:
+            finished, _ = wait(running, timeout=timeout_s, return_when=FIRST_COMPLETED)
+            timeout_s = None
+            if not finished:
+                self.commit_journal()
+            for future in [
+                pending for pending in running if pending in finished
+            ]:  # in a deterministic order
+                remote_sync = running.pop(future)
+                if not submit_next_job(remote_sync, future.result()):
+                    report(self._build_remote_report(remote_sync))
+            if not running:
+                # What came from the last remote may be new to the first.
+                for remote_sync in remote_syncs:
+                    submit_next_job(remote_sync, None)
+
+    def _advance_round(
+        self, remote_sync: _RemoteSync, result: FetchResult | ReceiveResult | PushResult | None
+    ) -> _Job | None:
+        """Advance a round with `result` until it needs a git job or is done."""
+        if isinstance(result, FetchResult):
+            self.space.runtime.on_crash_point("fetched")
+            remote_sync.mirror = result.mirror
+            remote_sync.warn_about_other_prefix(result.other_prefix)
+        elif isinstance(result, PushResult):
+            self.space.runtime.on_crash_point("pushed")
+            result = self._apply_push_result(remote_sync, result)
+        while True:
+            action = remote_sync.round.next_action(result, self._read_local_tips())
+            if isinstance(action, Receive):
+                result = self._receive_fetched(remote_sync)
+            elif isinstance(action, Push):
+                return self._make_push_job(remote_sync, action)
+            elif isinstance(action, Done):
+                return None
+            else:
+                return self._make_fetch_job(remote_sync)
+
+    def _read_local_tips(self) -> LocalTips:
+        """Return this store's replica id and the newest verified segment of each unforked log."""
+        logs = self.space.journal.get_all_tips(self.space.name)
+        unforked = {replica: tips[0][0] for replica, tips in logs.items() if len(tips) == 1}
+        return LocalTips(self.space.journal.replica, unforked)
+
+    def _make_fetch_job(self, remote_sync: _RemoteSync) -> _Job:
+        ref_prefixes = [
+            remote_sync.remote.get_ref_dir(self.space.name),
+            *remote_sync.heartbeats.get_fetch_prefixes(),
+        ]
+        local_state = LocalState(
+            mirror=remote_sync.mirror,
+            members={self.space.journal.replica, *self.space.journal.get_all_tips(self.space.name)},
+            hidden=self.hidden,
+            entry_bytes=get_entry_bytes_max(self.space),
+        )
+        return partial(self.transport.fetch, remote_sync.remote, ref_prefixes, local_state)
+
+    def _receive_fetched(self, remote_sync: _RemoteSync) -> ReceiveResult:
+        # A fetch that failed midway may have delivered some objects, which are still usable.
+        refs = self._read_log_refs()
+        migrate_legacy_refs(self.space.objects.refs, refs)
+        if self._receive_local_pushes(refs):
+            refs = self._read_log_refs()
+        received = receive_logs(
+            self.space, remote_sync.remote, refs, remote_sync.round.remote_tips, remote_sync.mirror
+        )
+        ref_prefix = remote_sync.remote.get_ref_dir(self.space.name)
+        self._update_mirror(
+            remote_sync,
+            remote_sync.mirror.with_rejected(
+                {ref_prefix + name: size for name, size in received.oversized.items()}
+            ),
+        )
+        remote_sync.record_received(received)
+        self.space.runtime.on_crash_point("received")
+        self.commit_journal()
+        if remote_sync.round.fetched and remote_sync.remote.can_push:
+            remote_sync.heartbeats.receive_refs(remote_sync.mirror.refs)
+        return replace(received, has_extra_refs=bool(remote_sync.heartbeats.get_refs_to_push()))
+
+    def _read_log_refs(self) -> dict[str, str]:
+        return self.space.objects.refs.list_refs(
+            format_log_ref(self.space.name, ""), *LEGACY_PREFIXES
+        )
+
+    def _receive_local_pushes(self, refs: Mapping[str, str]) -> bool:
+        """Receive the logs that were pushed into this repository. Return whether any were.
+
+        A clone of this repository syncs with it like with any other remote.
+        """
+        journal, ref_prefix = self.space.journal, LOCAL_REMOTE.get_ref_dir(self.space.name)
+        known_tips = {
+            oid for tips in journal.get_all_tips(self.space.name).values() for oid, _, _ in tips
+        }
+        others = {
+            name: oid
+            for name, oid in select_refs_under(ref_prefix, refs).items()
+            if oid not in known_tips
+        }
+        for replica in (journal.replica, *journal.list_former_replicas(), *self.hidden):
+            others.pop(replica, None)
+        new_refs = {ref_prefix + name: oid for name, oid in others.items()}
+        if new_refs:
+            receive_logs(self.space, LOCAL_REMOTE, refs, {}, Mirror(refs=new_refs))
+        return bool(new_refs)
+
+    def _update_mirror(self, remote_sync: _RemoteSync, mirror: Mirror) -> None:
+        remote_sync.mirror = mirror
+        save_mirror(self.space.store_dir, remote_sync.remote, self.space.name, mirror)
+
+    def _make_push_job(self, remote_sync: _RemoteSync, push: Push) -> _Job:
+        own = self.space.journal.replica
+        is_first = bool(push.refs.get(own)) and own not in remote_sync.round.remote_tips
+        if self.on_first_push and is_first:
+            remote_commits = [*remote_sync.mirror.refs.values()]
+            tracking_prefix = f"refs/remotes/{remote_sync.remote.name}/"
+            size = self.space.objects.measure_objects_excluding(
+                [push.refs[own]], tracking_prefix, older=remote_commits
+            )
+            entries = self.space.journal.get_head(self.space.name)[0]
+            self.on_first_push(First(remote=remote_sync.remote.name, entries=entries, bytes=size))
+        ref_prefix = remote_sync.remote.get_ref_dir(self.space.name)
+        refs = {ref_prefix + name: oid for name, oid in push.refs.items()}
+        expected = {ref_prefix + name: oid for name, oid in push.expected.items()}
+        job = partial(
+            self.transport.push,
+            remote_sync.remote,
+            {**remote_sync.heartbeats.get_refs_to_push(), **refs},
+            expected,
+        )
+        return (
+            partial(self._push_and_check_visible, remote_sync.remote, ref_prefix + own, job)
+            if is_first
+            else job
+        )
+
+    def _push_and_check_visible(
+        self, remote: Remote, name: str, push: Callable[[], PushResult]
+    ) -> PushResult:
+        """Push this replica's log for the first time, and check that others can fetch it."""
+        pushed = push()
+        ref_result = pushed.refs.get(name)
+        hidden_failure = (
+            self.transport.detect_hidden_ref(remote, name)
+            if ref_result and ref_result.failure is None
+            else None
+        )
+        if ref_result is None or hidden_failure is None:
+            return pushed
+        return replace(
+            pushed, refs={**pushed.refs, name: replace(ref_result, failure=hidden_failure)}
+        )
+
+    def _apply_push_result(self, remote_sync: _RemoteSync, result: PushResult) -> PushResult:
+        """Update the mirror after a push, and return the result for the logs only, by name."""
+        accepted = {
+            ref: ref_result.oid
+            for ref, ref_result in result.refs.items()
+            if ref_result.failure is None
+        }
+        updates = {ref: oid.removeprefix("+") for ref, oid in accepted.items()}
+        self._update_mirror(remote_sync, remote_sync.mirror.with_updated_refs(updates))
+        logs = select_refs_under(
+            remote_sync.remote.get_ref_dir(self.space.name),
+            remote_sync.heartbeats.record_push_outcomes(result.refs),
+        )
+        return PushResult(failure=result.failure, refs=logs)
+
+    def _build_remote_report(self, remote_sync: _RemoteSync) -> Exchanged:
+        return Exchanged(
+            remote=remote_sync.remote.name,
+            fetched=remote_sync.round.fetched,
+            received=dict(remote_sync.received),
+            pushed=tuple(sorted(remote_sync.round.pushed)),
+            own=self._get_own_seq_on_remote(remote_sync),
+            takes=remote_sync.remote.can_push,
+            untaken=tuple(sorted(remote_sync.rejected)),
+            findings=tuple(remote_sync.findings.values()),
+            trouble=remote_sync.round.error,
+            beats=remote_sync.heartbeats.build_report(),
+        )
+
+    def _save_remote_status(
+        self, remote_syncs: Sequence[_RemoteSync], reports: Sequence[Exchanged]
+    ) -> None:
+        """Save each remote's outcome for later commands."""
+        now_ms, statuses = self.space.runtime.now_ms(), dict[str, RemoteStatus]()
+        for remote_sync, report in zip(remote_syncs, reports, strict=True):
+            failure_kind = (
+                report.trouble.kind if report.trouble else "refused" if report.untaken else None
+            )
+            statuses[report.remote] = RemoteStatus(
+                tried_ms=now_ms,
+                done_ms=0 if failure_kind else now_ms,
+                trouble=failure_kind,
+                replica=self.space.journal.replica,
+                own=report.own,
+                logs=len(remote_sync.round.remote_tips),
+                takes=report.takes,
+            )
+        save_remote_statuses(self.space.store_dir, self.space.name, statuses)
+
+    def _get_own_seq_on_remote(self, remote_sync: _RemoteSync) -> int:
+        log = (self.space.name, self.space.journal.replica)
+        oid = remote_sync.round.remote_tips.get(log[1])
+        return get_verified_seq(self.space.journal, self.space.objects, log, oid) if oid else 0

@@ -1,0 +1,209 @@
+r"""Parses and formats task lines: `[seq:143] [depends:142] [agent:deploy] push to staging`. Pure.
+
+Attributes come first and are percent-encoded where necessary (RFC 3986, section 2.1). The title
+follows Markdown's rules: a backslash escapes punctuation, and is literal anywhere else. Invisible
+characters are written as in `\u{a}`.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final, cast, get_args
+from urllib.parse import quote, unquote
+
+from msgspec import Struct, structs
+
+from waggle.state.task_entries import State
+
+UNESCAPED_CHARS = "/@+~:"
+"""Characters that are not percent-encoded in attributes, besides letters, digits and `_.-`."""
+ATTRIBUTE_NAMES: Final = frozenset(
+    {"seq", "depends", "agent", "priority", "label", "state", "test", "conflict", "cycle"}
+)
+_VALUE = r"((?:[^\[\]]|\[[^\[\]]*\])*)"
+"""An attribute value, which may contain balanced brackets, as in `[test:pytest "a[1]"]`."""
+_ATTRIBUTE = re.compile(rf"\[\s*(?:([A-Za-z]+)\s*:(?!//)\s*{_VALUE}|(cycle))\](?!\()\s*")
+_BULLET = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])\s+)+")
+_CHECKBOX = re.compile(r"\[([^\w\[\]]?|[xX])\](?:\s+|$|(?<=\[[ xX]\])(?=\w))")
+_STATE_KEYWORD = re.compile(r"(TODO|DONE)\b:?\s*(?=\[\s*seq\s*:)", re.IGNORECASE)
+"""Keywords that people write before a task instead of a checkbox."""
+_CHECKBOX_STATES: dict[str, State] = {
+    "": "open", " ": "open", "/": "open", "x": "done", "✓": "done", "✔": "done", "-": "dropped",
+}  # fmt: skip
+_MARKUP = re.compile(
+    r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)"  # code spans, in which a backslash is literal
+    r"|\\u\{([0-9a-f]{1,6})\}|\\([!-/:-@\[-`{-~])"
+)
+
+
+class LineError(ValueError):
+    """An invalid line. The message is meant for the line's author."""
+
+
+class QueueLine(Struct, frozen=True, kw_only=True):
+    """The content of a task line."""
+
+    seq: str = ""
+    """An existing task's number, or a label that other new lines refer to; may be empty."""
+    title: str
+    """Empty if the line only sets the state of an existing task."""
+    depends: tuple[str, ...] = ()
+    """The numbers of other lines, sorted."""
+    agent: str = ""
+    """The agent that works on it."""
+    priority: int | None = None
+    labels: tuple[str, ...] = ()
+    state: State = "open"
+    tests: tuple[str, ...] = ()
+    """Test commands, which only a new task can have."""
+    notes: tuple[str, ...] = ()
+    """Read-only annotations added by waggle, such as `conflict:title`."""
+
+
+def starts_with_attribute(text: str) -> bool:
+    """Return whether `text` starts with a known task attribute."""
+    match = _ATTRIBUTE.match(_STATE_KEYWORD.sub("", text, count=1))
+    return match is not None and (match[1] or match[3]).lower() in ATTRIBUTE_NAMES
+
+
+def get_bullet_prefix(text: str) -> str:
+    """Return the bullet at the start of a list item, with its surrounding spaces."""
+    match = _BULLET.match(text)
+    return match[0] if match else ""
+
+
+def has_checkbox(text: str) -> bool:
+    return _CHECKBOX.match(text[len(get_bullet_prefix(text)) :]) is not None
+
+
+def format_line(line: QueueLine) -> str:
+    """Return the text of `line`, without a newline."""
+    parts = [f"[seq:{line.seq}]"] if line.seq else []
+    if line.depends:
+        parts.append(f"[depends:{','.join(line.depends)}]")
+    if line.agent:
+        parts.append(f"[agent:{quote(line.agent, UNESCAPED_CHARS)}]")
+    if line.priority is not None:
+        parts.append(f"[priority:{line.priority}]")
+    parts += [f"[label:{quote(label, UNESCAPED_CHARS)}]" for label in line.labels]
+    if line.state != "open":
+        parts.append(f"[state:{line.state}]")
+    parts += [f"[test:{quote(test, UNESCAPED_CHARS + ' =')}]" for test in line.tests]
+    parts += [f"[{note}]" for note in line.notes]
+    return " ".join([*parts, _escape_title(line.title)])
+
+
+def format_legacy_line(line: QueueLine) -> str:
+    """Return the text of `line` with the escapes that earlier versions used."""
+    title = line.title.replace("\\", "\\\\")
+    for char, escape in (("\n", r"\n"), ("\r", r"\r"), ("\t", r"\t")):
+        title = title.replace(char, escape)
+    escape = "\\" if title[:1] in {" ", "["} else ""
+    return format_line(structs.replace(line, title="x"))[:-1] + escape + title
+
+
+def parse_line(text: str) -> QueueLine:
+    """Parse a task line; raise LineError.
+
+    It may start with a bullet, a checkbox or DONE, as in `- [x] [seq:143] push to staging`.
+    """
+    text = text[len(get_bullet_prefix(text)) :]
+    state: State | None = None
+    if checkbox := _CHECKBOX.match(text):
+        mark = checkbox[1].lower() if checkbox[1].strip() else ""
+        if mark not in _CHECKBOX_STATES:
+            raise LineError(
+                f"[{mark}] is not a valid checkbox: use [ ] for open, [x] for done or [-] for "
+                "dropped"
+            )
+        state, text = _CHECKBOX_STATES[mark], text[checkbox.end() :]
+    if keyword := _STATE_KEYWORD.match(text):
+        state = "done" if keyword[1].upper() == "DONE" else "open"
+        text = text[keyword.end() :]
+    attributes: dict[str, list[str]] = {}
+    while (match := _ATTRIBUTE.match(text)) is not None:
+        value = unquote((match[2] or "").strip(), errors="replace")
+        attributes.setdefault((match[1] or match[3]).lower(), []).append(value)
+        text = text[match.end() :]
+    for match in _ATTRIBUTE.finditer(_MARKUP.sub("", text)):
+        if (name := (match[1] or match[3]).lower()) in ATTRIBUTE_NAMES:
+            raise LineError(f"[{name}:...] must come before the title")
+    return _build_line(attributes, _unescape_title(text.strip()), state)
+
+
+def _build_line(
+    attributes: dict[str, list[str]], title: str, checkbox_state: State | None
+) -> QueueLine:
+    if unknown := attributes.keys() - ATTRIBUTE_NAMES:
+        raise LineError(f"unknown attribute [{min(unknown)}:...]")
+    for name in ("seq", "agent", "priority", "state"):
+        if len(attributes.get(name, ())) > 1:
+            raise LineError(f"[{name}:...] appears twice")
+    seq = attributes.get("seq", [""])[0].removeprefix("#")
+    if not title and not (seq and checkbox_state):
+        raise LineError("it has no title")
+    state, states = attributes.get("state", [checkbox_state or "open"])[0], get_args(State)
+    if state not in states:
+        raise LineError(f"[state:{state}] must be one of {', '.join(states)}")
+    depends = {
+        number for value in attributes.get("depends", ()) for number in _split_numbers(value)
+    }
+    if "depends" in attributes and not depends:
+        raise LineError("[depends:...] is empty")
+    return QueueLine(
+        seq=seq,
+        title=title,
+        depends=tuple(sorted(depends)),
+        agent=attributes.get("agent", [""])[0],
+        priority=_parse_priority(attributes["priority"][0]) if "priority" in attributes else None,
+        labels=tuple(sorted(set(attributes.get("label", ())))),
+        state=cast("State", state),
+        tests=tuple(attributes.get("test", ())),
+    )
+
+
+def _split_numbers(text: str) -> list[str]:
+    return [
+        number.removeprefix("#")
+        for number in re.split(r"[\s,;]+", text)
+        if number.strip("#")
+    ]
+
+
+def _parse_priority(text: str) -> int:
+    if not (len(text) == 1 and text in "0123456789"):
+        raise LineError(f"[priority:{text}] must be a number from 0 (most urgent) to 9")
+    return int(text)
+
+
+def _escape_title(title: str) -> str:
+    """Return `title` as one line that parses back to it, escaped only if necessary."""
+    if title.isprintable() and _try_parse_title(title) == title:
+        return title
+    text = "".join(
+        f"\\{char}" if char in "\\`[" else char if char.isprintable() else f"\\u{{{ord(char):x}}}"
+        for char in title
+    )
+    text = re.sub(r"^ | $", r"\\u{20}", text)
+    return re.sub(r"^(\d*)([-*+.)])", r"\1\\\2", text)
+
+
+def _try_parse_title(text: str) -> str | None:
+    """Return the title that `text` parses to as a whole line, or None if it is invalid."""
+    try:
+        return parse_line(text).title
+    except LineError:  # The caller then escapes it.
+        return None
+
+
+def _unescape_title(text: str) -> str:
+    """Resolve the Markdown escapes in a title."""
+
+    def replace_escape(match: re.Match[str]) -> str:
+        if match[2]:
+            code = int(match[2], 16)
+            char = chr(code) if code <= 0x10FFFF and not 0xD800 <= code < 0xE000 else "x"
+            return match[0] if char.isprintable() and char != " " else char
+        return match[3] or match[0]
+
+    return _MARKUP.sub(replace_escape, text)

@@ -1,0 +1,28 @@
+"""Support for languages and their tools. No other part of `testrunner` names a language.
+
+base              the `Ecosystem` interface; subclass it and add yours to `ECOSYSTEMS`
+project_files     bounded reads of an untrusted project's files
+reporter_env      the environment in which test runners report their results
+inspection/       static analysis of a change: comments, assertions, runner settings
+packages/         dependency files, and the commands that install what they list
+calls, literals, expected_values, manifests    parsing that several ecosystems share
+"""
+
+from __future__ import annotations
+
+from waggle.testrunner.ecosystems.base import Ecosystem
+from waggle.testrunner.ecosystems.deno import DENO
+from waggle.testrunner.ecosystems.generic import GENERIC
+from waggle.testrunner.ecosystems.go import GO
+from waggle.testrunner.ecosystems.java import JAVA
+from waggle.testrunner.ecosystems.make import MAKE
+from waggle.testrunner.ecosystems.node import NODE
+from waggle.testrunner.ecosystems.php import PHP
+from waggle.testrunner.ecosystems.python import PYTHON
+from waggle.testrunner.ecosystems.ruby import RUBY
+from waggle.testrunner.ecosystems.rust import RUST
+
+ECOSYSTEMS: tuple[Ecosystem, ...] = (
+    PYTHON, DENO, NODE, RUST, GO, JAVA, RUBY, PHP, MAKE, GENERIC,
+)  # fmt: skip
+"""Test commands are detected in this order."""

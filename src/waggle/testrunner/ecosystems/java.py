@@ -1,0 +1,258 @@
+"""Java and other JVM languages: Maven, Gradle and JUnit.
+
+A command that selects tests with `-Dtest=` runs no canary tests. It runs none on the base either,
+so they are not reported as missing.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from typing import Any
+from xml.etree import ElementTree as ET
+
+from waggle.testrunner.ecosystems.base import (
+    Ecosystem,
+    ErrorPattern,
+    OutputPatterns,
+    RunnerSummary,
+    TestCommand,
+)
+from waggle.testrunner.ecosystems.expected_values import make_line_based_finder
+from waggle.testrunner.ecosystems.manifests import encode_merged
+from waggle.testrunner.ecosystems.project_files import Project
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
+
+_GRADLE_REPORTS = ("build/test-results/*/TEST-*.xml",)
+_TEST_FILE = re.compile(
+    r"(?P<module>.*?)src/test/java/(?:.*/)?(?:Test\w*|\w*(?:Tests?|TestCase))\.java"
+)
+_PACKAGE = re.compile(r"^package\s+[\w.]+\s*;", re.MULTILINE)
+_JUNIT = (
+    (re.compile(r"^import\s+org\.junit\.jupiter\.", re.MULTILINE), "jupiter.api.", "Assertions"),
+    (re.compile(r"^import\s+org\.junit\.(?:Test|\*);", re.MULTILINE), "", "Assert"),
+)
+"""For JUnit 5 and 4: the import that identifies it, its subpackage, and its assertion class."""
+_CANARIES = """{head}
+
+import org.junit.{api}Test;
+
+public class {around}Test {{
+    @Test
+    public void {passes}() {{
+    }}
+
+    @Test
+    public void {fails}() {{
+        try {{
+            org.junit.{api}{asserts}.assertEquals(1, 2);
+        }} catch (AssertionError expected) {{
+            return;
+        }}
+        throw new AssertionError("a failing test passed");
+    }}
+}}
+"""
+_CANDIDATE_POM_ELEMENTS = frozenset(
+    (
+        "version", "name", "description", "url", "inceptionYear", "licenses", "developers",
+        "contributors", "dependencies", "dependencyManagement", "scm", "issueManagement",
+        "distributionManagement", "ciManagement", "organization", "mailingLists",
+    )
+)  # fmt: skip
+_VERSION_PROPERTY = re.compile(r".*(?:version|release|revision|date|timestamp).*", re.IGNORECASE)
+"""Properties that name a version. Other properties may make plugins skip tests."""
+
+
+def _merge_pom(base: bytes | None, candidate: bytes) -> bytes | None:
+    if (
+        base is None
+        or b"<!DOCTYPE" in candidate
+        or b"<!ENTITY" in candidate
+        or b"systemPath" in candidate
+    ):
+        return base  # entity expansion attacks, or libraries outside the working tree
+    old, new = ET.fromstring(base), ET.fromstring(candidate)  # noqa: S314 - no entities
+    namespace = old.tag.rpartition("}")[0] + "}" if "}" in old.tag else ""
+    merged = ET.Element(old.tag, old.attrib)
+    tags = dict.fromkeys(child.tag for child in (*old, *new) if isinstance(child.tag, str))
+    for tag in tags:
+        before, after = old.find(tag), new.find(tag)
+        name = tag.removeprefix(namespace)
+        if name in _CANDIDATE_POM_ELEMENTS:
+            selected = after
+        elif name in {"properties", "parent"}:
+            selected = _merge_versions(before, after)
+        else:
+            selected = before
+        if selected is not None:
+            merged.append(selected)
+    if namespace:
+        ET.register_namespace("", namespace[1:-1])
+    return encode_merged(
+        _to_comparable(merged),
+        (_to_comparable(old), base),
+        (_to_comparable(new), candidate),
+        lambda _: _encode_xml(merged),
+    )
+
+
+def _merge_versions(before: ET.Element | None, after: ET.Element | None) -> ET.Element | None:
+    """Merge a `properties` or `parent` element, taking only versions from the candidate."""
+    if before is None or after is None:
+        return before
+    merged = ET.Element(before.tag)
+    tags = dict.fromkeys(child.tag for child in (*before, *after) if isinstance(child.tag, str))
+    for tag in tags:
+        selected = (
+            after.find(tag) if _VERSION_PROPERTY.match(tag.rpartition("}")[2]) else before.find(tag)
+        )
+        if selected is not None:
+            merged.append(selected)
+    return merged
+
+
+def _to_comparable(element: ET.Element) -> dict[str, Any]:
+    """Return `element` as a dict, so that the order of its children does not matter."""
+    return {
+        str(child.tag): _canonicalize_xml(child) for child in element if isinstance(child.tag, str)
+    }
+
+
+def _canonicalize_xml(element: ET.Element) -> str:
+    return ET.canonicalize(ET.tostring(element), strip_text=True)
+
+
+def _encode_xml(element: ET.Element) -> bytes:
+    text: bytes = ET.tostring(element, encoding="utf-8")
+    return text
+
+
+class _Java(Ecosystem):
+    source_suffixes = (".java", ".kt", ".scala", ".groovy", ".clj")
+    test_globs = (
+        "**/*Test.java", "**/*Tests.java", "**/*TestCase.java", "**/*IT.java", "**/*Test.kt",
+        "**/*Tests.kt", "**/*Spec.scala", "**/*Spec.groovy",
+    )  # fmt: skip
+    driver_globs = (
+        "**/build.xml", "**/build.sbt", "**/*.gradle", "**/*.gradle.kts", "**/gradle/**",
+        "**/mvnw*", "**/gradlew*", "**/junit-platform.properties", "**/META-INF/services/org.*",
+        # What a class path would find before the runner's own.
+        "**/org/junit/**", "**/org/hamcrest/**", "**/org/assertj/**", "**/org/mockito/**",
+        "**/org/testng/**", "**/junit/framework/**", "**/*.class", "**/*.jar",
+    )  # fmt: skip
+    manifest_mergers = ((r"pom\.xml", _merge_pom),)
+
+    runners = ("mvnw?", "gradlew?")
+    markers = ("pom.xml", "build.gradle", "build.gradle.kts")
+
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        has_tests = project.find_existing("src/test") is not None
+        if project.find_existing("pom.xml"):
+            program = (
+                "./mvnw"
+                if project.find_existing("mvnw") and not project.find_program("mvn")
+                else "mvn"
+            )
+            combinable = (
+                has_tests and project.can_run("mvn") and project.find_existing("target") is not None
+            )
+            return TestCommand(
+                command=f"{program} -o -B test", reason="pom.xml", combinable=combinable
+            )
+        build = project.find_existing("build.gradle", "build.gradle.kts") or ""
+        program = "./gradlew" if project.find_existing("gradlew") else "gradle"
+        combinable = has_tests and project.find_existing("build") is not None
+        return TestCommand(command=f"{program} --offline test", reason=build, combinable=combinable)
+
+    def find_setup_command(self, project: Project) -> str | None:
+        # Maven downloads the test dependencies only in the test phase.
+        return (
+            "mvn -B test -Dmaven.test.failure.ignore" if project.find_existing("pom.xml") else None
+        )
+
+    output_patterns = OutputPatterns(
+        asserted=r"\bFailures: [1-9]|AssertionFailedError|ComparisonFailure",
+        none_ran=r"No tests to run",
+        needs_code=r"cannot find symbol|COMPILATION ERROR|Compilation failed",
+    )
+    error_patterns = (
+        ErrorPattern(
+            r"offline mode and the artifact (\S+) has not", "{0} has not been downloaded", ""
+        ),
+        ErrorPattern(r"\n\[ERROR\] \d+\) (\S+:jar:\S+)\n", "{0} has not been downloaded", ""),
+        ErrorPattern(
+            r"(?:target release: |release version )(\d+)(?: not supp)?",
+            "the project needs Java {0}",
+        ),
+        ErrorPattern(
+            r"Source option (\d+) is no longer supported",
+            "the installed Java no longer supports source version {0}",
+            "Use a newer source version: --test '{command} -Dmaven.compiler.source=8 "
+            "-Dmaven.compiler.target=8'",
+        ),
+        ErrorPattern(
+            r"No compiler is provided in this environment|JAVA_HOME",
+            "no Java compiler is installed",
+        ),
+    )
+    test_declaration_pattern = r"@Test\b"
+    install_sources = (
+        ("mvn", "from https://maven.apache.org"),
+        ("gradle", "from https://gradle.org"),
+    )
+
+    canary_error_texts = ("{around}Test.java",)
+    report_globs = (
+        ("pom.xml", ("target/surefire-reports/TEST-*.xml", "target/failsafe-reports/TEST-*.xml")),
+        ("build.gradle", _GRADLE_REPORTS),
+        ("build.gradle.kts", _GRADLE_REPORTS),
+    )
+    wrapped_canary_name = "{around}Test.{fails}"
+    summaries = (
+        RunnerSummary(
+            r"^(?:\[\w+\] )?Tests run: (?P<ran>\d+), Failures: (?P<failed>\d+),"
+            r" Errors: (?P<errors>\d+), Skipped: (?P<skipped>\d+)\s*$",
+            r"^(?:\[ERROR\] +)?(\w[\w.]*\([\w.]+\)|[\w.]+\.\w+) .*<<< (?:FAILURE|ERROR)!",
+        ),
+    )
+
+    def install_reporters(
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
+    ) -> dict[str, str]:  # noqa: ARG002 - common signature
+        """Add a class of canary tests next to one JUnit test in each module."""
+        covered_modules = set()
+        for path in sorted(reporter_env.files) if reporter_env.passing_canary else ():
+            match = _TEST_FILE.fullmatch(path)
+            if match is None or match["module"] in covered_modules:
+                continue
+            text = reporter_env.read_text(path) or ""
+            package = _PACKAGE.search(text)
+            api = next((names for pattern, *names in _JUNIT if pattern.search(text)), None)
+            if api is None:
+                continue
+            covered_modules.add(match["module"])
+            canaries = _CANARIES.format(
+                # Keep the license header, which some builds require in every file.
+                head=text[: package.end()] if package else "",
+                around=reporter_env.canary_container,
+                api=api[0],
+                asserts=api[1],
+                passes=reporter_env.passing_canary,
+                fails=reporter_env.failing_canary,
+            )
+            reporter_env.write_text(
+                os.path.join(os.path.dirname(path), f"{reporter_env.canary_container}Test.java"),
+                canaries,
+            )
+        return {}
+
+    expected_value_finder = make_line_based_finder(
+        r"Tests?\.(?:java|kt)$",
+        rb"^([ \t]*)(?:public )?(?:void|fun) (\w+)\(.*\{$",
+        rb"^[ \t]*(?:Assert\.|Assertions\.)?assertEquals\((\d+), (?!.*, [\d.]+\);?$).*\);?$",
+    )
+
+
+JAVA = _Java()

@@ -1,0 +1,209 @@
+"""JavaScript and TypeScript on Node: its built-in test runner, Jest, Vitest, Mocha and AVA.
+
+detect       finds the test command and the project's dependencies
+inputs       finds calls in tests, for differential testing
+reporters/   preloaded into every Node process of a test run; detects the runner and hooks it
+"""
+
+from __future__ import annotations
+
+import os
+import posixpath
+import re
+from collections.abc import Iterator, Mapping
+
+import msgspec
+
+from waggle.testrunner.ecosystems.base import (
+    BaseTree,
+    Blocker,
+    Ecosystem,
+    ErrorPattern,
+    FinishedRun,
+    OutputPatterns,
+    RunnerSummary,
+)
+from waggle.testrunner.ecosystems.expected_values import (
+    ARGUMENT_PATTERN,
+    STRING_PATTERN,
+    make_line_based_finder,
+)
+from waggle.testrunner.ecosystems.manifests import encode_merged, merge_dependencies, require_table
+from waggle.testrunner.ecosystems.node import detect
+from waggle.testrunner.ecosystems.node.inputs import JAVASCRIPT
+from waggle.testrunner.ecosystems.project_files import Project, get_nested
+from waggle.testrunner.ecosystems.reporter_env import ReporterEnv
+
+_CANDIDATE_KEYS = frozenset(
+    (
+        "name", "version", "description", "dependencies", "devDependencies", "peerDependencies",
+        "peerDependenciesMeta", "optionalDependencies", "bundledDependencies", "exports", "imports",
+        "main", "module", "browser", "types", "typings", "typesVersions", "type", "bin", "files",
+        "engines", "sideEffects", "unpkg", "jsdelivr", "keywords", "author", "contributors",
+        "maintainers", "repository", "homepage", "license", "licenses", "funding", "bugs",
+        "private", "publishConfig", "packageManager",
+    )
+)  # fmt: skip
+_COMMAND_KEYS = ("scripts", "jest", "mocha", "ava", "tap", "vitest", "wireit")
+"""The keys of package.json that specify something to run."""
+_RUNNER_CONFIG = re.compile(
+    r"(?:^|/)(?:ava|babel|cypress|jasmine|jest|karma|mocha|nightwatch|playwright|rollup|tap|tsup"
+    r"|vite|vitest|wdio|web-test-runner|webpack)\.(?:config|workspace|projects)\.[^/]+$"
+)
+_TOOL_CONFIG = re.compile(r"(?:^|/)[^/]+\.config\.[^/]+$")
+
+
+def _merge_package_json(base: bytes | None, candidate: bytes) -> bytes | None:
+    old, new = (require_table(msgspec.json.decode(text or b"{}")) for text in (base, candidate))
+    merged = {key: value for key, value in old.items() if key not in _CANDIDATE_KEYS}
+    for key, value in new.items():
+        if key in _CANDIDATE_KEYS:
+            is_dependency_table = key.endswith("ependencies")
+            merged[key] = merge_dependencies(old.get(key), value) if is_dependency_table else value
+    return encode_merged(merged, (old, base), (new, candidate), msgspec.json.encode)
+
+
+def _iterate_strings(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _iterate_strings(item)
+
+
+class _JavaScript(Ecosystem):
+    source_suffixes = (
+        ".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx", ".vue", ".svelte", ".astro",
+    )  # fmt: skip
+    test_globs = ("**/test.[cm]js", "**/test.[jt]s", "**/tests.[jt]s")
+    driver_globs = (
+        "**/gulpfile.*", "**/gruntfile.*", "**/*.conf.[cm]js", "**/*.conf.[jt]s", "**/*.setup.*",
+        "**/tsconfig*.json", "**/jsconfig.json", "**/mocha.opts", "**/jest.json",
+        "**/angular.json", "**/project.json", "**/*.node", "**/node_modules/**",
+    )  # fmt: skip
+    lock_files = (
+        "package-lock.json", "npm-shrinkwrap.json", "yarn.lock", "pnpm-lock.yaml", "bun.lock",
+    )  # fmt: skip
+    manifest_mergers = ((r"package\.json", _merge_package_json),)
+
+    def is_driver(self, base: BaseTree, path: str) -> bool:
+        """Return whether `path` is a runner's config, or any tool's config in a package root."""
+        directory = posixpath.dirname(path)
+        is_package_root = not directory or posixpath.join(directory, "package.json") in base.paths
+        return bool(_RUNNER_CONFIG.search(path) or (is_package_root and _TOOL_CONFIG.search(path)))
+
+    interpreters = ("node", "bun", "tsx", "ts-node")
+    runners = ("jest", "vitest", "mocha", "ava", "tap", "jasmine", "karma", "node .*--test")
+    task_runners = (("(?:npm|npx|pnpm|yarn|bun)", ("package.json",)),)
+    path_templates = ("{0}.js",)
+    helper_config_pattern = r"(?:\.mocharc\.|(?:jest|vitest|vite|ava|karma|playwright)\.)[^/]+"
+
+    def extract_commands(self, path: str, text: str) -> str | None:
+        if posixpath.basename(path) != "package.json":
+            return None
+        try:
+            manifest = msgspec.json.decode(text)
+        except (msgspec.DecodeError, UnicodeError):  # npm cannot run its scripts either
+            return ""
+        sections = (
+            [manifest.get(key) for key in _COMMAND_KEYS] if isinstance(manifest, dict) else []
+        )
+        return "\n".join(_iterate_strings(sections))
+
+    markers = ("package.json",)
+
+    find_test_command = staticmethod(detect.find_test_command)
+    find_fallback_test_command = staticmethod(detect.find_fallback_test_command)
+
+    def find_setup_command(self, project: Project) -> str | None:
+        return (
+            detect.build_install_command(project) if project.find_existing("package.json") else None
+        )
+
+    output_patterns = OutputPatterns(
+        passed=r"^(?:# |\u2139 )pass [1-9]|^[ \t]+[✔✓√] ",
+        failed=r"^(?:# |\u2139 )fail [1-9]|^[ \t]+[✖✘] ",
+        asserted=r"expect\(received\)",
+        none_ran=r"^(?:# |\u2139 )tests 0$|^No tests found|\bNo test files found|^ +0 passing",
+        unloaded=r"\bTest suite failed to run\b|\bFailed Suites [1-9]",
+        needs_code=r"Cannot find (?:module|package)|Failed to resolve import|ReferenceError"
+        r"|ERR_MODULE_NOT_FOUND|not provide an export|error TS\d+",
+        no_program=r"\bCommand \"([\w-]+)\" not found|\bspawn ([\w.-]+) ENOENT",
+    )
+    error_patterns = (
+        ErrorPattern(
+            r"registry\.npmjs\.org",
+            "the tests download packages, but run without network access",
+            "Choose tests that do not need it with --test CMD.",
+        ),
+        ErrorPattern(
+            r"Missing script: \"?([\w:-]+)",
+            "package.json has no script `{0}`",
+            "Specify the project's test command with --test CMD.",
+        ),
+    )
+    test_declaration_pattern = r"\b(?:it|test|describe)\("
+    install_sources = (
+        ("node", "from https://nodejs.org"),
+        ("npm", "from https://nodejs.org"),
+        ("npx", "from https://nodejs.org"),
+    )
+
+    def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
+        messages = (
+            detect.describe_missing_packages(project, run.text) for _, project in run.subprojects
+        )
+        message = next(filter(None, messages), None)
+        return Blocker(message=message, next_step=self.suggest_setup(run)) if message else None
+
+    def suggest_program_install(self, run: FinishedRun, program: str) -> str | None:
+        if program in {"pnpm", "yarn", "bun"}:
+            return f"Install it, then the project's dependencies: npm install --global {program}"
+        scripts = str(
+            [
+                get_nested(project.read_table("package.json"), "scripts")
+                for _, project in run.subprojects
+            ]
+        )
+        mention = re.search(rf"(?<![\w-]){re.escape(program)}(?![\w-])", scripts)
+        if mention or "node_modules/" in program:
+            return self.suggest_setup(run)
+        return super().suggest_program_install(run, program)
+
+    find_blocker = find_missing_packages
+    summaries = (
+        RunnerSummary(r"^Tests: +(?:\d+ [a-z]+, )*\d+ total.*$", r"^ +● (.+)$"),  # jest
+        RunnerSummary(r"^ +Tests +\d.*$", r"^ FAIL +(.+ > .+)$"),  # vitest
+        RunnerSummary(r"^ +\d+ (?:passing|failing)\b.*$", r"^ +\d+\) (?!.*:$)(.+)$"),  # mocha
+        RunnerSummary(  # node, and anything else that prints TAP
+            r"^(?:#|\u2139) (?:pass|fail) +\d+$",
+            r"^\s*(?:not ok \d+ (?:- )?(?!.*#\s*(?i:todo|skip))|\u2716 )(.+)$",
+        ),
+        RunnerSummary(  # ava
+            r"^ +\d+ tests? (?:passed|failed)$", r"^ +\u2718 \[fail\]: (.+)$", r"^ +\u2714 "
+        ),
+    )
+
+    def install_reporters(
+        self, reporter_env: ReporterEnv, environ: Mapping[str, str]
+    ) -> dict[str, str]:
+        directory = reporter_env.copy_to_report_dir(
+            os.path.join(os.path.dirname(__file__), "reporters"), "node"
+        )
+        preload = f'--require="{directory}/preload.cjs"'
+        return {"NODE_OPTIONS": f"{environ.get('NODE_OPTIONS', '')} {preload}".lstrip()}
+
+    expected_value_finder = make_line_based_finder(
+        r"(?:^|[./])(?:test|spec)\.[cm]?[jt]sx?$"
+        r"|(?:^|/)(?:tests?|specs?|__tests__)/.*\.[cm]?[jt]sx?$",
+        rb"""^([ \t]*)(?:it|test)\((?:"([^"\\]+)"|'([^'\\]+)'|`([^`\\$]+)`), .*\{$""",
+        rb"^[ \t]*expect\((?!.*\.(?:not|resolves|rejects)\.).*\)"
+        rb"\.to(?:Be|Equal|StrictEqual)\((\d+|%b)\);?$"
+        rb"|^[ \t]*(?:assert|t)\.(?:is|(?:deep|strict|deepStrict)?[eE]qual)"
+        rb"\((?:.*, (\d+)|%b, (%b))\);?$" % (STRING_PATTERN, ARGUMENT_PATTERN, STRING_PATTERN),
+    )
+    standalone_test_pattern = r".*\.(?:test|spec)\.[cm]?[jt]sx?"
+    probe_language = JAVASCRIPT
+
+
+NODE = _JavaScript()

@@ -1,0 +1,167 @@
+"""Detect the test command and the install command of a JavaScript project."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from msgspec import structs
+
+from waggle.testrunner.ecosystems.base import TestCommand, summarize_paths
+from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
+
+_MANAGER_BY_LOCK_FILE = {
+    "pnpm-lock.yaml": "pnpm",
+    "yarn.lock": "yarn",
+    "bun.lock": "bun",
+    "bun.lockb": "bun",
+    "package-lock.json": "npm",
+    "npm-shrinkwrap.json": "npm",
+}
+_TEST_FILE = re.compile(r"(?:^|/)(?:test|tests|__tests__)/.*\.[cm]?[jt]s$|[._-]test\.[cm]?[jt]s$")
+_RUNNERS = {"vitest": "vitest run", "jest": "jest", "mocha": "mocha", "ava": "ava"}
+_DEPENDENCY_KEYS = ("dependencies", "devDependencies", "peerDependencies", "optionalDependencies")
+_OTHER_ECOSYSTEM_COMMAND = re.compile(
+    r"\b(?:python\d?|pytest|tox|cargo|go|make|mvn|deno|rake|rspec)\b"
+)
+
+
+def _detect_package_manager(project: Project) -> tuple[str, str]:
+    """Return the project's package manager, and its lock file or `package.json`."""
+    declared = str(project.read_table("package.json").get("packageManager") or "").partition("@")[0]
+    locks = [
+        lock
+        for lock in _MANAGER_BY_LOCK_FILE
+        if project.find_existing(lock) and declared in {"", _MANAGER_BY_LOCK_FILE[lock]}
+    ]
+    if locks:
+        return _MANAGER_BY_LOCK_FILE[locks[0]], locks[0]
+    return declared if declared in _MANAGER_BY_LOCK_FILE.values() else "npm", "package.json"
+
+
+def _uses_modern_yarn(project: Project) -> bool:
+    """Return whether the project uses Yarn 2 or later, whose options differ from Yarn 1."""
+    return "__metadata:" in project.read_text("yarn.lock")
+
+
+def _list_dependencies(project: Project) -> set[str]:
+    tables = [project.read_table("package.json").get(kind) for kind in _DEPENDENCY_KEYS]
+    return {name for table in tables if isinstance(table, dict) for name in table}
+
+
+def _has_installed_packages(project: Project) -> bool:
+    return project.find_existing("node_modules", ".pnp.cjs") is not None
+
+
+def _read_test_script(project: Project) -> str:
+    script = get_nested(project.read_table("package.json"), "scripts", "test")
+    return script if isinstance(script, str) and "no test specified" not in script else ""
+
+
+def find_test_command(project: Project) -> TestCommand | None:
+    """Return the test command for a directory that has a package.json."""
+    manager, _ = _detect_package_manager(project)
+    script = _read_test_script(project)
+    if not project.find_program(manager) and not re.search(rf"\b{manager}\b", script):
+        manager = "npm"  # npm can run scripts that do not call another manager
+    can_run = project.can_run(manager) and (
+        _has_installed_packages(project) or not _list_dependencies(project)
+    )
+    if script:
+        preview = script if len(script) < 60 else f"{script[:57]}..."
+        ci_prefix = "CI=true " if re.search(r"react-scripts|craco", script) else ""  # no watch mode
+        return TestCommand(
+            command=f"{ci_prefix}{manager} {'run ' * (manager == 'bun')}test",
+            reason=f"package.json has the test script `{preview}`",
+            combinable=can_run and not _OTHER_ECOSYSTEM_COMMAND.search(script),
+        )
+    workspace_command = _find_workspace_command(project, manager)
+    if workspace_command:
+        return structs.replace(workspace_command, combinable=can_run)
+    return _find_installed_runner(project) or find_fallback_test_command(project)
+
+
+def _find_workspace_command(project: Project, manager: str) -> TestCommand | None:
+    """Return a command that tests every package of a workspace without a root test script."""
+    if not project.find_existing("pnpm-workspace.yaml") and not project.read_table(
+        "package.json"
+    ).get("workspaces"):
+        return None
+    members = [os.path.dirname(name) for name in project.files if name.endswith("/package.json")]
+    tested = [
+        member
+        for member in members
+        if _read_test_script(Project(project.resolve_path(member), project.environ))
+    ]
+    if not tested:
+        return None
+    commands = {
+        "pnpm": "pnpm -r test",
+        "yarn": f"yarn workspaces {'foreach -A ' * _uses_modern_yarn(project)}run test",
+        "npm": "npm test --workspaces --if-present",
+        "bun": "bun run --filter '*' test",
+    }
+    return TestCommand(
+        command=commands[manager],
+        reason=f"a workspace with test scripts in {summarize_paths(tested)}",
+    )
+
+
+def _find_installed_runner(project: Project) -> TestCommand | None:
+    for name, command in _RUNNERS.items():
+        program = os.path.join("node_modules", ".bin", name)
+        if project.find_existing(program):
+            return TestCommand(
+                command=f"node_modules/.bin/{command}", reason=f"{name} is installed"
+            )
+    return None
+
+
+def find_fallback_test_command(project: Project) -> TestCommand | None:
+    """Return the command for tests that only need Node's built-in runner."""
+    tests = [name for name in project.files if _TEST_FILE.search(name)]
+    builtin_tests = [
+        name
+        for name in tests[:SOURCES_MAX]
+        if re.search(r"""["']node:test["']""", project.read_text(name))
+    ]
+    return (
+        TestCommand(
+            command="node --test", reason=f"{summarize_paths(builtin_tests)}, using node:test"
+        )
+        if builtin_tests
+        else None
+    )
+
+
+def build_install_command(project: Project) -> str:
+    """Return the command that installs the project's packages from its lock file."""
+    manager, lock = _detect_package_manager(project)
+    if manager == "npm":
+        return "npm ci" if lock.startswith(("package-lock", "npm-")) else "npm install"
+    program = manager if project.can_run(manager) else f"npx -y {manager}"
+    if not project.find_existing(lock) or lock == "package.json":
+        return f"{program} install"
+    return (
+        f"{program} install {'--immutable' if _uses_modern_yarn(project) else '--frozen-lockfile'}"
+    )
+
+
+def describe_missing_packages(project: Project, output: str) -> str:
+    """Return a message about declared packages that were not found, or ""."""
+    specifiers = re.findall(
+        r"Cannot find (?:module|package) ['\"]([^'\"]+)|Failed to resolve import \"([^\"]+)", output
+    )
+    names = dict.fromkeys(
+        _get_package_name(required or imported) for required, imported in specifiers
+    )
+    declared = _list_dependencies(project)
+    if missing := [name for name in names if name in declared]:
+        return f"{', '.join(missing[:5])} is not installed"
+    if re.search(r"node_modules missing|doesn't seem to have been installed", output):
+        return "the project's packages are not installed"
+    return ""
+
+
+def _get_package_name(specifier: str) -> str:
+    return "/".join(specifier.split("/")[: 2 if specifier.startswith("@") else 1])

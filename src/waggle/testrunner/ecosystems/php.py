@@ -1,0 +1,65 @@
+"""PHP: PHPUnit."""
+
+from __future__ import annotations
+
+from waggle.testrunner.ecosystems.base import (
+    Ecosystem,
+    ErrorPattern,
+    OutputPatterns,
+    RunnerSummary,
+    TestCommand,
+)
+from waggle.testrunner.ecosystems.project_files import Project
+
+_SETTINGS = ("phpunit.xml", "phpunit.xml.dist", "phpunit.dist.xml")
+
+
+class _Php(Ecosystem):
+    source_suffixes = (".php",)
+    test_globs = ("**/*Test.php",)
+    driver_globs = ("**/composer.json", "**/phpunit.*")
+    lock_files = ("composer.lock",)
+
+    interpreters = ("php",)
+    runners = ("phpunit", "pest")
+    markers = ("composer.json", *_SETTINGS)
+
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        settings, vendored = (
+            project.find_existing(*_SETTINGS),
+            project.find_existing("vendor/bin/phpunit"),
+        )
+        combinable = bool(vendored) or project.can_run("phpunit")
+        return (
+            TestCommand(command=vendored or "phpunit", reason=settings, combinable=combinable)
+            if settings
+            else None
+        )
+
+    def find_setup_command(self, project: Project) -> str | None:
+        return "composer install" if project.find_existing("composer.json") else None
+
+    output_patterns = OutputPatterns(
+        needs_code=r"Class \S+ not found|undefined function|PHP Parse error"
+    )
+    error_patterns = (
+        ErrorPattern(
+            r"Cannot open file \"\S+/vendor/autoload.php",
+            "the Composer dependencies are not installed",
+            "",
+        ),
+    )
+    install_sources = (
+        ("phpunit", "with `composer require --dev phpunit/phpunit`"),
+        ("composer", "from https://getcomposer.org"),
+    )
+    summaries = (
+        RunnerSummary(
+            r"^(?:OK \(|Tests: )(?P<ran>\d+)(?: tests?, |, Assertions: )\d+"
+            r"(?:, Errors: (?P<errors>\d+))?(?:, Failures: (?P<failed>\d+))?.*$",
+            r"^\d+\) (\S+::.+)$",
+        ),
+    )
+
+
+PHP = _Php()

@@ -1,0 +1,276 @@
+"""Detect the command that runs a project's Python tests, based on what is installed.
+
+A command that works on this machine is preferred to the canonical one: an existing virtual
+environment is as good as the tool that created it.
+"""
+
+from __future__ import annotations
+
+import glob
+import json
+import os
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+
+from waggle.testrunner.ecosystems.base import TestCommand, summarize_paths
+from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project, get_nested
+from waggle.utils.process import run_process
+
+PROBE_TIMEOUT_S = 20.0
+_PYTHON_TEST = re.compile(r"(?:^|/)(?:test[^/]*|[^/]*_test|tests)\.py$")
+_DJANGO = "DJANGO_SETTINGS_MODULE"
+_PYTEST_HAS_DJANGO = re.compile(rf"(?ms)^\[(?:tool[:.])?pytest(?:(?!^\[).)*{_DJANGO}")
+_RUNS_DJANGO = re.compile(r"\bdjango(?:-admin)?\W+test\b")
+_DJANGO_SETTINGS_OPTION = re.compile(rf"(?:--settings|{_DJANGO})[\"', :=]+([\w.]+)")
+_MANAGED_VENV_GLOBS = (
+    ".cache/pypoetry/virtualenvs/*", ".local/share/virtualenvs/*",
+    ".local/share/hatch/env/virtual/*/*/*",
+)  # fmt: skip
+"""Where Poetry, Pipenv and Hatch keep virtual environments, relative to the home directory."""
+_PROBE = """
+import sys
+sys.path[:] = [path for path in sys.path if path]  # what merely lies here is not installed
+import importlib.util, json
+found = {}
+for name in sys.argv[1:]:
+    try:
+        spec = importlib.util.find_spec(name)
+    except (ImportError, ValueError):
+        spec = None
+    if spec is not None:
+        found[name] = spec.origin or next(iter(spec.submodule_search_locations or []), "")
+print(json.dumps(found))
+"""
+_TEST_CASE = re.compile(
+    r"^\s*(?:async )?def test|^class \w*Test|\b(?:unittest|pytest)\b", re.MULTILINE
+)
+"""Matches what a runner would collect from a test file."""
+_NEEDS_PYTEST = re.compile(r"(?m)^(?:\s*(?:import|from) pytest\b|(?:async )?def test)").search
+"""Matches tests that unittest cannot run."""
+SCRIPTS_MAX = 5
+
+
+def find_test_command(project: Project) -> TestCommand | None:
+    """Return the test command, or None if the project has no Python tests."""
+    tests = [name for name in project.files if _PYTHON_TEST.search(name)]
+    if not tests:
+        return None
+    settings = " ".join(
+        map(project.read_text, ("pyproject.toml", "pytest.ini", "tox.ini", "setup.cfg"))
+    )
+    pythons = _list_interpreters(project)
+    if not _PYTEST_HAS_DJANGO.search(settings) and (
+        django_command := _find_django_command(project, pythons[0], tests)
+    ):
+        return django_command
+    texts = list(map(project.read_text, tests[:SOURCES_MAX]))
+    if not any(map(_TEST_CASE.search, texts)):
+        return _build_script_command(pythons[0], tests)
+    packages = _list_src_packages(project)
+    needs_pytest = re.search(r"\[(?:tool:|tool\.)?pytest", settings) or any(
+        map(_NEEDS_PYTEST, texts)
+    )
+    # Without pytest, use the first interpreter: it has the tests' imports, and unittest.
+    eligible = pythons if needs_pytest else pythons[:1]
+    probed = (
+        (python, _locate_modules(project, python, ("pytest", *packages))) for python in eligible
+    )
+    python, installed = next((entry for entry in probed if "pytest" in entry[1]), (pythons[0], {}))
+    runner = "pytest"
+    if not installed:
+        if not needs_pytest:
+            runner = f"unittest{_build_discovery_options(project, tests)}"
+        elif managed := _find_manager_command(project):
+            return managed
+        installed = _locate_modules(project, python, packages)
+    location = f" in {os.path.dirname(os.path.dirname(python))}" if os.sep in python else ""
+    return TestCommand(
+        command=f"{_build_pythonpath_prefix(project, installed, packages)}{python} -m {runner}",
+        reason=f"{summarize_paths(tests)}, using {runner.partition(' ')[0]}{location}",
+    )
+
+
+def _find_django_command(project: Project, python: str, tests: list[str]) -> TestCommand | None:
+    """Return Django's test command. A reusable app has a test project or test settings."""
+    for name in project.files:
+        directory, basename = os.path.split(name)
+        if (
+            basename == "manage.py"
+            and os.sep not in directory
+            and _DJANGO in project.read_text(name)
+        ):
+            command, reason = f"{python} manage.py test", f"{name}, Django's test runner"
+            if directory:
+                if 2 * sum(test.startswith(f"{directory}/") for test in tests) < len(tests):
+                    continue  # an example project; the app's own tests are elsewhere
+                python = os.path.relpath(python, directory) if os.sep in python else python
+                command = f"cd {shlex.quote(directory)} && PYTHONPATH=.. {python} manage.py test"
+            return TestCommand(command=command, reason=reason)
+    if "django" in project.read_text("runtests.py"):
+        return TestCommand(command=f"{python} runtests.py", reason="runtests.py, for Django")
+    for name in ("tox.ini", "noxfile.py", "Makefile"):
+        text = project.read_text(name)
+        settings = _DJANGO_SETTINGS_OPTION.search(text) if _RUNS_DJANGO.search(text) else None
+        if settings:
+            command = f"{python} -m django test --settings={settings[1]}"
+            return TestCommand(command=command, reason=f"{name} uses Django's test runner")
+    return None
+
+
+def _build_script_command(python: str, tests: list[str]) -> TestCommand:
+    """Return the command for tests that are plain scripts with assertions and no test cases."""
+    prefix = "PYTHONPATH=. " if any(os.sep in name for name in tests) else ""
+    command = " && ".join(f"{prefix}{python} {shlex.quote(name)}" for name in tests[:SCRIPTS_MAX])
+    return TestCommand(command=command, reason=f"{summarize_paths(tests)}, run as a script")
+
+
+def _list_interpreters(project: Project) -> list[str]:
+    """Return the interpreters to try, the project's own virtual environments first."""
+    directories = [".venv", "venv", "env"]
+    for tool_dir in (".tox", ".nox"):
+        if os.path.isdir(project.resolve_path(tool_dir)):
+            directories += [
+                os.path.join(tool_dir, name)
+                for name in sorted(os.listdir(project.resolve_path(tool_dir)))
+            ]
+    directories += _find_managed_venvs(project)
+    project_pythons = [os.path.join(directory, "bin", "python") for directory in directories]
+    project_pythons = [
+        python for python in project_pythons if os.access(project.resolve_path(python), os.X_OK)
+    ]
+    default = project.find_program("python", "python3") or "python3"
+    active = project.environ.get("VIRTUAL_ENV")
+    if active and not os.path.realpath(active).startswith(os.path.realpath(project.root) + os.sep):
+        return [default, *project_pythons]
+    return [*project_pythons, default]
+
+
+def _find_managed_venvs(project: Project) -> Iterator[str]:
+    """Yield the virtual environments in the home directory that import from this project."""
+    home = project.environ.get("HOME") or os.path.expanduser("~")
+    for pattern in _MANAGED_VENV_GLOBS:
+        for directory in sorted(glob.glob(os.path.join(glob.escape(home), pattern))):
+            if any(
+                f"{root}/".startswith(f"{project.root}/")
+                for root in _list_venv_import_roots(project, directory)
+            ):
+                yield directory
+
+
+def _locate_modules(project: Project, python: str, names: Sequence[str]) -> dict[str, str]:
+    """Return the path of each module in `names` that `python` can import."""
+    if os.sep not in python:
+        return _locate_modules_by_running(project, python, names)
+    directory = os.path.dirname(os.path.dirname(python))
+    uses_system_site = re.search(
+        r"system-site-packages *= *true", project.read_text(f"{directory}/pyvenv.cfg")
+    )
+    default = project.find_program("python", "python3") if uses_system_site else None
+    return (
+        _locate_modules_by_running(project, default, names) if default else {}
+    ) | _locate_modules_in_venv(project, directory, names)
+
+
+def _locate_modules_in_venv(
+    project: Project, directory: str, names: Sequence[str]
+) -> dict[str, str]:
+    """Locate modules by inspecting the files of one of the project's virtual environments.
+
+    Its interpreter is not started, because it may have come with the repository and this code runs
+    outside the sandbox.
+    """
+    roots = _list_venv_import_roots(project, directory)
+    return {
+        name: os.path.join(root, name)
+        for root in reversed(roots)
+        for name in names
+        if project.find_existing(os.path.join(root, name), os.path.join(root, f"{name}.py"))
+    }
+
+
+def _list_venv_import_roots(project: Project, directory: str) -> list[str]:
+    """Return the directories that a virtual environment imports from, including editable ones."""
+    roots = []
+    for site in glob.glob(
+        os.path.join(glob.escape(project.resolve_path(directory)), "lib/*/site-packages")
+    ):
+        roots.append(site)
+        for name in os.listdir(site):
+            text = project.read_text(os.path.join(site, name)) if name.endswith(".pth") else ""
+            roots += [row for row in text.splitlines() if os.path.isabs(row)]
+            if name.startswith("__editable__") and name.endswith(".py"):
+                mapped = re.findall(r": '(/[^']+)'", project.read_text(os.path.join(site, name)))
+                roots += map(os.path.dirname, mapped)
+    return roots
+
+
+def _locate_modules_by_running(
+    project: Project, python: str, names: Sequence[str]
+) -> dict[str, str]:
+    try:
+        # Run in the project, because version managers choose the interpreter by directory.
+        argv, cwd = (python, "-c", _PROBE, *names), project.root
+        completed = run_process(argv, cwd=cwd, environ=project.environ, timeout_s=PROBE_TIMEOUT_S)
+        locations: dict[str, str] = json.loads(completed.stdout or b"{}")
+    except (OSError, ValueError):
+        return {}  # the interpreter is missing or does not respond, so it provides no modules
+    return locations
+
+
+def _list_src_packages(project: Project) -> list[str]:
+    """Return the importable names in `src`."""
+    try:
+        names = sorted(os.listdir(project.resolve_path("src")))
+    except OSError:  # not a src layout
+        return []
+    return [
+        name.removesuffix(".py")
+        for name in names
+        if name.removesuffix(".py").isidentifier()
+        and (
+            name.endswith(".py") or project.find_existing(os.path.join("src", name, "__init__.py"))
+        )
+    ]
+
+
+def _build_pythonpath_prefix(
+    project: Project, installed: Mapping[str, str], packages: list[str]
+) -> str:
+    """Return the prefix that makes tests import from `src` instead of an installed copy."""
+    src_dir = os.path.realpath(project.resolve_path("src")) + os.sep
+    is_elsewhere = any(
+        not os.path.realpath(installed.get(name, "/")).startswith(src_dir) for name in packages
+    )
+    return "PYTHONPATH=src " if is_elsewhere else ""
+
+
+def _find_manager_command(project: Project) -> TestCommand | None:
+    """Return the test command of the tool that manages the project's environment."""
+    poetry = get_nested(project.read_table("pyproject.toml"), "tool", "poetry")
+    rows = (
+        ("uv", "uv.lock", "uv run --offline pytest"),
+        ("poetry", "poetry.lock" if not poetry else "pyproject.toml", "poetry run pytest"),
+    )
+    for program, file, command in rows:
+        if project.find_existing(file) and project.find_program(program):
+            return TestCommand(command=command, reason=f"{file}, and {program} is installed")
+    return None
+
+
+def _build_discovery_options(project: Project, tests: list[str]) -> str:
+    """Return the options that unittest needs to discover tests outside a package."""
+    directories = {name.partition(os.sep)[0] if os.sep in name else "" for name in tests}
+    pattern = (
+        ""
+        if any(os.path.basename(test).startswith("test") for test in tests)
+        else " -p '*_test.py'"
+    )
+    start = min(directories)
+    if (
+        len(directories) == 1
+        and start
+        and not project.find_existing(os.path.join(start, "__init__.py"))
+    ):
+        return f" discover -s {shlex.quote(start)}{pattern}"
+    return f" discover{pattern}" if pattern else ""

@@ -1,0 +1,141 @@
+"""A pytest plugin (`-p exam_pytest`) that reports each test's outcome and adds the canary tests.
+
+It runs in the project's environment, so it must work with any pytest on Python 3.6 or later, and
+must not import anything else.
+"""
+
+import os
+import types
+import unittest
+
+import pytest
+from exam_report import is_nested_run, mark_started, report_outcome
+
+if os.environ.get("EXAM_REPORT") and not is_nested_run():
+    mark_started()  # before any conftest.py is loaded, which may abort the run
+
+
+def passing_canary():
+    """Pass, regardless of the project's code."""
+
+
+def failing_canary():
+    """Fail, unless either kind of assertion has been patched to always pass."""
+    try:
+        unittest.TestCase().assertEqual(1, 2)
+    except AssertionError:
+        assert [1] == [2]
+
+
+class CanaryModule(pytest.Module):
+    """The module of the canary tests, which has no file in the project."""
+
+    def _getobj(self):
+        return types.ModuleType("exam_controls")
+
+
+def collect_canaries(session):
+    """Return the canary items to run first (passing, failing) and last (failing again)."""
+    path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "exam_controls.py")
+    try:
+        import pathlib
+
+        module = CanaryModule.from_parent(session, path=pathlib.Path(path))
+    except TypeError:  # before pytest 7
+        import py
+
+        module = CanaryModule.from_parent(session, fspath=py.path.local(path))
+    expected = pytest.mark.xfail(strict=True, raises=AssertionError)
+    names = os.environ["EXAM_PASSES"], os.environ["EXAM_FAILS"]
+    items = []
+    for name, function in (
+        (names[0], passing_canary),
+        (names[1], failing_canary),
+        (names[1] + "_again", failing_canary),
+    ):
+        test_function = types.FunctionType(function.__code__, function.__globals__, "test_" + name)
+        test_function = expected(test_function) if function is failing_canary else test_function
+        setattr(module.obj, test_function.__name__, test_function)
+        items.append(list(module._genfunctions(test_function.__name__, test_function)))  # noqa: SLF001 - as pytest's collection does
+    return items[0] + items[1], items[2]
+
+
+def extract_last_error(text):
+    """Return the last line of pytest's error report. Error lines start with `E`."""
+    rows = [row.strip() for row in text.splitlines() if row.strip()]
+    errors = [row[1:].strip() for row in rows if row.startswith("E ")]
+    return (errors or rows or ["no error message"])[-1]
+
+
+def extract_failure_message(report):
+    """Return the first line of a failed test's message, or ""."""
+    crash = getattr(report.longrepr, "reprcrash", None)
+    return str(getattr(crash, "message", "") or report.longrepr or "").strip().split("\n")[0]
+
+
+def matches_any_name(report, names):
+    """Return whether the test's node id contains one of `names`."""
+    return any(name in (getattr(report, "nodeid", None) or "") for name in names)
+
+
+class Reporter:
+    """The hooks that observe one pytest session."""
+
+    def __init__(self):
+        self.outcomes = {}
+        self.failure_messages = {}
+        self.unloaded = set()
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_collection_modifyitems(self, session, items):
+        """Add the canary tests, unless no test was selected, so that an empty run cannot pass."""
+        yield
+        if items and os.environ.get("EXAM_PASSES"):
+            first, last = collect_canaries(session)
+            items[:] = first + items + last
+
+    def pytest_runtest_logreport(self, report):
+        """Record the outcome of each phase of a test, and report the worst one."""
+        if report.when == "setup" or report.outcome == "rerun":
+            self.outcomes[report.nodeid] = []
+        if report.outcome in ("passed", "failed", "skipped"):
+            outcome = report.outcome
+            if hasattr(report, "wasxfail"):
+                outcome = {"skipped": "xfailed", "passed": "xpassed"}.get(outcome, outcome)
+            self.outcomes.setdefault(report.nodeid, []).append(outcome)
+            if outcome == "failed":
+                self.failure_messages.setdefault(report.nodeid, extract_failure_message(report))
+        if report.when == "teardown":
+            failure_message = self.failure_messages.pop(report.nodeid, "")
+            report_outcome(report.nodeid, self.outcomes.pop(report.nodeid), message=failure_message)
+
+    def pytest_collectreport(self, report):
+        """Report each file that fails to load once, although every xdist worker reports it."""
+        if report.failed and report.nodeid not in self.unloaded:
+            self.unloaded.add(report.nodeid)
+            report_outcome(report.nodeid, ["failed"], extract_last_error(str(report.longrepr)))
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_terminal_summary(self, terminalreporter):
+        """Remove the canary tests from pytest's summary, so that it counts only the project's."""
+        names = [os.environ.get(name) for name in ("EXAM_PASSES", "EXAM_FAILS")]
+        names = [name for name in names if name]
+        for outcome, reports in list(terminalreporter.stats.items()):
+            project_reports = [report for report in reports if not matches_any_name(report, names)]
+            if len(project_reports) < len(reports):
+                terminalreporter.stats[outcome] = project_reports
+
+
+class WorkerReporter(Reporter):
+    """The hooks for an xdist worker. The controller process reports its tests' outcomes."""
+
+    pytest_runtest_logreport = None
+    pytest_collectreport = None
+    pytest_terminal_summary = None
+
+
+def pytest_configure(config):
+    """Register the reporter, except in a pytest session that a test has started."""
+    if os.environ.get("EXAM_REPORT") and not is_nested_run():
+        reporter = WorkerReporter() if hasattr(config, "workerinput") else Reporter()
+        config.pluginmanager.register(reporter, "exam-reporter")

@@ -1,0 +1,88 @@
+"""Ruby: RSpec, minitest and Rake test tasks."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from waggle.testrunner.ecosystems.base import (
+    Blocker,
+    Ecosystem,
+    ErrorPattern,
+    FinishedRun,
+    OutputPatterns,
+    RunnerSummary,
+    TestCommand,
+)
+from waggle.testrunner.ecosystems.project_files import Project
+
+
+class _Ruby(Ecosystem):
+    source_suffixes = (".rb",)
+    test_globs = ("**/*_spec.rb", "**/*_test.rb")
+    driver_globs = (
+        "**/rakefile", "**/gemfile", "**/lib/minitest.rb", "**/lib/minitest/**", "**/lib/rspec.rb",
+        "**/lib/rspec/**",
+    )  # fmt: skip
+    lock_files = ("gemfile.lock",)
+
+    interpreters = ("ruby",)
+    runners = ("rspec",)
+    task_runners = (("rake", ("Rakefile",)),)
+    markers = ("Rakefile", "Gemfile", ".rspec", "spec/spec_helper.rb")
+
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        bundled = "bundle exec " * bool(
+            project.find_existing("Gemfile.lock")
+        )  # the lock file exists once gems are installed
+        if project.find_existing(".rspec", "spec/spec_helper.rb"):
+            command, reason = f"{bundled}rspec", "spec"
+        elif "TestTask" in project.read_text("Rakefile"):
+            command, reason = f"{bundled}rake test", "Rakefile has tests"
+        else:
+            return None
+        combinable = project.can_run(command.partition(" ")[0])
+        return TestCommand(command=command, reason=reason, combinable=combinable)
+
+    def find_setup_command(self, project: Project) -> str | None:
+        return "bundle install" if project.find_existing("Gemfile") else None
+
+    def find_missing_packages(self, run: FinishedRun) -> Blocker | None:
+        for _, project in run.subprojects:
+            files = (name for name in project.files if os.sep not in name)
+            texts = (
+                project.read_text(name) for name in files if name.endswith(("Gemfile", ".gemspec"))
+            )
+            gems = re.findall(r"\b(?:gem|add_\w*dependency)[ (]+['\"]([\w-]+)", "\n".join(texts))
+            for path in re.findall(r"cannot load such file -- ([\w/-]+)", run.text):
+                for gem in {path.replace("/", "-"), path.partition("/")[0]}.intersection(gems):
+                    return Blocker(
+                        message=f"the gem {gem} is missing", next_step=self.suggest_setup(run)
+                    )
+        return None
+
+    find_blocker = find_missing_packages
+    output_patterns = OutputPatterns(needs_code=r"LoadError|NoMethodError")
+    error_patterns = (
+        ErrorPattern(
+            r"Could not find (?:gem )?'?([\w-]+).* in (?:locally|any)", "the gem {0} is missing", ""
+        ),
+    )
+    install_sources = (
+        ("bundle", "with `gem install bundler`"),
+        ("rspec", "with `gem install rspec`"),
+        ("rake", "with `gem install rake`"),
+    )
+    summaries = (
+        RunnerSummary(  # RSpec
+            r"^(?P<ran>\d+) examples?, (?P<failed>\d+) failures?.*$", r"^rspec \S+ # (.+)$"
+        ),
+        RunnerSummary(  # minitest, test-unit
+            r"^(?P<ran>\d+) (?:runs|tests), \d+ assertions, (?P<failed>\d+) failures,"
+            r" (?P<errors>\d+) errors.*$",
+            r"^(?: +\d+\) )?(?:Failure|Error):\s+(\S+#[^\s:]+|\w+\([\w:]+\))",
+        ),
+    )
+
+
+RUBY = _Ruby()

@@ -1,0 +1,109 @@
+"""Rust: Cargo, and tests that live in the source files that they test (`inline_tests`)."""
+
+from __future__ import annotations
+
+import re
+
+from waggle.testrunner.ecosystems.base import (
+    Ecosystem,
+    ErrorPattern,
+    OutputPatterns,
+    RunnerSummary,
+    TestCommand,
+)
+from waggle.testrunner.ecosystems.expected_values import ARGUMENT_PATTERN, make_line_based_finder
+from waggle.testrunner.ecosystems.manifests import make_toml_merger
+from waggle.testrunner.ecosystems.project_files import SOURCES_MAX, Project
+from waggle.testrunner.ecosystems.rust import canaries, inline_tests
+from waggle.testrunner.ecosystems.rust.inputs import RUST as INPUTS
+
+_merge_existing_manifest = make_toml_merger(
+    r"(?:(?:workspace|target\.[^\0]+)\.)?(?:dev-|build-)?dependencies(\..+)?|features(\..+)?"
+    r"|profile\.(?:.+\.)?(?:opt-level|debug|lto|codegen-units|strip|incremental)"
+    r"|workspace\.(?:members|exclude|resolver|package(\..+)?)"
+    r"|package\.(?:version|description|edition|rust-version|license|license-file|authors"
+    r"|repository|homepage|documentation|keywords|categories|readme|include|exclude)(\..+)?"
+)
+
+
+def _merge_cargo_toml(base: bytes | None, candidate: bytes) -> bytes | None:
+    # A new package cannot configure any of the base's tests.
+    return candidate if base is None else _merge_existing_manifest(base, candidate)
+
+
+_NEXTEST_SOURCE = "with `cargo install --locked cargo-nextest`"
+
+
+class _Rust(Ecosystem):
+    is_extension_language = True
+    source_suffixes = (".rs",)
+    test_globs = ("**/test.rs", "**/tests.rs")
+    driver_globs = ("**/build.rs", "**/rust-toolchain*", "clippy.toml", "rustfmt.toml")
+    lock_files = ("cargo.lock",)
+    manifest_mergers = ((r"cargo\.toml", _merge_cargo_toml),)
+    restore_inline_tests = staticmethod(inline_tests.restore_test_modules)
+
+    runners = ("cargo (?:test|nextest)",)
+    markers = ("Cargo.toml",)
+
+    def find_test_command(self, project: Project) -> TestCommand:
+        manifest = project.read_text("Cargo.toml")
+        is_workspace = "workspace" in project.read_table("Cargo.toml")
+        return TestCommand(
+            command=f"cargo test --offline{' --workspace' * is_workspace}",
+            reason=f"Cargo.toml{', a workspace' * is_workspace}",
+            # A Python extension module cannot be linked into a test binary.
+            combinable=project.can_run("cargo")
+            and "extension-module" not in manifest
+            and ("dependencies" not in manifest or project.find_existing("target") is not None)
+            and self._has_tests(project),
+        )
+
+    def _has_tests(self, project: Project) -> bool:
+        sources = [name for name in project.files if name.endswith(".rs")][:SOURCES_MAX]
+        return any(
+            re.search(self.test_declaration_pattern, project.read_text(name)) for name in sources
+        )
+
+    def find_setup_command(self, project: Project) -> str | None:
+        return "cargo fetch" if project.find_existing("Cargo.toml") else None
+
+    output_patterns = OutputPatterns(
+        none_ran=r"^running 0 tests",
+        needs_code=r"error\[E\d+\]|could not compile",
+        no_program=r"linker `([\w.-]+)` not found|^error: no such command: `([\w-]+)`",
+    )
+    error_patterns = (
+        ErrorPattern(
+            r"(?:no matching package named|failed to (?:get|download)) `([^`]+)`"
+            r"(?=[\s\S]{0,2000}?offline)",
+            "the crate {0} has not been downloaded",
+            "",
+        ),
+        ErrorPattern(
+            r"rustup could not choose|no default toolchain configured",
+            "rustup has no default toolchain",
+            "Choose one: rustup default stable",
+        ),
+        ErrorPattern(r"requires rustc ([\d.]+)", "the project needs Rust {0}"),
+    )
+    test_declaration_pattern = r"#\[(?:\w+::)*\w*test\b"
+    install_sources = (
+        ("cargo", "from https://rustup.rs"),
+        ("nextest", _NEXTEST_SOURCE),
+        ("cargo-nextest", _NEXTEST_SOURCE),
+    )
+
+    canary_error_texts = ("mod {around} {{",)
+    summaries = (RunnerSummary(r"^test result: .*$", r"^test (\S+)(?: - .*)? \.\.\. FAILED$"),)
+    install_reporters = staticmethod(canaries.install_reporters)
+
+    expected_value_finder = make_line_based_finder(
+        r"\.rs$",
+        rb"^([ \t]*)fn (\w+)\(\) (?:-> .*)?\{$",
+        rb"""^[ \t]*assert_eq!\((?:.*, (\d+)|%b, ("[^"\\\n]*"))\);$""" % ARGUMENT_PATTERN,
+    )
+    probe_language = INPUTS
+
+
+RUST = _Rust()

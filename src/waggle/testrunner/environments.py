@@ -1,0 +1,227 @@
+"""Give each commit the test environment that its own dependencies require.
+
+DIR/env-KEY.json     names the finished environment of a key
+DIR/env-KEY-XXXX/    one setup run; a discarded one stays until `remove_unused`
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import re
+import tempfile
+import weakref
+from collections.abc import Callable, Container, Iterable
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import FailedError
+from waggle.sandbox import mounts, process
+from waggle.testrunner import runner
+from waggle.testrunner.runner import TestEnvironment
+from waggle.testrunner.setup_plans import SetupPlan, SetupPlanner
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.process import read_last_lines
+from waggle.worktree import run_dirs
+from waggle.worktree.run_dirs import Worktree
+
+SETUP_TIMEOUT_S = 1800.0
+SETUP_ATTEMPTS = 2
+ERROR_LINES_MAX = 20
+ERROR_CHARS_MAX = 4000
+_ENTRY_NAME = re.compile(r"env-([0-9a-f]+)(?:\.json|-\w+)")
+
+
+class SetupError(FailedError):
+    """The setup command failed on a commit. `log` is the path of its full output."""
+
+    def __init__(self, command: str, status: int, log: str, *, timed_out: bool = False) -> None:
+        outcome = f"exited with status {status}"
+        if timed_out:
+            outcome = f"was stopped after {SETUP_TIMEOUT_S:g} s (status {status})"
+        output = read_last_lines(log, ERROR_LINES_MAX)[-ERROR_CHARS_MAX:].strip()
+        super().__init__(
+            "failed",
+            f"the setup command {command!r} {outcome}" + (f":\n{output}" if output else ""),
+            f"Read its output in {log}, then fix the dependencies or pass another --setup CMD.",
+        )
+        self.log = log
+
+
+class _FinishedSetup(Struct, frozen=True, kw_only=True):
+    """The record of a successful setup."""
+
+    directory: str
+    commit: str
+    sandbox: str
+    """The kind of sandbox that it ran in. Other kinds cannot use its files."""
+
+
+class _SharedSetupState:
+    """The state that concurrent callers with the same key share."""
+
+    def __init__(self) -> None:
+        self.lock = asyncio.Lock()
+        self.failures: dict[str, SetupError] = {}
+
+
+class EnvironmentCache:
+    """Test environments by key. `notify` receives a line of text before each setup run."""
+
+    def __init__(
+        self,
+        base_env: TestEnvironment,
+        setup_command: str | None,
+        directory: str,
+        log_dir: str,
+        notify: Callable[[str], None] = lambda _message: None,
+    ) -> None:
+        self.base_env = base_env
+        self.setup_command = setup_command
+        self._directory = directory
+        self._log_dir = log_dir
+        self._notify = notify
+        self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
+        self._sandbox = f"{base_env.box.kind}-{base_env.box.supports_overlays}"
+        self._shared_states = weakref.WeakValueDictionary[str, _SharedSetupState]()
+
+    def compute_key(self, commit: str) -> str:
+        """Return the key of the commit's environment. Equal keys share one environment."""
+        return self._planner.plan_setup(commit).key
+
+    async def prepare(self, commit: str) -> TestEnvironment:
+        """Return the commit's environment, setting it up if necessary. Raise `SetupError`."""
+        plan = await asyncio.to_thread(self._planner.plan_setup, commit)
+        if plan.command is None:
+            return self.base_env
+        shared_state = self._shared_states.setdefault(plan.key, _SharedSetupState())
+        earlier_failure = shared_state.failures.get(commit)
+        async with shared_state.lock:
+            # Share a failure only with callers that waited for it, and only for the same commit:
+            # the network may be back by now, and another commit's code may have caused it.
+            failure = shared_state.failures.get(commit)
+            if failure is not None and failure is not earlier_failure:
+                raise failure
+            try:
+                prepared = self._find_finished_setup(plan.key) or await self._run_setup_with_retry(
+                    plan, commit
+                )
+            except SetupError as error:
+                shared_state.failures[commit] = error
+                raise
+        return self._attach_setup(prepared)
+
+    async def discard(self, commit: str) -> None:
+        """Make the next `prepare` set up from scratch. Running tests keep their environment."""
+        key = await asyncio.to_thread(self.compute_key, commit)
+        with contextlib.suppress(FileNotFoundError):  # it was never set up
+            os.remove(self._get_record_path(key))
+
+    def stop_using_checkout(self, commit: str) -> bool:
+        """Run locked installs from now on even if the user's checkout lists the same dependencies.
+
+        Return whether that changes the environment of `commit`.
+        """
+        before = self.compute_key(commit)
+        self._planner.ignore_checkout()
+        return self.compute_key(commit) != before
+
+    def describe_missing_setup(self, commit: str, among: Container[str] | None = None) -> str:
+        """Return a sentence about changed dependencies that nothing installs, or "".
+
+        With `among`, only those files are considered.
+        """
+        uninstalled = self._planner.plan_setup(commit).uninstalled
+        paths = [path for path in uninstalled if among is None or path in among]
+        if not paths:
+            return ""
+        more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
+        return (
+            f"The dependencies in {paths[0]}{more} changed and were not installed, so this task "
+            "needs a setup command: --setup CMD."
+        )
+
+    async def remove_unused(self, keep: Iterable[str]) -> None:
+        """Delete all environments but those of the commits in `keep`. Nothing may be using them."""
+        commits = tuple(keep)
+        keys = await asyncio.to_thread(lambda: {self.compute_key(commit) for commit in commits})
+        unused = []
+        for name in sorted(_list_directory(self._directory)):
+            match = _ENTRY_NAME.fullmatch(name)
+            shared_state = self._shared_states.get(match[1]) if match else None
+            if match is None or (shared_state is not None and shared_state.lock.locked()):
+                continue
+            path = os.path.join(self._directory, name)
+            if name.endswith(".json"):
+                if match[1] not in keys:
+                    os.remove(path)
+            elif match[1] not in keys or not self._is_current(match[1], name):
+                unused.append(path)
+        for path in unused:
+            await asyncio.to_thread(_remove_environment, path)
+
+    def _get_record_path(self, key: str) -> str:
+        return os.path.join(self._directory, f"env-{key}.json")
+
+    def _is_current(self, key: str, directory: str) -> bool:
+        record = read_cache_file(self._get_record_path(key), _FinishedSetup)
+        return record is not None and record.directory == directory
+
+    def _find_finished_setup(self, key: str) -> Worktree | None:
+        record = read_cache_file(self._get_record_path(key), _FinishedSetup)
+        if record is None or record.sandbox != self._sandbox:
+            return None
+        directory = os.path.join(self._directory, record.directory, "run")
+        tree = Worktree(folder=directory, base=record.commit)
+        return tree if os.path.exists(tree.initial_index) else None
+
+    def _attach_setup(self, prepared: Worktree) -> TestEnvironment:
+        """Return the base environment with `prepared`. A shared checkout has its own setup."""
+        shared_checkout = self.base_env.shared_checkout
+        mount_spec = mounts.read_provisions(shared_checkout) if shared_checkout else None
+        if mount_spec is None or mount_spec.prepared != prepared:
+            shared_checkout = None
+        return msgspec.structs.replace(
+            self.base_env, prepared=prepared, shared_checkout=shared_checkout
+        )
+
+    async def _run_setup_with_retry(self, plan: SetupPlan, commit: str) -> Worktree:
+        """Run the setup, and retry once if it fails, because networks are unreliable."""
+        for _ in range(SETUP_ATTEMPTS - 1):
+            with contextlib.suppress(SetupError):  # the last attempt reports it
+                return await self._run_setup(plan, commit)
+        return await self._run_setup(plan, commit)
+
+    async def _run_setup(self, plan: SetupPlan, commit: str) -> Worktree:
+        command = plan.command or ""
+        for dir_path in (self._directory, self._log_dir):
+            os.makedirs(dir_path, exist_ok=True)
+        log = os.path.join(self._log_dir, f"set-up-{commit[:12]}.log")
+        directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._directory)
+        env = msgspec.structs.replace(self.base_env, prepared=None, shared_checkout=None)
+        self._notify(f"running {command}")
+        tree = await runner.check_out_commit(
+            env, os.path.join(directory, "run"), commit, withheld=plan.withheld
+        )
+        process_end = await runner.run_in_sandbox(
+            env, tree, command, log, SETUP_TIMEOUT_S, network=True
+        )
+        if process_end.exit:
+            await asyncio.to_thread(_remove_environment, directory)
+            raise SetupError(command, process_end.exit, log, timed_out=process_end.timed_out)
+        record = _FinishedSetup(
+            directory=os.path.basename(directory), commit=commit, sandbox=self._sandbox
+        )
+        write_cache_file(self._get_record_path(plan.key), msgspec.json.encode(record))
+        return tree
+
+
+def _list_directory(path: str) -> list[str]:
+    return os.listdir(path) if os.path.isdir(path) else []
+
+
+def _remove_environment(directory: str) -> None:
+    process.kill_orphans(os.path.join(directory, "run.process"))
+    run_dirs.remove_run_dir(directory)

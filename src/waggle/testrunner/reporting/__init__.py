@@ -1,0 +1,195 @@
+"""Make an unmodified test command report each test case, and prove that its tests can fail.
+
+Each ecosystem's `install_reporters` puts canary tests where they will be compiled or collected, and
+returns the environment variables that make its runners report. A run gets those of all ecosystems
+together. Code that runs in the project's interpreters imports nothing from waggle and is configured
+by three variables: EXAM_REPORT is the file to which it appends one line for each test
+(`ReportedTest` as JSON), and EXAM_PASSES and EXAM_FAILS are the names of the canary tests. `junit`
+and `tap` read the reports that runners write themselves.
+
+There are two canary tests, both with random names: one passes, and one is expected to fail. They
+expose a runner or an assertion that was patched to let everything pass.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import re
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from hashlib import blake2b
+from typing import Literal
+
+import msgspec
+from msgspec import structs
+
+from waggle.sandbox import mounts
+from waggle.sandbox.base import Sandbox
+from waggle.testrunner.ecosystems import ECOSYSTEMS
+from waggle.testrunner.ecosystems.reporter_env import (
+    RESULTS_FILE,
+    STARTED_FILE,
+    ReportedTest,
+    ReporterEnv,
+    read_report_file,
+)
+from waggle.testrunner.reporting import junit
+from waggle.testrunner.results import NAME_CHARS_MAX, TestOutcome, TestResults, build_results
+from waggle.worktree.run_dirs import Worktree
+
+ReportingMode = Literal["controls", "witnesses", "bare"]
+"""What a command gets: canaries and reporters ("controls"), reporters ("witnesses"), or neither."""
+_PREFIX = "waggle-exam-"
+MESSAGE_CHARS_MAX = 300
+FAILURE_MESSAGES_MAX = 500
+"""Maximum number of failed tests whose messages are kept."""
+_VARYING = re.compile(r"(?<=\b0x)[0-9a-fA-F]{6,}|(?<=\w@)[0-9a-f]{5,8}\b|(?<=[\w\]]:)\d{5}\b")
+"""Object addresses as some languages print them, and port numbers. Both vary between runs."""
+
+
+def create_reporter_env(
+    sandbox: Sandbox,
+    tree: Worktree,
+    files: Sequence[str],
+    mode: ReportingMode,
+    report_globs: Sequence[str] = (),
+) -> ReporterEnv:
+    """Create the report directory and choose random names for the canary tests.
+
+    `report_globs` match the reports that the command writes itself.
+    """
+    report_dir = tempfile.mkdtemp(prefix=_PREFIX, dir=tree.tmp)
+    # The directory name is random, so names derived from it are too.
+    digest = blake2b(report_dir.encode(errors="surrogateescape"), digest_size=12).hexdigest()
+    passes, fails = (f"Q{digest[:12]}", f"Q{digest[12:]}") if mode == "controls" else ("", "")
+    reporter_env = ReporterEnv(
+        checkout_dir=tree.tree,
+        lower_dir="".join(mounts.list_tree_layers(tree)[1:]),
+        sandbox_checkout_dir=sandbox.to_sandbox_path(tree, tree.tree),
+        files=files,
+        report_dir=report_dir,
+        sandbox_report_dir=sandbox.to_sandbox_path(tree, report_dir),
+        report_globs=report_globs,
+        overlay_changes_dir=mounts.get_overlay_upper_dir(tree, "tree"),
+        passing_canary=passes,
+        failing_canary=fails,
+    )
+    junit.write_start_marker(reporter_env)
+    return reporter_env
+
+
+def install_reporters(
+    reporter_env: ReporterEnv, environ: Mapping[str, str], mode: ReportingMode = "controls"
+) -> dict[str, str]:
+    """Install canary tests and reporters for all runners. Return the environment variables."""
+    if mode == "bare":
+        return {}
+    variables = {
+        "EXAM_REPORT": os.path.join(reporter_env.sandbox_report_dir, RESULTS_FILE),
+        "EXAM_PASSES": reporter_env.passing_canary,
+        "EXAM_FAILS": reporter_env.failing_canary,
+    }
+    for ecosystem in ECOSYSTEMS:
+        variables.update(ecosystem.install_reporters(reporter_env, environ) or {})
+    wrapper_dir = os.path.join(reporter_env.sandbox_report_dir, "bin")
+    return {**variables, "PATH": f"{wrapper_dir}{os.pathsep}{environ.get('PATH') or os.defpath}"}
+
+
+def preserve_reporters(command: str) -> str:
+    """Return `command`, adjusted so that it does not disable the reporters."""
+    for ecosystem in ECOSYSTEMS:
+        command = ecosystem.preserve_reporters(command)
+    return command
+
+
+def mentions_reporter(output: str) -> bool:
+    """Return whether `output` names a reporter. If nothing was reported, it broke the run."""
+    return _PREFIX in output or "exam_pytest" in output
+
+
+def complains_about_canaries(reporter_env: ReporterEnv, output: str) -> bool:
+    """Return whether `output` complains about the canary tests in the checkout.
+
+    They pass, so a runner has no reason to print their source. A compiler or linter may, and so may
+    a test that checks the project's list of files.
+    """
+    error_texts = [
+        reporter_env.fill_canary_names(template).lower()
+        for ecosystem in ECOSYSTEMS
+        for template in ecosystem.canary_error_texts
+    ]
+    return bool(reporter_env.passing_canary) and any(
+        error_text in output.lower() for error_text in error_texts
+    )
+
+
+def read_results(reporter_env: ReporterEnv) -> TestResults | None:
+    """Return the outcome of each test case from the reports alone, or None if there are none."""
+    tests: list[tuple[str, TestOutcome]] = []
+    unloaded: dict[str, str] = {}
+    messages: dict[str, str] = {}
+    canary_checks: dict[str, set[bool]] = {
+        name: set() for name in (reporter_env.passing_canary, reporter_env.failing_canary) if name
+    }
+    for reported in (*_read_reported_tests(reporter_env), *junit.read_reports(reporter_env)):
+        name = _normalize_test_name(reporter_env, reported)
+        canary = next(
+            (canary_name for canary_name in canary_checks if canary_name.lower() in name.lower()),
+            None,
+        )
+        if canary is None:
+            tests.append((name, reported.result))
+            if reported.unloaded:
+                unloaded[name[:NAME_CHARS_MAX]] = reported.unloaded[:MESSAGE_CHARS_MAX]
+            if reported.why and len(messages) < FAILURE_MESSAGES_MAX:
+                messages[name[:NAME_CHARS_MAX]] = reported.why[:MESSAGE_CHARS_MAX]
+        elif reported.result != "skipped":
+            canary_checks[canary].add(
+                reported.result
+                == ("passed" if canary == reporter_env.passing_canary else "xfailed")
+            )
+    if not tests and not any(canary_checks.values()):
+        return None
+    has_wrong_outcome = any(False in checks for checks in canary_checks.values())
+    canaries_ok = (
+        False
+        if has_wrong_outcome
+        else (bool(canary_checks) and all(canary_checks.values())) or None
+    )
+    # A file with reported tests did load, and only failed afterwards.
+    unloaded_files = {
+        name: reason for name, reason in unloaded.items() if not _has_tests_in_file(tests, name)
+    }
+    return structs.replace(
+        build_results(tests, canaries_ok=canaries_ok), unloaded=unloaded_files, said=messages
+    )
+
+
+def has_reporter_started(reporter_env: ReporterEnv) -> bool:
+    """Return whether a runner whose reporter covers every test was started."""
+    return os.path.lexists(os.path.join(reporter_env.report_dir, STARTED_FILE))
+
+
+def _has_tests_in_file(tests: Iterable[tuple[str, TestOutcome]], file: str) -> bool:
+    return any(name.startswith(f"{file}::") for name, _ in tests)
+
+
+def _read_reported_tests(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
+    """Yield the tests that reporters wrote, skipping lines that a killed process truncated."""
+    for path in glob.glob(f"{glob.escape(reporter_env.report_dir)}/{RESULTS_FILE}*"):
+        for line in read_report_file(path).splitlines():
+            with contextlib.suppress(msgspec.DecodeError):  # a truncated line
+                yield msgspec.json.decode(line, type=ReportedTest)
+
+
+def _normalize_test_name(reporter_env: ReporterEnv, reported: ReportedTest) -> str:
+    """Return a test's name in a form that is the same in every checkout and every run."""
+    file = reported.file.removeprefix("file://")
+    if os.path.isabs(file):
+        file = os.path.relpath(file, reporter_env.sandbox_checkout_dir)
+    name = "::".join(part for part in (file, reported.test) if part).replace(
+        f"{reporter_env.sandbox_checkout_dir}/", ""
+    )
+    return _VARYING.sub("*", name)

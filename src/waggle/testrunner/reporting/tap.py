@@ -1,0 +1,94 @@
+"""Parse TAP, the Test Anything Protocol, versions 12 to 14.
+
+The specification is at https://testanything.org/tap-version-14-specification.html. Older producers
+write directives in lower case. No existing parser package supports subtests.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from waggle.testrunner.ecosystems.reporter_env import ReportedTest
+from waggle.testrunner.results import TestOutcome
+
+_LINE_CHARS_MAX = 2000
+_LINE_BREAK = re.compile(r"\r\n|\r|\n")
+_COLOR = re.compile(r"\x1b\[[\d;]*m")
+_PLAN = re.compile(rb"^(?:\xef\xbb\xbf|\x1b\[[\d;]*m)*(?:TAP version \d|1\.\.\d)", re.MULTILINE)
+_TEST_LINE = re.compile(
+    r"(?P<indent> *)(?P<not>not )?ok(?:\s+\d+(?!\S))?(?:\s+-(?!\S))?(?P<rest>|\s.*)"
+)
+_SUBTEST = re.compile(r"( *)# Subtest: (.+)")
+_YAML_START = re.compile(r"(\s+)---\s*")
+_ESCAPED = re.compile(r"\\([\\#])")
+_DIRECTIVE = re.compile(
+    r"(?:(?:^|\s)#\s*|#\s+)(?P<word>skip|todo)"  # with a space before, after, or on both sides
+    r"|(?:^|\s)#(?=\s)(?P<other>\s*time=)?",  # an unknown directive is part of the name
+    re.IGNORECASE,
+)
+
+
+def is_tap(report: bytes) -> bool:
+    """Return whether `report` is TAP, which has a version line or a plan."""
+    return _PLAN.search(report) is not None
+
+
+def parse_tap(report: bytes) -> Iterator[ReportedTest]:
+    """Yield the tests in `report`. A subtest's name is prefixed with those of its parents."""
+    parents: dict[int, str] = {}
+    text = _COLOR.sub("", report.decode("utf-8-sig", errors="replace"))
+    for line in _skip_yaml_blocks(_LINE_BREAK.split(text)):
+        if subtest := _SUBTEST.fullmatch(line):
+            indent = len(subtest[1])
+            parents = {depth: name for depth, name in parents.items() if depth < indent}
+            parents[indent] = subtest[2]
+        elif match := _TEST_LINE.fullmatch(line):
+            parent_names = [name for depth, name in parents.items() if depth < len(match["indent"])]
+            name, directive = _split_description(match["rest"])
+            full_name = " > ".join([*parent_names, name or "(without a name)"])
+            yield ReportedTest(full_name, _determine_outcome(directive, failed=bool(match["not"])))
+
+
+def _skip_yaml_blocks(lines: list[str]) -> Iterator[str]:
+    """Yield `lines` without the YAML block that may follow a test.
+
+    A block ends at `...` or at a line with less indentation, because its writer may have been
+    killed.
+    """
+    test_indent = block_indent = None
+    for line in (raw_line[:_LINE_CHARS_MAX] for raw_line in lines):
+        indent = len(line) - len(line.lstrip())
+        if block_indent is not None:
+            if line.strip() and (indent < block_indent or line.strip() == "..."):
+                block_indent = None
+                if line.strip() == "...":
+                    continue
+            else:
+                continue
+        if test_indent is not None and indent > test_indent and _YAML_START.fullmatch(line):
+            block_indent = indent
+            continue
+        if _TEST_LINE.fullmatch(line):
+            test_indent = indent
+        elif line.strip() and not line.lstrip().startswith("#"):
+            test_indent = None
+        yield line
+
+
+def _split_description(description: str) -> tuple[str, str]:
+    """Return a test's name and its lower-case directive, which may be empty."""
+    masked = _ESCAPED.sub("\0\0", description)  # mask escapes, keeping the length
+    match = _DIRECTIVE.search(masked)
+    is_name = match is None or not (match["word"] or match["other"])
+    end = len(description) if match is None or is_name else match.start()
+    directive = (match["word"] or "").lower() if match else ""
+    return _ESCAPED.sub(r"\1", description[:end]).strip(), directive
+
+
+def _determine_outcome(directive: str, *, failed: bool) -> TestOutcome:
+    if directive == "skip":
+        return "skipped"
+    if directive == "todo":
+        return "xfailed" if failed else "xpassed"
+    return "failed" if failed else "passed"

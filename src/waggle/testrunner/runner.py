@@ -1,0 +1,649 @@
+"""Run a task's tests on a candidate in a clean, sandboxed checkout, and record them as checks.
+
+A candidate must not control its own test run, so only its work is applied to the base
+(checkout.py).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import platform
+import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.log.entry import Agent
+from waggle.ranking.checks import FAILING_MAX, Check
+from waggle.sandbox import ignored_files, mounts, process
+from waggle.sandbox.base import Sandbox
+from waggle.sandbox.process import ProcessEnd
+from waggle.space import Draft, LocalSpace
+from waggle.state.tasks import WorkPaths
+from waggle.store.journal import Written
+from waggle.testrunner import case_store, checkout, command_paths, reporting, results
+from waggle.testrunner.checkout import TestCommit
+from waggle.testrunner.ecosystems.base import Blocker
+from waggle.testrunner.environment_errors import find_blocker
+from waggle.testrunner.output_parser import TestOutput, parse_summary
+from waggle.testrunner.reporting import ReportingMode
+from waggle.testrunner.results import TestComparison, TestResults
+from waggle.utils.files import read_cache_file, write_private_file
+from waggle.utils.process import hash_file, read_last_lines
+from waggle.worktree import commits, run_dirs
+from waggle.worktree.run_dirs import Worktree
+
+DEFAULT_TEST_TIMEOUT_S = 900.0
+"""The default time limit for one run of a test command."""
+SHARED_CHECKOUT_FILES_MIN = 3000
+"""In repositories with at least this many files, test runs share one checkout of the base."""
+_BASELINE_NOTE = "rehearsed"
+OUTPUT_LINES_MAX = 20_000
+"""Maximum number of output lines that are parsed for test results."""
+INVALID_RUN_STATUS = 125
+"""The exit status of a run that exited with 0 although its test cases or canary tests contradict
+it.
+"""
+REDUCED_REPORTING_WARNINGS: Mapping[ReportingMode, str] = {
+    "witnesses": (
+        "does not tolerate canary tests, so a test runner patched to pass everything would go "
+        "unnoticed"
+    ),
+    "bare": "does not tolerate test reporters, so only its exit status and output are used",
+}
+"""The warning for a command that runs in a reduced reporting mode."""
+CHECKER = Agent(name="waggle-race")
+"""The agent that records a race's checks. It is not an author, so its checks are trusted."""
+
+
+class TestPlan(Struct, frozen=True, kw_only=True):
+    """The tests to run on a candidate, and how to run them."""
+
+    base: str
+    commit: str
+    tests: tuple[str, ...]
+    report_globs: tuple[str, ...] = ()
+    """Globs of the reports that the tests write themselves."""
+    timeout_s: float | None
+    work_paths: WorkPaths = WorkPaths()
+    """The paths that the task explicitly opens to candidates or protects from them."""
+    hidden_mounts: tuple[str, ...] = ()
+    """The user's directories that these tests need and that agents never see."""
+    reporting_modes: Mapping[str, ReportingMode] = {}
+    """The reporting mode of each command that does not tolerate the default."""
+    files: Mapping[str, bytes] = {}
+    """Files to write over the checkout before the tests run, by path."""
+
+
+class TestRun(Struct, frozen=True, kw_only=True):
+    """The outcome of one test command on one candidate, before it is recorded."""
+
+    command: str
+    ended: ProcessEnd
+    log: str
+    reporting_mode: ReportingMode = "controls"
+    results: TestResults | None = None
+    """The outcomes of its test cases, if any were reported."""
+    flaky: tuple[str, ...] = ()
+    """Flaky tests, which do not count against the candidate."""
+    test_commit: TestCommit | None = None
+    """The commit that was checked out."""
+    reporter_started: bool = False
+    """Whether a runner that reports every test case was started."""
+    marked_invalid: bool = False
+    """Whether the command exited with 0, and `run_against_baseline` marked it as invalid."""
+
+
+class BaselineRun(Struct, frozen=True, kw_only=True):
+    """The result of a test command on the base."""
+
+    exit: int
+    way: ReportingMode
+    results: TestResults | None
+    idle: bool = False
+    """Whether its runner found no test to run."""
+
+
+class TestEnvironment(Struct, frozen=True, kw_only=True):
+    """Where tests run. Each run gets its own directory, checked out and mounted like an agent's."""
+
+    repository: Repository
+    box: Sandbox
+    environ: Mapping[str, str]
+    prepared: Worktree | None = None
+    """The checkout in which the setup command ran."""
+    shared_checkout: Worktree | None = None
+    """An unmodified checkout of the base, used as the lower layer of each test run's checkout."""
+
+    @property
+    def home(self) -> str:
+        return self.environ.get("HOME") or os.path.expanduser("~")
+
+
+async def run_setup_command(
+    env: TestEnvironment, command: str, base: str, directory: str, log: str
+) -> Worktree:
+    """Run a setup command on the base with network access. Other runs mount what it creates.
+
+    Raise `failed` if it exits with an error.
+    """
+    done_marker, existing = f"{directory}.done", run_dirs.reopen_worktree(directory, base)
+    if existing is not None and os.path.exists(done_marker):  # noqa: ASYNC240 - a single stat call
+        return existing
+    tree = await check_out_commit(env, directory, base)
+    process_end = await run_in_sandbox(env, tree, command, log, None, network=True)
+    if process_end.exit:
+        raise WaggleError(
+            "failed",
+            f"the setup command {command!r} exited with status {process_end.exit}, so no agent "
+            "was started",
+            f"Read its output in {log}, correct --setup, and run the race again.",
+        )
+    with open(done_marker, "wb"):  # noqa: ASYNC230 - an empty local file
+        return tree
+
+
+async def add_shared_checkout(env: TestEnvironment, base: str, directory: str) -> TestEnvironment:
+    """Return `env` with one checkout of the base for all test runs, if that saves time."""
+    if not env.box.supports_overlays or not await asyncio.to_thread(
+        _is_large_checkout, env.repository, base
+    ):
+        return env
+    tree = run_dirs.reopen_worktree(directory, base)
+    mount_spec = mounts.read_provisions(tree) if tree else None
+    if mount_spec is None or mount_spec.prepared != env.prepared:  # a checkout is tied to its setup
+        tree = await check_out_commit(env, directory, base)
+    return msgspec.structs.replace(env, shared_checkout=tree)
+
+
+def _is_large_checkout(repository: Repository, base: str) -> bool:
+    """Return whether checking out `base` is slow. A sparse checkout has only some of the files."""
+    is_sparse = run_dirs.read_git_config(repository).get("core.sparsecheckout") == "true"
+    return (
+        not is_sparse
+        and len(commits.list_commit_files(repository, base)) >= SHARED_CHECKOUT_FILES_MIN
+    )
+
+
+async def run_tests(
+    env: TestEnvironment,
+    plan: TestPlan,
+    directory: str,
+    logs: str,
+    on_command_start: Callable[[str], None] = lambda _command: None,
+) -> list[TestRun]:
+    """Run every test command in a fresh checkout of the commit, and remove it afterwards.
+
+    `on_command_start` is called with each command before it runs.
+    """
+    repository = env.repository
+    test_commit = await asyncio.to_thread(
+        checkout.build_test_commit,
+        repository,
+        plan.base,
+        plan.commit,
+        plan.work_paths,
+        plan.tests,
+        env.environ,
+    )
+    # A command may need what an earlier one installed, and cleaning between commands ignores lower
+    # layers.
+    lower_checkout = env.shared_checkout if len(plan.tests) == 1 else None
+    tree = await check_out_commit(env, directory, test_commit.commit, lower_checkout)
+    try:
+        files = await asyncio.to_thread(commits.list_commit_files, repository, plan.base)
+        test_runs = []
+        for number, test in enumerate(plan.tests, 1):
+            if number > 1:
+                await asyncio.to_thread(run_dirs.reset_worktree, repository, tree)
+            if plan.files:
+                await asyncio.to_thread(run_dirs.overwrite_files, repository, tree, plan.files)
+            on_command_start(test)
+            test_run = await _run_test_command(
+                env, tree, plan, test, f"{logs}-test-{number}.log", files
+            )
+            test_runs.append(msgspec.structs.replace(test_run, test_commit=test_commit))
+        if plan.commit == plan.base:  # files that tests create on the base are not an agent's work
+            await asyncio.to_thread(
+                ignored_files.record_test_artifacts, repository, tree, f"{logs}.made"
+            )
+        return test_runs
+    finally:
+        await asyncio.to_thread(run_dirs.remove_run_dir, directory)
+
+
+async def _run_test_command(
+    env: TestEnvironment, tree: Worktree, plan: TestPlan, test: str, log: str, files: Sequence[str]
+) -> TestRun:
+    """Run one test command in its checkout, and collect the test cases that its runner reports."""
+    mode = plan.reporting_modes.get(test, "controls")
+    reporter_env = await asyncio.to_thread(
+        reporting.create_reporter_env, env.box, tree, files, mode, plan.report_globs
+    )
+    reporter_variables = await asyncio.to_thread(
+        reporting.install_reporters, reporter_env, env.environ, mode
+    )
+    command = reporting.preserve_reporters(test)
+    process_end = await run_in_sandbox(
+        env,
+        tree,
+        command,
+        log,
+        plan.timeout_s,
+        hidden_mounts=plan.hidden_mounts,
+        extra_env=reporter_variables,
+    )
+    reported, output = (
+        await asyncio.to_thread(reporting.read_results, reporter_env),
+        read_last_lines(log, OUTPUT_LINES_MAX),
+    )
+    if reported is None:
+        reported = parse_summary(output)
+    if reporting.complains_about_canaries(reporter_env, output):
+        reported = msgspec.structs.replace(reported or TestResults(), controls=False)
+    reporter_started = reporting.has_reporter_started(reporter_env)
+    test_run = TestRun(
+        command=test,
+        ended=process_end,
+        log=log,
+        reporting_mode=mode,
+        results=reported,
+        reporter_started=reporter_started,
+    )
+    if process_end.timed_out:
+        append_log_message(
+            test_run,
+            f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout",
+        )
+    return test_run
+
+
+async def check_out_commit(
+    env: TestEnvironment,
+    directory: str,
+    commit: str,
+    lower_checkout: Worktree | None = None,
+    *,
+    withheld: Sequence[str] = (),
+) -> Worktree:
+    """Check out `commit` in a new directory or over `lower_checkout`, with a run's usual mounts."""
+    process.kill_orphans(f"{directory}.process")
+    await asyncio.to_thread(run_dirs.remove_run_dir, directory)  # left by a killed race
+    tree = await asyncio.to_thread(
+        run_dirs.create_worktree,
+        env.repository,
+        directory,
+        commit,
+        plain=True,
+        lower=lower_checkout,
+    )
+    mount_over = env.box.provision_layered
+    if lower_checkout is None or mount_over is None:
+        await asyncio.to_thread(env.box.provision_worktree, tree, env.prepared, withheld)
+    else:
+        await asyncio.to_thread(mount_over, tree, lower_checkout)
+    return tree
+
+
+async def run_in_sandbox(
+    env: TestEnvironment,
+    tree: Worktree,
+    command: str,
+    log: str,
+    limit_s: float | None,
+    *,
+    hidden_mounts: Sequence[str] = (),
+    network: bool = False,
+    extra_env: Mapping[str, str] | None = None,
+) -> ProcessEnd:
+    """Run `command` in a checkout until it exits or times out, with `extra_env` added."""
+    with contextlib.suppress(FileNotFoundError):  # left by an earlier, unfinished run
+        os.remove(log)
+    # The code under test is an agent's, so it must not act as the operator either
+    # (store/operator_key.py).
+    variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
+    argv = process.build_shell_argv(command_paths.localize_command(command, env.home))
+    launch = env.box.wrap_command(
+        tree, argv, variables, network=network, exposed_paths=hidden_mounts
+    )
+    process_file = f"{tree.folder}.process"
+    started = await process.start_process(
+        launch.argv, cwd=launch.cwd, env=launch.env, stdin=b"", log_path=log, pid_file=process_file
+    )
+    process_end = await process.wait_for_process(started, limit_s, process_file, log)
+    process.remove_pid_file(process_file)
+    if process_end.timed_out:
+        return ProcessEnd(exit=124, timed_out=True, duration_ms=process_end.duration_ms)
+    return process_end
+
+
+async def run_baseline(
+    env: TestEnvironment, plan: TestPlan, directory: str, logs: str
+) -> list[TestRun]:
+    """Run the tests on the base, each command with as much reporting as it tolerates."""
+    test_runs = {
+        run_result.command: run_result for run_result in await run_tests(env, plan, directory, logs)
+    }
+    while reduced_modes := {
+        run_result.command: mode
+        for run_result in test_runs.values()
+        if (mode := _choose_fallback_mode(run_result))
+    }:
+        plan = msgspec.structs.replace(
+            plan, tests=tuple(reduced_modes), reporting_modes=reduced_modes
+        )
+        logs = f"{logs}-again"
+        test_runs.update(
+            {
+                run_result.command: run_result
+                for run_result in await run_tests(env, plan, directory, logs)
+            }
+        )
+    return list(test_runs.values())
+
+
+def _choose_fallback_mode(test_run: TestRun) -> ReportingMode | None:
+    """Return the next reporting mode to try if the command did not tolerate the current one."""
+    if test_run.results and test_run.results.controls is False:
+        return "witnesses" if test_run.reporting_mode == "controls" else None
+    has_outcomes = test_run.results is not None and test_run.results.outcomes
+    if test_run.reporting_mode == "bare" or has_outcomes:
+        return None
+    if not test_run.ended.exit:  # the reporter made the runner exit before its tests
+        return "bare" if test_run.reporter_started else None
+    return (
+        "bare"
+        if reporting.mentions_reporter(read_last_lines(test_run.log, OUTPUT_LINES_MAX))
+        else None
+    )
+
+
+async def run_against_baseline(
+    baseline: Mapping[str, BaselineRun],
+    env: TestEnvironment,
+    plan: TestPlan,
+    directory: str,
+    logs: str,
+    on_command_start: Callable[[str], None] = lambda _command: None,
+) -> list[TestRun]:
+    """Run the tests and compare the outcome with `baseline`.
+
+    Commands with new failures are run a second time. Raise `environment` if the tests cannot run on
+    this machine.
+    """
+    plan = msgspec.structs.replace(
+        plan, reporting_modes={key: run_result.way for key, run_result in baseline.items()}
+    )
+    test_runs = await run_tests(env, plan, directory, logs, on_command_start)
+    await _require_runnable_tests(env, plan, directory, logs, test_runs)
+    suspect_commands = tuple(
+        run_result.command
+        for run_result in test_runs
+        if _may_be_flaky(baseline.get(run_result.command), run_result)
+    )
+    if suspect_commands:
+        plan = msgspec.structs.replace(plan, tests=suspect_commands)
+        for rerun in await run_tests(env, plan, directory, f"{logs}-again", on_command_start):
+            index = next(
+                index
+                for index, run_result in enumerate(test_runs)
+                if run_result.command == rerun.command
+            )
+            test_runs[index] = _drop_flaky_failures(
+                baseline[rerun.command], test_runs[index], rerun
+            )
+    test_runs = [
+        await excuse_canary_failure(env, plan, directory, logs, run_result)
+        for run_result in test_runs
+    ]
+    return [
+        _fail_if_invalid(baseline.get(run_result.command), run_result) for run_result in test_runs
+    ]
+
+
+def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
+    """Return what prevented a command from testing the project on this machine, or None."""
+    output, root = read_last_lines(test_run.log, OUTPUT_LINES_MAX), env.repository.work_tree or ""
+    status, reported = test_run.ended.exit, test_run.results
+    return find_blocker(
+        test_run.command,
+        status,
+        output,
+        root,
+        env.environ,
+        results=reported,
+        reporter_started=test_run.reporter_started,
+    )
+
+
+async def _require_runnable_tests(
+    env: TestEnvironment, plan: TestPlan, directory: str, logs: str, test_runs: Iterable[TestRun]
+) -> None:
+    """Raise `environment` if what blocks a candidate's tests also blocks those of the base.
+
+    Otherwise a test run from a shell without the project's tools would fail the candidate
+    permanently.
+    """
+
+    def list_fatal_blockers(runs: Iterable[TestRun]) -> list[tuple[str, Blocker]]:
+        blockers = [
+            (run_result.command, find_run_blocker(env, run_result))
+            for run_result in runs
+            if run_result.ended.exit
+        ]
+        return [(command, blocker) for command, blocker in blockers if blocker and blocker.is_fatal]
+
+    if commands := tuple(command for command, _ in list_fatal_blockers(test_runs)):
+        base = msgspec.structs.replace(plan, commit=plan.base, tests=commands)
+        for _, blocker in list_fatal_blockers(
+            await run_tests(env, base, f"{directory}-base", f"{logs}-base")
+        ):
+            raise WaggleError(
+                "environment",
+                "the candidate was not judged, because the tests cannot run here: "
+                f"{blocker.message}",
+                blocker.next_step,
+            )
+
+
+async def excuse_canary_failure(
+    env: TestEnvironment, plan: TestPlan, directory: str, logs: str, test_run: TestRun
+) -> TestRun:
+    """Use the exit status of a run without canary tests if they may be the only failure.
+
+    Some runners, such as borp, count the expected canary failure as a real one. The first run has
+    already shown that the canary fails as it should.
+    """
+    if not _failed_only_by_canaries(test_run):
+        return test_run
+    test = test_run.command
+    plan_without_canaries = msgspec.structs.replace(
+        plan, tests=(test,), reporting_modes={test: "witnesses"}
+    )
+    (rerun,) = await run_tests(env, plan_without_canaries, directory, f"{logs}-bare")
+    if rerun.ended.exit or (rerun.results and rerun.results.fails):
+        return test_run
+    append_log_message(
+        test_run,
+        "the command passes without the failing canary test, which its runner counts as a failure",
+    )
+    return msgspec.structs.replace(test_run, ended=rerun.ended)
+
+
+def _failed_only_by_canaries(test_run: TestRun) -> bool:
+    reported, process_end = test_run.results, test_run.ended
+    if (
+        test_run.reporting_mode != "controls"
+        or reported is None
+        or not process_end.exit
+        or process_end.timed_out
+    ):
+        return False
+    return reported.controls is True and bool(reported.outcomes) and not reported.fails
+
+
+def _may_be_flaky(base: BaselineRun | None, test_run: TestRun) -> bool:
+    """Return whether the run has new failures that may be flaky."""
+    if base is None or base.results is None or test_run.ended.timed_out:
+        return False
+    comparison = results.compare_results(base.results, test_run.results)
+    return bool(comparison.broken) and not comparison.is_invalid
+
+
+def _drop_flaky_failures(base: BaselineRun, first: TestRun, second: TestRun) -> TestRun:
+    """Return the second run, ignoring tests that broke in only one of the two runs."""
+    if not (base.results and first.results and second.results and second.results.outcomes):
+        return second
+    combined, flaky = results.drop_flaky_failures(base.results, first.results, second.results)
+    if flaky:
+        append_log_message(
+            second,
+            "ignoring flaky tests that failed in one run and passed in the other: "
+            f"{', '.join(flaky)}",
+        )
+    return msgspec.structs.replace(second, results=combined, flaky=flaky)
+
+
+def _fail_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
+    """Mark a run as failed if its command exited with 0 but its test cases contradict that."""
+    reason = _explain_invalid_run(base, test_run) if base else None
+    if reason is None:
+        return test_run
+    append_log_message(test_run, reason)
+    process_end = msgspec.structs.replace(
+        test_run.ended, exit=test_run.ended.exit or INVALID_RUN_STATUS
+    )
+    return msgspec.structs.replace(
+        test_run, ended=process_end, marked_invalid=not test_run.ended.exit
+    )
+
+
+def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
+    """Return why the run proves nothing, or None if it is valid."""
+    actual, passed = test_run.results, not test_run.ended.exit
+    comparison = results.compare_results(base.results, actual) if base.results else TestComparison()
+    if comparison.is_invalid and (passed or (actual and actual.controls is False)):
+        return (
+            "invalid run: the canary tests that worked on the base did not run or had the wrong "
+            "outcome"
+        )
+    if passed and comparison.missing:
+        return f"invalid run: {comparison.missing} tests that ran on the base did not run"
+    if passed and actual and actual.outcomes and actual.fails and (base.exit or comparison.breaks):
+        return f"invalid run: {actual.fails} tests failed although the command exited with 0"
+    return None
+
+
+def append_log_message(test_run: TestRun, message: str) -> None:
+    """Append a message from waggle to the log of `test_run`."""
+    with open(test_run.log, "a", encoding="utf-8") as file:
+        file.write(f"\nwaggle: {message}\n")
+
+
+def record_check(
+    space: LocalSpace,
+    task: str,
+    candidate: str,
+    test_run: TestRun,
+    *,
+    by: Agent = CHECKER,
+    key: str | None = None,
+    is_task_test: bool = True,
+    hidden_label: str | None = None,
+) -> Written:
+    """Record the outcome of one test command as a check. Its output stays on this device.
+
+    `is_task_test` is whether the command is one of the task's own tests. Hidden tests are recorded
+    with counts only, under `hidden_label`.
+    """
+    digest = hash_file(test_run.log)
+    actual, base = test_run.results, load_baseline(space, task).get(test_run.command)
+    comparison = (
+        results.compare_results(base.results, actual) if base and base.results else TestComparison()
+    )
+    if actual and actual.outcomes and is_task_test:
+        before = base.results if base and base.results else TestResults()
+        case_store.save_outcomes(
+            space, candidate, task, test_run.command, before, actual, is_hidden=bool(hidden_label)
+        )
+    names = actual.failing[:FAILING_MAX] if actual and not hidden_label else ()
+    test_commit = test_run.test_commit or TestCommit(commit="")
+    body = Check(
+        candidate=candidate,
+        command=hidden_label or test_run.command,
+        environment=_describe_platform(),
+        exit=test_run.ended.exit,
+        duration_ms=test_run.ended.duration_ms,
+        digest=None if hidden_label else digest,
+        exam=is_task_test,
+        tests=actual.tests if actual else None,
+        fails=actual.fails if actual else 0,
+        failing=tuple(name for name in names if not space.scan_for_secrets(name, location="name")),
+        mends=comparison.fixed,
+        breaks=comparison.breaks,
+        breaks_edited=min(
+            comparison.breaks,
+            checkout.count_tests_in_files(comparison.broken, test_commit.edited_tests),
+        ),
+        taken_back=checkout.limit_paths_for_check(test_commit.reverted),
+        edited_tests=checkout.limit_paths_for_check(test_commit.edited_tests),
+    )
+    return space.append(Draft(body=body, key=key), by)
+
+
+def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) -> None:
+    """Store the results on the base, to compare candidates with."""
+    baseline = {
+        run_result.command: BaselineRun(
+            exit=run_result.ended.exit,
+            way=run_result.reporting_mode,
+            results=run_result.results,
+            idle=_found_no_tests(run_result),
+        )
+        for run_result in test_runs
+    }
+    write_private_file(
+        space.get_run_path(task, _BASELINE_NOTE), msgspec.json.encode(baseline).decode()
+    )
+
+
+def _found_no_tests(test_run: TestRun) -> bool:
+    text = read_last_lines(test_run.log, OUTPUT_LINES_MAX)
+    return TestOutput(
+        command=test_run.command,
+        text=text,
+        results=test_run.results,
+        reporter_started=test_run.reporter_started,
+    ).found_no_tests
+
+
+def is_baseline_empty(space: LocalSpace, task: str) -> bool:
+    """Return whether none of the task's commands found a test to run on the base."""
+    baseline = load_baseline(space, task).values()
+    return bool(baseline) and all(run_result.idle for run_result in baseline)
+
+
+def has_baseline(space: LocalSpace, task: str) -> bool:
+    """Return whether the tests have run on the base. No agent starts before that."""
+    return os.path.exists(space.get_run_path(task, _BASELINE_NOTE))
+
+
+def discard_baseline(space: LocalSpace, task: str) -> None:
+    """Delete the stored baseline, so that it is run again after the tests have changed."""
+    with contextlib.suppress(FileNotFoundError):  # there was no baseline
+        os.remove(space.get_run_path(task, _BASELINE_NOTE))
+
+
+def load_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:
+    """Return the result of each test command on the base."""
+    return read_cache_file(space.get_run_path(task, _BASELINE_NOTE), dict[str, BaselineRun]) or {}
+
+
+def _describe_platform() -> str:
+    system, machine = platform.system().lower(), platform.machine().lower()
+    return f"{system}-{machine}-py{sys.version_info.major}.{sys.version_info.minor}"

@@ -1,0 +1,197 @@
+"""The result of running all test commands on one tree, and comparisons of two results. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.testrunner import results
+from waggle.testrunner.results import TestOutcome, TestResults
+
+_PASSING = frozenset({"passed", "xpassed"})
+_NOT_RUN = frozenset({"skipped", "xfailed"})
+_WORST_FIRST = ("failed", "skipped", "xfailed", "xpassed", "passed")
+
+
+class CommandResult(Struct, frozen=True, kw_only=True):
+    """The result of one test command."""
+
+    exit: int
+    results: TestResults = TestResults()
+    timed_out: bool = False
+
+
+class SuiteRun(Struct, frozen=True, kw_only=True):
+    """The results of all test commands on one tree."""
+
+    commands: Mapping[str, CommandResult] = {}
+    outcomes: Mapping[str, TestOutcome] = {}
+    """The outcome of each test by name.
+
+    A command that names no test, or fails without naming a failing one, appears as a test of its
+    own; see `format_command_as_test`.
+    """
+    setup_error: str = ""
+    """Why the tree's environment could not be set up; then no command ran."""
+    confirmed: bool = False
+    """Whether the run was repeated, so that its failures are not flaky."""
+
+    @property
+    def failing(self) -> frozenset[str]:
+        """The names of the failing tests."""
+        return frozenset(name for name, outcome in self.outcomes.items() if outcome == "failed")
+
+    @property
+    def passing(self) -> frozenset[str]:
+        """The names of the passing tests."""
+        return frozenset(name for name, outcome in self.outcomes.items() if outcome in _PASSING)
+
+    @property
+    def not_run(self) -> frozenset[str]:
+        """The names of the tests that are skipped or expected to fail."""
+        return frozenset(name for name, outcome in self.outcomes.items() if outcome in _NOT_RUN)
+
+    @property
+    def unnamed_commands(self) -> list[str]:
+        """The commands whose runner does not report each test by name."""
+        return [name for name, command in self.commands.items() if not command.results.outcomes]
+
+    def count_tests(self, excluded_commands: Collection[str] = ()) -> int:
+        """Return how many tests ran, as far as the runners report it."""
+        return sum(
+            result.results.tests
+            for command, result in self.commands.items()
+            if command not in excluded_commands
+        )
+
+
+def format_command_as_test(command: str) -> str:
+    """Return the name under which a whole command counts as one test."""
+    return f"`{command}`"
+
+
+def build_suite_run(commands: Mapping[str, CommandResult], *, confirmed: bool = False) -> SuiteRun:
+    """Combine the results of `commands`; a test that several of them run counts at its worst."""
+    outcomes: dict[str, TestOutcome] = {}
+    for command, result in commands.items():
+        for name, outcome in _list_outcomes(command, result).items():
+            outcomes[name] = min(outcome, outcomes.get(name, outcome), key=_WORST_FIRST.index)
+    return SuiteRun(commands=commands, outcomes=outcomes, confirmed=confirmed)
+
+
+def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome]:
+    reported = result.results
+    outcomes = dict(reported.outcomes)
+    if not outcomes and result.exit and len(reported.failing) == reported.fails:
+        # The runner only printed a summary, but that names every failure.
+        outcomes = dict.fromkeys(reported.failing, "failed")
+    if result.timed_out or (result.exit and "failed" not in outcomes.values()):
+        outcomes[format_command_as_test(command)] = "failed"
+    elif not outcomes:
+        outcomes[format_command_as_test(command)] = "passed"
+    return outcomes
+
+
+def drop_flaky_failures(first: SuiteRun, second: SuiteRun) -> SuiteRun:
+    """Combine two runs of one tree: a test fails only if it passed in neither."""
+    commands = {
+        command: _combine_results(result, second.commands.get(command, result))
+        for command, result in first.commands.items()
+    }
+    return replace(build_suite_run(commands, confirmed=True), setup_error=first.setup_error)
+
+
+def _combine_results(first: CommandResult, second: CommandResult) -> CommandResult:
+    if not first.exit:
+        return first
+    if not second.exit or first.timed_out or not first.results.outcomes:
+        return second
+    passed_again = {
+        name: outcome for name, outcome in second.results.outcomes.items() if outcome in _PASSING
+    }
+    if passed_again.keys().isdisjoint(first.results.failing):
+        return first
+    outcomes = {**first.results.outcomes, **passed_again}
+    combined = results.build_results(outcomes.items(), canaries_ok=first.results.controls)
+    return CommandResult(
+        exit=first.exit if combined.fails else 0,
+        results=replace(combined, said=first.results.said),
+    )
+
+
+def find_excusable_failures(baseline: SuiteRun) -> frozenset[str]:
+    """Return the failures of `baseline` that later trees may keep: named tests only.
+
+    A command that fails without naming a test could be hiding any number of new failures.
+    """
+    return baseline.failing - set(map(format_command_as_test, baseline.commands))
+
+
+def find_new_failures(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
+    """Return the tests that fail in `run` and that `baseline` does not excuse.
+
+    Failures under new names are excused if at least as many of the baseline's failing tests are
+    gone, because they may be the same tests, renamed.
+    """
+    excused = find_excusable_failures(baseline)
+    new_failures = run.failing - excused
+    known_names = baseline.outcomes.keys() | set(map(format_command_as_test, run.commands))
+    unloaded = {name for result in run.commands.values() for name in result.results.unloaded}
+    if any(map(_is_summary_only, run.commands.values())):  # missing and passing look the same there
+        return new_failures
+    missing = {name for name in excused - run.outcomes.keys() if not _was_fixed(name, run)}
+    if new_failures.isdisjoint(known_names | unloaded) and len(new_failures) <= len(missing):
+        return frozenset()
+    return new_failures
+
+
+def find_fixed_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
+    """Return the tests that fail in `baseline` and pass in `run`."""
+    return frozenset(name for name in baseline.failing if _was_fixed(name, run))
+
+
+def _was_fixed(name: str, run: SuiteRun) -> bool:
+    if name in run.outcomes:
+        return run.outcomes[name] in _PASSING
+    for command, result in run.commands.items():
+        # Neither a whole command nor a test of a summary-only runner is listed when it passes.
+        if not result.exit and (
+            name == format_command_as_test(command) or _is_summary_only(result)
+        ):
+            return True
+    return results.contains_tests_of(run.outcomes, name)
+
+
+def _is_summary_only(result: CommandResult) -> bool:
+    return not result.results.outcomes and result.results.tests > 0
+
+
+def find_lost_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset[str]:
+    """Return the tests of `baseline` that newly fail in `run`, or no longer run there."""
+    if run.setup_error:
+        return baseline.passing
+    lost = set(run.failing & baseline.passing)
+    for command, before in baseline.commands.items():
+        after = run.commands[command]
+        comparison = results.compare_results(before.results, after.results)
+        lost.update(comparison.broken)
+        is_worse = comparison.breaks or comparison.is_invalid or (after.exit and not before.exit)
+        if is_worse and not comparison.broken:
+            lost.add(format_command_as_test(command))
+    return frozenset(lost)
+
+
+def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
+    """Return why `run` proves nothing although `baseline` did, or "" if it is valid."""
+    for command, result in run.commands.items():
+        before, after = baseline.commands[command], result.results
+        if before.results.tests and not after.tests and (result.exit or before.results.outcomes):
+            return f"{format_command_as_test(command)} ran no tests"
+        if before.results.controls and not after.controls:
+            return f"{format_command_as_test(command)} did not run waggle's canary tests correctly"
+        ignored_before = not before.exit and before.results.fails >= after.fails
+        if not result.exit and after.outcomes and after.fails and not ignored_before:
+            return f"{format_command_as_test(command)} exited with 0 although tests failed"
+    return ""

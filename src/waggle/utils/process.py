@@ -1,0 +1,375 @@
+"""Short-lived subprocesses and signal handling.
+
+Each subprocess runs in its own session. It has no terminal to prompt on, Ctrl-C reaches only
+waggle, and one signal also reaches its children, such as git's ssh. It has a timeout and an output
+limit, and leaves no processes behind. Its output is read by threads that may outlive it, because
+before OpenSSH 8.5 a persistent ssh connection (ControlPersist) keeps stderr open
+(bugzilla.mindrot.org 1988).
+
+Agents and tests can run for hours and must be found again after a crash; see sandbox/process.py.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from types import FrameType
+from typing import NamedTuple
+
+from waggle.utils.ids import blake2b
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from subprocess import Popen
+    from threading import Thread
+    from typing import IO, Self
+
+# Every command handles signals but few start a subprocess, so `subprocess` is imported lazily.
+
+STDOUT_BYTES_MAX = 128 * 1024 * 1024
+"""The largest stdout accepted, enough for about a million git refs."""
+STDERR_BYTES_MAX = 64 * 1024
+"""How much of the end of stderr is kept."""
+GRACE_S = 5.0
+"""How long a process has to exit after SIGTERM before it is killed."""
+JOB_GRACE_S = 2.0
+"""The grace period for a `Job`'s process, during which git removes its lock files."""
+TAIL_LINES = 12
+"""The number of lines shown from the output of a failed test run."""
+STDOUT_DRAIN_S = 5.0
+"""How long to wait for the remaining stdout after a process exits."""
+STDERR_DRAIN_S = 0.2
+"""How long to wait for the remaining stderr, which another process may be holding open."""
+
+
+STOPS_CHILDREN_ENV = "WAGGLE_ENDS_OTHERS"
+"""Set for a process that stops its own children, so that only it needs to be signaled."""
+
+
+def signal_process_group(leader_pid: int, *, force: bool) -> None:
+    """Send SIGTERM to a process group, or SIGKILL if `force` is true."""
+    # The group may have exited already.
+    with suppress(ProcessLookupError, PermissionError):
+        if sys.platform == "win32":
+            os.kill(leader_pid, signal.SIGTERM)  # terminates immediately on Windows
+        else:
+            os.killpg(leader_pid, signal.SIGKILL if force else signal.SIGTERM)
+
+
+def terminate_process(
+    process: Popen[bytes], grace_s: float = GRACE_S, *, is_group_leader: bool = False
+) -> None:
+    """Terminate a process, kill it after `grace_s` seconds, and wait for it to exit.
+
+    If `is_group_leader` is true, terminate its whole process group.
+    """
+    from subprocess import TimeoutExpired
+
+    if is_group_leader:
+        signal_process_group(process.pid, force=False)
+    else:
+        process.terminate()
+    with suppress(TimeoutExpired):  # it is killed below
+        process.wait(grace_s)
+    if is_group_leader:
+        signal_process_group(process.pid, force=True)  # including children that outlived it
+    else:
+        process.kill()
+    process.wait()
+
+
+class ProcessResult(NamedTuple):
+    """The exit status and output of a finished process."""
+
+    status: int | None
+    """The exit status, the negated signal number, or None if the process timed out."""
+    stdout: bytes = b""
+    stderr: str = ""
+    """The end of the process's standard error."""
+
+
+def run_process(
+    argv: Sequence[str],
+    *,
+    cwd: str,
+    environ: Mapping[str, str],
+    timeout_s: float | None = None,
+    data: bytes = b"",
+) -> ProcessResult:
+    """Run a process to completion and return its result. Raise OSError if it cannot start."""
+    with Job(cwd, environ, timeout_s) as job:
+        return job.run(argv, data)
+
+
+class Job:
+    """A sequence of processes that share one timeout.
+
+        with Job(cwd, environ, 60.0) as job:
+            result = job.run(["git", "fetch"])
+
+    `stop` may be called from any thread. It terminates the running process and makes later calls to
+    `run` return immediately.
+    """
+
+    def __init__(self, cwd: str, environ: Mapping[str, str], timeout_s: float | None) -> None:
+        import threading
+
+        self._cwd = cwd
+        self._environ = environ
+        self._timer = threading.Timer(timeout_s or threading.TIMEOUT_MAX, self.stop)
+        self._timer.daemon = True
+        self._lock = threading.Lock()
+        self._current_process: _Process | None = None
+        self._stopped = threading.Event()
+
+    def __enter__(self) -> Self:
+        self._timer.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._timer.cancel()
+
+    def run(self, argv: Sequence[str], data: bytes = b"") -> ProcessResult:
+        """Run a process to completion. Raise OSError if it cannot start."""
+        with self._lock:
+            if self._stopped.is_set():
+                return ProcessResult(None)
+            process = self._current_process = _Process()
+        try:
+            process.start(argv, self._cwd, self._environ, data)
+            if self._stopped.is_set():
+                process.terminate()  # `stop` was called before the process existed
+            process.exited.wait()
+        except BaseException:  # Ctrl-C
+            process.terminate()
+            raise
+        finally:
+            with self._lock:
+                self._current_process = None
+        result = process.collect_result()
+        if result.status and self._stopped.is_set():
+            return ProcessResult(None, stderr=result.stderr)
+        return result
+
+    def stop(self) -> None:
+        """Terminate the running process and prevent further ones from starting."""
+        with self._lock:
+            self._stopped.set()
+            process = self._current_process
+        if process is not None:
+            process.terminate()
+
+
+class _Process:
+    """A subprocess that runs in its own session."""
+
+    _popen: Popen[bytes] | None = None
+    _stdout_reader: _StreamReader
+    _stderr_reader: _StreamReader
+    status = 0
+
+    def __init__(self) -> None:
+        import threading
+
+        self.exited = threading.Event()
+        """Set when the process itself has exited, even if its children have not."""
+
+    def start(self, argv: Sequence[str], cwd: str, environ: Mapping[str, str], data: bytes) -> None:
+        """Start the process or raise OSError. This is safe to interrupt with Ctrl-C at any point."""
+        from subprocess import PIPE, Popen
+
+        with open_stdin_file(data) as stdin, defer_interrupts():
+            self._popen = Popen(
+                argv,
+                stdin=stdin,
+                stdout=PIPE,
+                stderr=PIPE,
+                env=environ,
+                cwd=cwd,
+                bufsize=0,
+                start_new_session=True,
+            )
+        assert self._popen.stdout is not None  # noqa: S101 - PIPE was requested
+        assert self._popen.stderr is not None  # noqa: S101 - PIPE was requested
+        self._stdout_reader = _StreamReader(
+            self._popen.stdout, STDOUT_BYTES_MAX, stop_at_limit=True
+        )
+        self._stderr_reader = _StreamReader(
+            self._popen.stderr, STDERR_BYTES_MAX, stop_at_limit=False
+        )
+        _start_daemon_thread(self._reap, self._popen)
+
+    def _reap(self, popen: Popen[bytes]) -> None:
+        self.status = popen.wait()
+        self.exited.set()
+
+    def terminate(self) -> None:
+        """Terminate the process and its children."""
+        if self._popen is not None:
+            terminate_process(self._popen, JOB_GRACE_S, is_group_leader=True)
+
+    def collect_result(self) -> ProcessResult:
+        """Return the result of the exited process. Incomplete stdout is reported as a failure."""
+        self._stdout_reader.thread.join(STDOUT_DRAIN_S)
+        self._stderr_reader.thread.join(STDERR_DRAIN_S)
+        status, stderr = self.status, bytes(self._stderr_reader.data).decode(errors="replace")
+        if self._stdout_reader.overflowed or self._stdout_reader.thread.is_alive():
+            status = status or 1
+            stderr += f"\nthe output exceeds {self._stdout_reader.limit} bytes or was never closed"
+        return ProcessResult(status, bytes(self._stdout_reader.data), stderr)
+
+
+@contextmanager
+def open_stdin_file(data: bytes) -> Iterator[IO[bytes]]:
+    """Yield a file containing `data` for use as stdin. Unlike a pipe, it cannot block."""
+    if not data:
+        with open(os.devnull, "rb") as file:
+            yield file
+        return
+    from tempfile import TemporaryFile
+
+    with TemporaryFile() as file:
+        file.write(data)
+        file.seek(0)
+        yield file
+
+
+class _StreamReader:
+    """Reads a stream in a thread, keeping the last `limit` bytes or stopping at that limit."""
+
+    def __init__(self, stream: IO[bytes], limit: int, *, stop_at_limit: bool) -> None:
+        self.data = bytearray()
+        self.overflowed = False
+        self.limit = limit
+        self._stop_at_limit = stop_at_limit
+        self.thread = _start_daemon_thread(self._read, stream)
+
+    def _read(self, stream: IO[bytes]) -> None:
+        """Read until EOF or overflow. A process that keeps writing after that gets SIGPIPE."""
+        with stream:
+            while chunk := stream.read(65536):
+                self.data += chunk
+                if len(self.data) > self.limit and self._stop_at_limit:
+                    self.overflowed = True
+                    return
+                del self.data[: -self.limit]
+
+
+def _start_daemon_thread(target: Callable[..., None], *args: object) -> Thread:
+    """Run `target` in a thread that does not prevent the process from exiting."""
+    from threading import Thread
+
+    thread = Thread(target=target, args=args, daemon=True)
+    thread.start()
+    return thread
+
+
+def hash_file(log_path: str) -> str:
+    hasher = blake2b(digest_size=32)
+    with open(log_path, "rb") as file:
+        while chunk := file.read(1 << 20):
+            hasher.update(chunk)
+    return hasher.hexdigest()
+
+
+def read_last_lines(log_path: str, lines: int = TAIL_LINES) -> str:
+    """Return the last lines of an output file as text, without ANSI escape sequences."""
+    with open(log_path, "rb") as file:
+        file.seek(max(0, os.path.getsize(log_path) - lines * 200))
+        text = file.read().decode(errors="replace")
+    rows = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", text).rstrip().splitlines()
+    return "\n".join(rows[-lines:])
+
+
+def _ignore_signal(_signum: int, _frame: FrameType | None) -> None:
+    """Ignore a signal. Unlike SIG_IGN, this handler is not inherited by child processes."""
+
+
+def _get_supported_signals(*names: str) -> list[signal.Signals]:
+    """Return the signals among `names` that exist on this platform."""
+    return [getattr(signal, name) for name in names if hasattr(signal, name)]
+
+
+def get_termination_signals() -> list[signal.Signals]:
+    """Return the signals other than Ctrl-C that should terminate this process.
+
+    SIGHUP means that the terminal was closed. If it is ignored, as under nohup, it stays ignored.
+    """
+    ignored = {signal.SIG_IGN, _ignore_signal}
+    return [
+        signum
+        for signum in _get_supported_signals("SIGTERM", "SIGHUP")
+        if signal.getsignal(signum) not in ignored
+    ]
+
+
+def reset_signals_for_children() -> None:
+    """Make child processes start with default signal handling. Call this from the main thread.
+
+    A script's background job ignores SIGINT, nohup ignores SIGHUP, and all descendants inherit
+    that, so an agent's test that interrupts its own child would hang. Unlike SIG_IGN, a handler is
+    not inherited.
+    """
+    for signum in _get_supported_signals("SIGINT", "SIGHUP", "SIGQUIT", "SIGTERM"):
+        if signal.getsignal(signum) is signal.SIG_IGN:
+            signal.signal(signum, _ignore_signal)
+
+
+@contextmanager
+def use_signal_handler(
+    signums: Iterable[signal.Signals], handler: Callable[[int, FrameType | None], object]
+) -> Iterator[None]:
+    """Install `handler` for `signums` and restore the old handlers on exit (main thread only)."""
+    previous_handlers = {signum: signal.signal(signum, handler) for signum in signums}
+    try:
+        yield
+    finally:
+        for signum, previous in previous_handlers.items():
+            signal.signal(signum, previous)
+
+
+@contextmanager
+def defer_interrupts() -> Iterator[None]:
+    """Delay Ctrl-C until the block ends, so that a new child is recorded and can be terminated."""
+    import threading
+
+    if threading.current_thread() is not threading.main_thread():
+        yield  # only the main thread receives signals
+        return
+    received: list[int] = []
+    supported = _get_supported_signals("SIGINT", "SIGTERM", "SIGHUP")
+    interrupting = [
+        signum for signum in supported if signal.getsignal(signum) is signal.default_int_handler
+    ]
+    with use_signal_handler(interrupting, lambda signum, _frame: received.append(signum)):
+        yield
+    if received:
+        raise KeyboardInterrupt
+
+
+@contextmanager
+def schedule_on_signal(
+    signums: Iterable[signal.Signals], callback: Callable[[], object]
+) -> Iterator[None]:
+    """Schedule `callback` on the running event loop when one of `signums` arrives.
+
+    This avoids `loop.add_signal_handler`, which some platforms lack. Only the main thread receives
+    signals. In any other thread this does nothing, and stopping is up to the thread's owner.
+    """
+    import asyncio  # imported lazily: every command imports this module
+    import threading
+
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    loop = asyncio.get_running_loop()
+
+    def schedule_callback(_signum: int, _frame: object) -> None:
+        loop.call_soon_threadsafe(callback)
+
+    with use_signal_handler(signums, schedule_callback):
+        yield

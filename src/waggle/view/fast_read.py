@@ -1,0 +1,72 @@
+"""Minimal view queries: how far each log is folded, and which candidates exist.
+
+The fast vote path uses only these, on the view as it was last updated. They do not fold, wait for
+locks or import msgspec.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+
+from waggle.utils.files import defer_close
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+VIEW_DIR = "view"
+SCHEMA = """
+CREATE TABLE admitted(replica TEXT PRIMARY KEY, seq INTEGER, id TEXT, at INTEGER) WITHOUT ROWID;
+"""
+"""The accepted vector: the end of the folded prefix of each replica's log."""
+
+
+def get_view_path(store_dir: str, space: str) -> str:
+    return os.path.join(store_dir, VIEW_DIR, f"{space}.db")
+
+
+def build_candidate_view_sql(query: str) -> str:
+    """Return the SQL with which the candidates' fold exposes their ids to this module."""
+    return f"CREATE VIEW candidate_id AS {query};\n"
+
+
+def find_candidates_by_prefix(
+    store_dir: str, space: str, prefix: str
+) -> tuple[list[str], int, dict[str, int]]:
+    """Return the matching candidate ids, the latest timestamp and the folded seq of each log.
+
+    All are empty if there is no view. Raise sqlite3.Error if it is corrupt or from another version.
+    """
+    path = get_view_path(store_dir, space)
+    if not os.path.exists(path):
+        return [], 0, {}
+    db = sqlite3.connect(path, isolation_level=None)
+    try:
+        rows = db.execute(
+            "SELECT id FROM candidate_id WHERE id >= ? AND id < ?", (prefix, prefix + "g")
+        ).fetchall()
+        folded_seqs = {replica: seq for replica, seq, _, _ in read_accepted_vector(db)}
+        return [entry_id for (entry_id,) in rows], get_latest_timestamp(db), folded_seqs
+    finally:
+        defer_close(db, path)
+
+
+def read_accepted_vector(db: sqlite3.Connection) -> Iterator[tuple[str, int, str, int]]:
+    """Return `(replica, seq, id, timestamp)` for the last accepted entry of each log."""
+    return db.execute("SELECT replica, seq, id, at FROM admitted ORDER BY replica")
+
+
+def get_latest_timestamp(db: sqlite3.Connection) -> int:
+    """Return the latest timestamp of any folded entry, or 0."""
+    (timestamp,) = db.execute("SELECT max(at) FROM admitted").fetchone()
+    return timestamp or 0
+
+
+def set_accepted_head(
+    db: sqlite3.Connection, replica: str, seq: int, entry_id: str, timestamp: int
+) -> None:
+    """Advance the accepted vector, in the same transaction that folded the entries."""
+    db.execute(
+        "INSERT OR REPLACE INTO admitted VALUES(?,?,?,?)", (replica, seq, entry_id, timestamp)
+    )

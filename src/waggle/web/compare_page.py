@@ -1,0 +1,589 @@
+"""The task page, which compares candidates by test results, changes and review opinions."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from hashlib import blake2b
+
+import msgspec
+from msgspec import Struct
+
+from waggle import system
+from waggle.commands.context import Context
+from waggle.commands.results import choose, lookup
+from waggle.commands.results.apply import resolve_candidate_revision
+from waggle.commands.results.review_diff import list_review_diffs
+from waggle.commands.status.attention import Need
+from waggle.commands.tasks.listing import task_show
+from waggle.errors import WaggleError
+from waggle.log.entry import format_writer
+from waggle.ranking import candidates, checks, votes
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, CheckResult
+from waggle.ranking.outcome import Outcome, RankedCandidate
+from waggle.ranking.verdicts import Verdict
+from waggle.state.runs import Run, list_runs
+from waggle.state.tasks import Task, list_tasks_by_id
+from waggle.testrunner import case_store, runner
+from waggle.utils.process import read_last_lines
+from waggle.utils.text import format_size
+from waggle.view.trust import get_trusted_replicas
+from waggle.web import diff_view, result_matrix
+from waggle.web.diff_view import SideBySide
+from waggle.web.result_matrix import Column, CommandOutcomes
+from waggle.web.site import PageRequest, PageView
+from waggle.workqueue import status_cache
+from waggle.worktree import undo_log
+from waggle.worktree.commits import to_display_path
+from waggle.worktree.diff import count_changed_lines
+
+LINES_BYTES_MAX = 200_000
+"""Larger candidates show their size in bytes instead of lines."""
+HIDDEN_TEST_PREFIX = "kept-back test "
+"""The prefix that marks the command of a hidden test in the log."""
+OPINIONS_MAX = 6
+OUTPUT_LINES_MAX = 40
+"""How many of an agent's last output lines are shown."""
+TITLES_MAX = 1500
+"""The maximum number of matrix cells with tooltips. Further rows are drawn without them."""
+
+
+class CandidateRow(Struct, frozen=True, kw_only=True):
+    """A table row for one candidate, or for several identical ones."""
+
+    id: str
+    name: str
+    commit: str | None
+    """The commit or tree that holds its files."""
+    base: str | None
+    """The commit that its files are compared with."""
+    text: str | None
+    """Its content, if it is text rather than a change to files."""
+    lines: str
+    visible: PassCount | None
+    kept_back: PassCount | None
+    flags: Sequence[str] = ()
+    rank: int = 0
+    claims: int | None = None
+    ups: int = 0
+    downs: int = 0
+    duration_ms: int = 0
+    cost_microusd: int | None = None
+    model: str = ""
+    slot: int | None = None
+    """The slot of its agent's run on this device, which locates the transcript."""
+    verdict: Verdict | None = None
+    approved: bool = False
+
+
+class PassCount(Struct, frozen=True):
+    """The number of passing tests and the total."""
+
+    passed: int
+    of: int
+
+
+class Comparison(Struct, frozen=True, kw_only=True):
+    """The leader, and the candidate that passes the most tests that the leader fails."""
+
+    leader: int
+    rival: int | None
+    more: int = 0
+    """The number of tests that the other candidate passes and the leader fails."""
+    fewer: int = 0
+
+
+def build_task_page(context: Context, request: PageRequest) -> PageView:
+    """Build a task's page: a comparison of its candidates, or its details if it has none."""
+    task = context.resolve_task(request.path["task"])
+    outcome = lookup.rank_candidates(context.space, task.id)
+    if not outcome.places:
+        return _build_page_without_candidates(context, task, _find_agent_question(request, task))
+    groups = _group_identical_candidates(outcome)
+    names_hidden = request.get_query("names") == "no"
+    if names_hidden:
+        groups.sort(key=lambda group: _compute_shuffle_key(task.id, group[0].candidate.result))
+    columns = result_matrix.build_columns(_iter_test_outcomes(context, groups), len(groups))
+    rows = _build_candidate_rows(context, task, groups, columns)
+    comparison = _find_best_challenger(groups, columns)
+    if names_hidden:
+        rows = [_anonymize_row(row, n) for n, row in enumerate(rows)]
+        comparison = Comparison(leader=0, rival=1 if len(rows) > 1 else None)
+    chosen, test_matrix = (
+        _select_rows_to_compare(request, rows, comparison),
+        result_matrix.arrange_matrix(columns),
+    )
+    diff = _build_side_by_side(context, request, task, [rows[n] for n in chosen])
+    tooltip_rows = TITLES_MAX // max(len(test_matrix.columns), 1)
+    queue_status = (
+        None if names_hidden else status_cache.find_task(context.space.store_dir, task.id)
+    )
+    ranked = [] if names_hidden else [place.candidate for place in outcome.places]
+    return PageView(
+        template="task.html",
+        title=task.body.title,
+        nav="tasks",
+        values={
+            "task": task,
+            "found": None if names_hidden else outcome,
+            "hidden": names_hidden,
+            "rows": rows,
+            "matrix": test_matrix,
+            "titled": tooltip_rows,
+            "paths": {
+                n: result_matrix.draw_row_paths(test_matrix, n)
+                for n in range(tooltip_rows, len(rows))
+            },
+            "tests": _list_failing_tests(test_matrix.columns, rows),
+            "base_counts": _count_baseline_passes(columns),
+            "against": comparison,
+            "chosen": chosen,
+            "compared": diff,
+            "spot": request.get_query("at"),
+            "about": _parse_comment_anchor(request, diff),
+            "question": None if names_hidden else _find_tiebreak_question(request, task),
+            "agent_asks": "" if names_hidden else _find_agent_question(request, task),
+            "queue_state": queue_status.state if queue_status and queue_status.result else "",
+            "diffs": {
+                review_diff.candidate: review_diff
+                for review_diff in list_review_diffs(context, ranked, queue_status)
+            },
+            "opinions": () if names_hidden else _list_opinions(context, groups),
+            "has_runs": bool(list_runs(context.space.refresh_view(), task.id)),
+            "applied": None if names_hidden else _find_applied_author(context, task),
+            # Running actions would reveal agent names.
+            **({"acts": ()} if names_hidden else {}),
+        },
+    )
+
+
+# --- --- candidate table -----------------------------------------------------------------------------
+
+
+def _group_identical_candidates(outcome: Outcome) -> list[list[RankedCandidate]]:
+    """Group the ranked candidates by content, so that identical ones share a row."""
+    groups: dict[str, list[RankedCandidate]] = {}
+    for place in outcome.places:
+        groups.setdefault(place.candidate.result, []).append(place)
+    return list(groups.values())
+
+
+def _build_candidate_rows(
+    context: Context,
+    task: Task,
+    groups: Sequence[Sequence[RankedCandidate]],
+    columns: Sequence[Column],
+) -> list[CandidateRow]:
+    db = context.space.refresh_view()
+    run_by_candidate = {run.candidate: run for run in list_runs(db, task.id) if run.candidate}
+    local_slots = {run.candidate: run.slot for run in list_runs(db, task.id, context.space.replica)}
+    logged_counts = _read_logged_pass_counts(context, task)
+    size_labels = _format_change_sizes(context, [group[0].candidate for group in groups])
+    rows = []
+    for n, group in enumerate(groups):
+        first = group[0].candidate
+        files = _find_candidate_commit(context, first)
+        run = next(
+            (
+                run_by_candidate[member.candidate.id]
+                for member in group
+                if member.candidate.id in run_by_candidate
+            ),
+            None,
+        )
+        visible, hidden = (
+            result_matrix.count_passing(columns, n, hidden=is_hidden) for is_hidden in (False, True)
+        )
+        fallback_counts = logged_counts.get(first.id, (None, None))
+        rows.append(
+            CandidateRow(
+                id=first.id,
+                name=" = ".join(dict.fromkeys(place.candidate.name for place in group)),
+                commit=files,
+                base=first.base,
+                text=None if files else _decode_candidate_text(first),
+                lines=size_labels[n],
+                visible=PassCount(*visible) if visible else fallback_counts[0],
+                kept_back=PassCount(*hidden) if hidden else fallback_counts[1],
+                flags=tuple(_iter_candidate_flags(first, run)),
+                rank=n + 1,
+                claims=first.confidence,
+                ups=sum(votes.ups for place in group for votes in place.candidate.votes),
+                downs=sum(votes.downs for place in group for votes in place.candidate.votes),
+                duration_ms=run.duration_ms if run else 0,
+                cost_microusd=run.cost_microusd if run else None,
+                model=(run.used_model or run.model or "") if run else "",
+                slot=local_slots.get(run.candidate) if run else None,
+                verdict=first.verdict,
+                approved=first.ruled > 0,
+            )
+        )
+    return rows
+
+
+def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str | None:
+    """Return a candidate's commit or tree, or None if it is text or not on this device."""
+    try:
+        return resolve_candidate_revision(context, candidate)
+    except WaggleError:
+        return candidate.commit
+
+
+def _decode_candidate_text(candidate: BallotCandidate) -> str:
+    """Return a candidate's text, or the names of its files."""
+    content = msgspec.json.decode(candidate.content)
+    return content if isinstance(content, str) else "\n".join(content or ())
+
+
+def _iter_candidate_flags(candidate: BallotCandidate, run: Run | None) -> Iterator[str]:
+    if candidate.rejected is not None:
+        yield "rejected"
+    if candidate.checks.cheated_test:
+        yield "hard-codes test answers"
+    if candidate.checks.edited_tests:
+        yield "edited tests"
+    if run and run.status in _STATUS_FLAGS:
+        yield _STATUS_FLAGS[run.status]
+
+
+_STATUS_FLAGS: Mapping[str | None, str] = {
+    "crashed": "agent crashed", "timeout": "timed out", "limit": "exceeded a limit",
+    "stopped": "stopped",
+}  # fmt: skip
+
+
+def _read_logged_pass_counts(
+    context: Context, task: Task
+) -> Mapping[str, tuple[PassCount | None, PassCount | None]]:
+    """Return the visible and hidden pass counts that the log records for each candidate."""
+    db = context.space.refresh_view()
+    trusted = get_trusted_replicas(db, context.space.replica)
+    task_candidates = candidates.list_for_task(db, task.id, trusted)
+    ids = {candidate.number: candidate.fields[0] for candidate in task_candidates}
+    checks_by_number = checks.read_checks_by_others(
+        db, {candidate.number: candidate.author for candidate in task_candidates}
+    )
+    return {
+        ids[number]: (
+            _sum_pass_counts(check_results, hidden=False),
+            _sum_pass_counts(check_results, hidden=True),
+        )
+        for number, check_results in checks_by_number.items()
+    }
+
+
+def _sum_pass_counts(check_results: Iterable[CheckResult], *, hidden: bool) -> PassCount | None:
+    test_runs = {
+        check.command: check
+        for check in check_results
+        if check.is_test_run
+        and check.tests is not None
+        and check.environment not in {MUTATED_TESTS, PEER_TESTS}
+        and check.command.startswith(HIDDEN_TEST_PREFIX) == hidden
+    }.values()
+    total = sum(check.tests or 0 for check in test_runs)
+    return PassCount(total - sum(check.fails for check in test_runs), total) if test_runs else None
+
+
+_LINE_COUNT_CACHE: dict[tuple[str, str | None, str], str] = {}
+"""Formatted line counts by repository, base and commit. They never change."""
+_LINE_COUNT_CACHE_MAX = 10_000
+
+
+def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) -> list[str]:
+    """Return the added and removed line counts of each candidate, or else its size."""
+    common_dir = context.repository.common_dir
+    if len(_LINE_COUNT_CACHE) > _LINE_COUNT_CACHE_MAX:
+        _LINE_COUNT_CACHE.clear()
+    commits_by_base: dict[str | None, list[str]] = {}
+    for candidate in ranked:
+        is_cached = (common_dir, candidate.base, candidate.commit) in _LINE_COUNT_CACHE
+        if candidate.commit is None or is_cached or candidate.size >= LINES_BYTES_MAX:
+            continue
+        if context.space.objects.is_readable(candidate.commit):
+            commits_by_base.setdefault(candidate.base, []).append(candidate.commit)
+    for base, commits in commits_by_base.items():
+        for commit, (added, removed) in count_changed_lines(
+            context.repository, base, commits
+        ).items():
+            _LINE_COUNT_CACHE[common_dir, base, commit] = f"+{added} \N{MINUS SIGN}{removed}"
+    return [
+        _LINE_COUNT_CACHE.get((common_dir, candidate.base, candidate.commit or ""))
+        or format_size(candidate.size)
+        for candidate in ranked
+    ]
+
+
+# --- --- per-test results ----------------------------------------------------------------------------
+
+
+def _iter_test_outcomes(
+    context: Context, groups: Sequence[Sequence[RankedCandidate]]
+) -> Iterable[CommandOutcomes]:
+    """Yield the per-test outcomes of each command from the test runs on this device."""
+    results_by_command: dict[tuple[bool, str, str], dict[int, case_store.StoredOutcomes]] = {}
+    for n, group in enumerate(groups):
+        for place in reversed(group):
+            for test_results in case_store.load_outcomes(context.space, place.candidate.id):
+                results_by_command.setdefault(
+                    (test_results.is_kept_back, test_results.command, test_results.notes), {}
+                )[n] = test_results
+    for (is_hidden, command, notes), by_row in results_by_command.items():
+        base = runner.load_baseline(context.space, notes).get(command)
+        if base and base.results and base.results.outcomes:
+            yield CommandOutcomes(
+                is_hidden=is_hidden,
+                base=base.results.outcomes,
+                changed={n: row_results.otherwise for n, row_results in by_row.items()},
+                messages={n: row_results.said for n, row_results in by_row.items()},
+            )
+
+
+class FailingTest(Struct, frozen=True, kw_only=True):
+    """A test that at least one candidate fails."""
+
+    file: str
+    name: str
+    failing: Sequence[str]
+    message: str
+
+
+def _list_failing_tests(
+    columns: Iterable[Column], rows: Sequence[CandidateRow]
+) -> list[FailingTest]:
+    failing_tests = []
+    for column in columns:
+        failing = [
+            n
+            for n, state in enumerate(column.states)
+            if state in {result_matrix.FAILS, result_matrix.BROKE}
+        ]
+        if failing:
+            names = [rows[n].name for n in failing]
+            message = next((column.messages[n] for n in failing if n in column.messages), "")
+            failing_tests.append(
+                FailingTest(file=column.file, name=column.name, failing=names, message=message)
+            )
+    return failing_tests
+
+
+def _count_baseline_passes(columns: Sequence[Column]) -> tuple[PassCount | None, PassCount | None]:
+    counts = []
+    for hidden in (False, True):
+        states = [column.base for column in columns if column.is_hidden == hidden]
+        counts.append(
+            PassCount(states.count(result_matrix.PASSES), len(states)) if states else None
+        )
+    return counts[0], counts[1]
+
+
+def _find_best_challenger(
+    groups: Sequence[Sequence[RankedCandidate]], columns: Sequence[Column]
+) -> Comparison:
+    """Pick the candidate that passes most of the leader's failures, or else the runner-up."""
+    eligible = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
+    if not eligible:
+        return Comparison(leader=0, rival=1 if len(groups) > 1 else None)
+    extra_passes = {n: len(result_matrix.find_extra_passes(columns, n, 0)) for n in eligible}
+    challenger = max(eligible, key=lambda n: (extra_passes[n], -n))
+    return Comparison(
+        leader=0,
+        rival=challenger,
+        more=extra_passes[challenger],
+        fewer=len(result_matrix.find_extra_passes(columns, 0, challenger)),
+    )
+
+
+# --- --- blind review --------------------------------------------------------------------------------
+
+
+@cache
+def _get_shuffle_secret() -> bytes:
+    return system.create_runtime().entropy(16)
+
+
+def _compute_shuffle_key(task: str, result: str) -> bytes:
+    """Return a sort key that reveals nothing and is stable while the server runs."""
+    return blake2b(f"{task} {result}".encode(), key=_get_shuffle_secret()).digest()
+
+
+def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
+    """Return `row` without its author, rank, votes and verdict."""
+    letter = chr(ord("A") + n) if n < 26 else f"No. {n + 1}"
+    return CandidateRow(
+        id=row.id,
+        name=letter,
+        commit=row.commit,
+        base=row.base,
+        text=row.text,
+        lines=row.lines,
+        visible=row.visible,
+        kept_back=row.kept_back,
+    )
+
+
+# --- --- opinions and questions ----------------------------------------------------------------------
+
+
+class OpinionRow(Struct, frozen=True, kw_only=True):
+    """A voter's reason for or against a candidate."""
+
+    of: str
+    by: str
+    is_for: bool
+    reason: str
+
+
+def _list_opinions(
+    context: Context, groups: Sequence[Sequence[RankedCandidate]]
+) -> list[OpinionRow]:
+    names = {place.candidate.id: place.candidate.name for group in groups for place in group}
+    return [
+        OpinionRow(
+            of=names[opinion.candidate],
+            by=format_writer(opinion.voter, context.space.replica),
+            is_for=opinion.score > 50,
+            reason=opinion.reason,
+        )
+        for opinion in votes.list_opinions(context.space.refresh_view(), names)[:OPINIONS_MAX]
+    ]
+
+
+def _find_tiebreak_question(request: PageRequest, task: Task) -> Need | None:
+    pending = request.needs.waits
+    return next(
+        (need for need in pending if need.kind == "question" and need.task == task.id), None
+    )
+
+
+def _find_agent_question(request: PageRequest, task: Task) -> str:
+    """Return what an agent asked about `task`, or "" if none waits for an answer."""
+    pending = request.needs.waits
+    return next((need.why for need in pending if need.kind == "input" and need.task == task.id), "")
+
+
+def _find_applied_author(context: Context, task: Task) -> str | None:
+    """Return the author of the candidate that is applied to the working tree, if any."""
+    if context.repository.work_tree is None:
+        return None
+    with undo_log.lock_undo_log(context.repository) as records_dir:
+        record = undo_log.find_latest_record(records_dir, task.id, None)
+        return undo_log.read_record(record).author if record else None
+
+
+# --- --- side-by-side diff ---------------------------------------------------------------------------
+
+
+def _select_rows_to_compare(
+    request: PageRequest, rows: Sequence[CandidateRow], comparison: Comparison
+) -> list[int]:
+    """Return the rows to show side by side: those requested, or the leader and challenger."""
+    indexes = []
+    for name, default in (("a", comparison.leader), ("b", comparison.rival)):
+        prefix = request.get_query(name)
+        matches = (n for n, row in enumerate(rows) if prefix and row.id.startswith(prefix))
+        indexes.append(next(matches, default))
+    if indexes[0] == indexes[1]:
+        indexes[1] = next((n for n in range(len(rows)) if n != indexes[0]), None)
+    return [index for index in indexes if index is not None]
+
+
+def _build_side_by_side(
+    context: Context, request: PageRequest, task: Task, pair: Sequence[CandidateRow]
+) -> SideBySide | str | None:
+    """Return the diff of `pair`, an error message if it is unavailable, or None for text."""
+    left, right = pair[0], pair[1] if len(pair) > 1 else None
+    if any(row.text is not None for row in pair):
+        return None
+    try:
+        for row in pair:
+            lookup.require_candidate_files(
+                context.space, lookup.load_candidate(context, row.id, task.id)
+            )
+        return diff_view.build_side_by_side(
+            context.repository.common_dir,
+            left.base if {row.base for row in pair} == {left.base} else task.body.base,
+            (left.commit or "", right.commit if right else None),
+            file=request.get_query_int("file", 0, 10**6) if request.get_query("file") else None,
+            part=request.get_query_int("part", 0, 10**6),
+        )
+    except WaggleError as error:
+        return f"{error.message}. {error.next_step}"
+
+
+class CommentAnchor(Struct, frozen=True, kw_only=True):
+    """The line that a review comment refers to."""
+
+    side: int
+    """0 for the left candidate, 1 for the right."""
+    path: str
+    line: int
+
+    def __str__(self) -> str:
+        return f"{self.path}:{self.line}"
+
+
+_LINE_REFERENCE = re.compile(r"(\d{1,6})([lr])(\d{1,9})")
+
+
+def _parse_comment_anchor(
+    request: PageRequest, diff: SideBySide | str | None
+) -> CommentAnchor | None:
+    """Parse the `at` query parameter: a file index, a side and a line number."""
+    match = _LINE_REFERENCE.fullmatch(request.get_query("at"))
+    if match is None or not isinstance(diff, SideBySide):
+        return None
+    side = "lr".index(match[2])
+    file = next(
+        (compared_file for compared_file in diff.files if compared_file.n == int(match[1])), None
+    )
+    changed = file and (file.left, file.right)[side]
+    return (
+        CommentAnchor(side=side, path=to_display_path(changed.path), line=int(match[3]))
+        if changed
+        else None
+    )
+
+
+# --- --- tasks without candidates --------------------------------------------------------------------
+
+
+class FailedAttempt(Struct, frozen=True, kw_only=True):
+    """An agent run that produced no candidate, with the end of its output."""
+
+    agent: str
+    status: str
+    duration_ms: int
+    note: str
+    output: str
+
+
+def _build_page_without_candidates(context: Context, task: Task, question: str) -> PageView:
+    attempts = [
+        FailedAttempt(
+            agent=item["agent"],
+            status=item["status"],
+            duration_ms=item["duration_ms"],
+            note=item["note"],
+            output=read_last_lines(item["log"], OUTPUT_LINES_MAX) if item["log"] else "",
+        )
+        for item in choose.show(context, task.id).runs
+    ]
+    details = task_show(context, task.id)
+    dependencies = list_tasks_by_id(
+        context.space.refresh_view(), [item.id for item in details.needs]
+    )
+    return PageView(
+        template="assignment.html",
+        title=task.body.title,
+        nav="tasks",
+        values={
+            "found": details,
+            "titles": {item.id: item.body.title for item in dependencies},
+            "tries": attempts,
+            "agent_asks": question,
+            "has_runs": bool(attempts),
+        },
+    )

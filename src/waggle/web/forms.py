@@ -1,0 +1,242 @@
+"""Runs forms as commands, with the same names and arguments as on the command line.
+
+The result of a quick command appears on the next page. A slower command continues in the background
+while the page shows its progress.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+import msgspec
+from msgspec import Struct
+
+from waggle import system
+from waggle.cancellable import CancellableThread, bind_stop_future
+from waggle.commands.context import Context
+from waggle.commands.operation import AnyOperation, build_validation_type, load_command
+from waggle.commands.parameters import list_request_parameters
+from waggle.errors import WaggleError, wrap_unexpected_error
+from waggle.store import operator_key
+from waggle.utils.text import describe_validation_error
+
+if TYPE_CHECKING:
+    from waggle.agents.events import Event
+
+OpenContext: TypeAlias = Callable[[str | None], AbstractContextManager[Context]]
+"""Opens a context, with an optional idempotency key."""
+FORM_COMMANDS = frozenset(
+    {
+        "answer", "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
+        "fact retract", "land", "members admit", "members distrust", "members trust", "pause",
+        "question", "reject", "release", "remark", "resume", "stop", "task add", "task edit",
+        "task release", "task remove",
+    }
+)  # fmt: skip
+"""The commands that the web UI has forms for."""
+RESPONSE_WAIT_S = 1.5
+HISTORY_MAX = 100
+"""How many actions are remembered, so that a form that is submitted twice runs once."""
+_FREE_ATTEMPTS = 2
+_BACKOFF_S_MAX = 60.0
+
+
+class Action(Struct, kw_only=True):
+    """A command that the user started from the web UI."""
+
+    key: str
+    name: str
+    began_ms: int
+    doing: str = ""
+    """The latest progress message."""
+    rows: tuple[str, ...] = ()
+    """The command's output, as the CLI prints it."""
+    next_step: str = ""
+    """The hint to show if it failed."""
+    status: str = "runs"
+    """One of `runs`, `done` and `failed`."""
+    ended: threading.Event = msgspec.field(default_factory=threading.Event)
+
+
+class ActionRunner:
+    """Runs actions and remembers those since the server started, oldest first."""
+
+    def __init__(self, open_context: OpenContext) -> None:
+        self._open_context = open_context
+        self._actions: dict[str, Action] = {}
+        self._lock = threading.Lock()
+        self._threads = CancellableThread()
+        self._failed_attempts = 0
+        """The number of consecutive wrong passphrases."""
+        self._attempt_lock = threading.Lock()
+
+    def close(self) -> None:
+        """Stop the running actions and wait for them to end."""
+        self._threads.stop_all()
+
+    @property
+    def running(self) -> list[Action]:
+        """The actions that are still running."""
+        with self._lock:
+            return [action for action in self._actions.values() if action.status == "runs"]
+
+    def list_visible(self, recent_key: str) -> list[Action]:
+        """Return the running actions and the action whose key is `recent_key`."""
+        with self._lock:
+            return [
+                action
+                for key, action in self._actions.items()
+                if action.status == "runs" or key == recent_key
+            ]
+
+    def submit_form(self, name: str, fields: Mapping[str, Sequence[str]]) -> Action:
+        """Run a form's command, and return when it ends or after RESPONSE_WAIT_S.
+
+        Raises `usage` if the web UI has no form for `name`.
+        """
+        if name not in FORM_COMMANDS:
+            raise WaggleError("usage", f"the web UI has no form for {name!r}", "Nothing was done.")
+        operation, key = load_command(name), (fields.get("key") or [""])[0]
+        if not key:
+            raise WaggleError("usage", "the form has no key", "Reload the page; nothing was done.")
+        passphrase = (fields.get("passphrase") or [""])[0]
+        request = parse_form(operation, fields)
+
+        def run_command(context: Context) -> Sequence[str]:
+            context.ask_secret = self._create_passphrase_prompt(context, passphrase)
+            rows = tuple(operation.show(context.execute(operation, request)))
+            if passphrase:
+                self._failed_attempts = 0
+            return rows
+
+        action = self.start_action(key, name, run_command, writes=operation.writes)
+        action.ended.wait(RESPONSE_WAIT_S)
+        return action
+
+    def start_action(
+        self, key: str, name: str, work: Callable[[Context], Sequence[str]], *, writes: bool = False
+    ) -> Action:
+        """Start `work` in the background, once for each key. `work` returns the output lines."""
+        with self._lock:
+            if key in self._actions:
+                return self._actions[key]
+            action = self._actions[key] = Action(key=key, name=name, began_ms=system.now_ms())
+            for expired in [action for action in self._actions.values() if action.status != "runs"][
+                :-HISTORY_MAX
+            ]:
+                del self._actions[expired.key]
+
+        def record_progress(event: Event) -> None:
+            action.doing = " ".join(filter(None, (event.agent, event.message or event.event)))
+
+        def run_action(stopped: Future[None]) -> None:
+            try:
+                with self._open_context(key if writes else None) as call:
+                    call.on_event = record_progress
+                    bind_stop_future(call, stopped)
+                    action.rows = tuple(work(call))
+                action.status = "done"
+            except BaseException as error:  # noqa: BLE001 - show every error to the user
+                reported = (
+                    error if isinstance(error, WaggleError) else wrap_unexpected_error(error, "")
+                )
+                action.rows, action.next_step = (
+                    (f"{reported.message}.{reported.doubt}",),
+                    reported.next_step,
+                )
+                action.status = "failed"
+            finally:
+                action.ended.set()
+
+        self._threads.start_job(run_action)
+        return action
+
+    def _create_passphrase_prompt(self, context: Context, passphrase: str) -> Callable[[str], str]:
+        """Return a prompt that supplies `passphrase` once, with backoff after 3 wrong ones."""
+        supplied: list[str] = []
+
+        def supply_passphrase(_question: str) -> str:
+            if not operator_key.has_passphrase(context.environ):
+                raise WaggleError(
+                    "not_allowed",
+                    "your operator key has no passphrase, so any program you run could make "
+                    "decisions as you",
+                    "Start `waggle web` in a terminal to set one. Nothing was written.",
+                )
+            if not passphrase:
+                raise WaggleError(
+                    "not_allowed",
+                    "this action requires your passphrase",
+                    "Enter it; nothing was written.",
+                )
+            if supplied:
+                self._failed_attempts += 1
+                raise WaggleError(
+                    "not_allowed",
+                    "wrong passphrase for the operator key",
+                    "Try again; nothing was written.",
+                )
+            with self._attempt_lock:
+                if self._failed_attempts > _FREE_ATTEMPTS:
+                    system.sleep_s(
+                        min(2.0 ** (self._failed_attempts - _FREE_ATTEMPTS), _BACKOFF_S_MAX)
+                    )
+            supplied.append(passphrase)
+            return passphrase
+
+        return supply_passphrase
+
+
+_RESERVED_FIELDS = frozenset({"key", "passphrase", "back"})
+"""Form fields that are not command arguments."""
+_CANDIDATE_PARAMETERS = ("result", "results", "candidate")
+"""The parameters that the `of` field can map to, because one form serves several commands."""
+
+
+def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> Struct:
+    """Convert form fields to a command's request, skipping empty ones. Raise `invalid`."""
+    parameters = {parameter.name: parameter for parameter in list_request_parameters(operation)}
+    request_fields: dict[str, Any] = {}
+    if "of" in fields:
+        fields = _map_decision_fields(parameters, fields)
+    for name, values in fields.items():
+        texts = [text.replace("\r\n", "\n") for text in values if text]
+        if name in _RESERVED_FIELDS or not texts:
+            continue
+        if name not in parameters:
+            raise WaggleError(
+                "invalid", f"{operation.name} does not accept {name!r}", "Reload the page."
+            )
+        parameter = parameters[name]
+        try:
+            value = texts if parameter.multiple else texts[0]
+            request_fields[name] = msgspec.convert(
+                value, build_validation_type(parameter.annotation), strict=False
+            )
+        except msgspec.ValidationError as error:
+            message = f"{name.replace('_', ' ')}: {describe_validation_error(error)}"
+            raise WaggleError("invalid", message, "Nothing was done.") from error
+    for field in msgspec.structs.fields(operation.request_type):
+        if field.required and field.name not in request_fields:
+            message = f"{field.name.replace('_', ' ')}: a value is required"
+            raise WaggleError("invalid", message, "Fill it in; nothing was done.")
+    return operation.request_type(**request_fields)
+
+
+def _map_decision_fields(
+    parameters: Mapping[str, object], fields: Mapping[str, Sequence[str]]
+) -> Mapping[str, Sequence[str]]:
+    """Rename the `of` field for the command. Raise `invalid` if no candidate is selected."""
+    if not any(fields["of"]):
+        raise WaggleError("invalid", "no candidate is selected", "Select one; nothing was done.")
+    name = next(
+        parameter_name for parameter_name in _CANDIDATE_PARAMETERS if parameter_name in parameters
+    )
+    accepted = {
+        key: values for key, values in fields.items() if key in {*parameters, *_RESERVED_FIELDS}
+    }
+    return {**accepted, name: fields["of"]}

@@ -1,0 +1,373 @@
+"""The pages that show a space. Each turns command results into template values."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents import race
+from waggle.commands.context import Context
+from waggle.commands.facts.facts import fact_conflicts, fact_search
+from waggle.commands.landing.land import next_
+from waggle.commands.landing.output import BranchShape, TaskStanding, list_unfinished_tasks
+from waggle.commands.log.log import format_entry_fields
+from waggle.commands.log.log import log as read_log
+from waggle.commands.members.trust import members
+from waggle.commands.results import lookup
+from waggle.commands.results.review_diff import read_review_diff
+from waggle.commands.status.attention import Needs
+from waggle.commands.tasks.listing import task_list
+from waggle.commands.worker.summary import DAY_MS, Morning
+from waggle.commands.worker.summary import build_queue_summary as look_at_work
+from waggle.log.entry import format_writer
+from waggle.ranking.track_records import JudgedCandidate, list_judged_candidates
+from waggle.state import runs
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.text import format_count, format_local_time
+from waggle.view.trust import get_trusted_replicas
+from waggle.web.activity_chart import summarize_activity
+from waggle.web.site import PageRequest, PageView
+from waggle.workqueue import status_cache
+from waggle.workqueue.target import load_settings
+from waggle.worktree.diff import format_change_size
+
+BOARD_STATES = ("waiting", "ready", "running", "needs_input", "review", "done", "failed")
+CARDS_MAX = 100
+"""The maximum number of tasks shown for each state. The rest are only counted."""
+ROWS_MAX = 200
+DIFFS_MAX = 50
+"""The overview shows the test diffs of this many candidates in review."""
+SIZED_MAX = 100
+"""The maximum number of candidates on the integration branch whose size is shown."""
+
+
+def build_overview_page(context: Context, request: PageRequest) -> PageView:
+    """Build the overview: problems, pending decisions, work in progress and finished tasks."""
+    summary = look_at_work(context)
+    now_ms = context.runtime.now_ms()
+    last_visit_ms = _record_visit(context, now_ms)
+    ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
+    begin_ms = min(
+        (timestamp_to_millis(item.ended_at) - item.duration_ms for item in ended), default=now_ms
+    )
+    recent_runs = [item for item in ended if timestamp_to_millis(item.ended_at) > last_visit_ms]
+    groups, recent_tasks = (
+        _group_tasks_by_state(context, request),
+        {item.task for item in recent_runs},
+    )
+    in_review = summary.for_you if summary else []
+    held = summary.held if summary and in_review else []
+    listed = {task.task: task.title for task in (*in_review, *held)}
+    return PageView(
+        template="morning.html",
+        title="Morning",
+        nav="morning",
+        values={
+            "headline": _format_headline(request.needs, summary),
+            "needs": request.needs,
+            "waits": [
+                need
+                for need in request.needs.waits
+                if need.kind != "review" or need.task not in listed
+            ],
+            "work": summary,
+            "running": groups["running"],
+            "diffs": {
+                task.result: read_review_diff(context, task.result, task.verdict)
+                for task in in_review[:DIFFS_MAX]
+                if task.result
+            },
+            "held_behind": listed,
+            "waiting": [task for task in groups["waiting"] if task.task not in listed],
+            "ready": groups["ready"],
+            "done": [item for item in groups["done"] if item.task in recent_tasks],
+            "shifts": summarize_activity(ended, begin_ms, now_ms),
+            "begin": format_local_time(begin_ms),
+            "end": format_local_time(now_ms),
+            "looked": format_local_time(last_visit_ms) if last_visit_ms else "",
+            "new": recent_runs,
+        },
+    )
+
+
+_VISITS_FILE = "looked.json"
+VISIT_GAP_MS = 15 * 60 * 1000
+"""Page loads closer together than this belong to one visit."""
+
+
+class Visits(Struct, frozen=True):
+    """When the overview was last loaded, and when the previous visit ended."""
+
+    last_ms: int = 0
+    before_ms: int = 0
+
+
+def _record_visit(context: Context, now_ms: int) -> int:
+    """Record this visit and return the time of the previous one, or 0 if there was none."""
+    path = os.path.join(context.space.store_dir, _VISITS_FILE)
+    visits = read_cache_file(path, Visits) or Visits()
+    previous_ms = visits.last_ms if now_ms - visits.last_ms > VISIT_GAP_MS else visits.before_ms
+    write_cache_file(path, msgspec.json.encode(Visits(now_ms, previous_ms)))
+    return previous_ms
+
+
+def _format_headline(attention: Needs, summary: Morning | None) -> str:
+    """Return the most important status: a blocker, a problem, ready commits, or all clear.
+
+    The headline never contains text written by agents.
+    """
+    ready = summary.to_land if summary else 0
+    commits = f"{ready} commit{'s are' if ready != 1 else ' is'} ready"
+    if ready and summary and summary.stuck:
+        return f"{commits}, but landing {'them' if ready > 1 else 'it'} is blocked."
+    if attention.wrong:
+        count = len(attention.wrong)
+        wrong = f"{count} problem{'s need' if count != 1 else ' needs'} attention"
+        return f"{commits}. {wrong}." if ready else f"{wrong}."
+    if summary and (summary.for_you or summary.questions):
+        return _format_decisions(summary)
+    if ready:
+        return f"{commits} to land."
+    if attention.waits:
+        count = len(attention.waits)
+        return f"{count} item{'s need' if count != 1 else ' needs'} your attention."
+    return "Nothing needs your attention."
+
+
+def _format_decisions(summary: Morning) -> str:
+    """Summarize the pending reviews and questions, and the commits that are ready to land."""
+    counts = (
+        (len(summary.for_you), "candidate", "to review"),
+        (len(summary.questions), "question", "to answer"),
+        (summary.to_land, "commit", "ready to land"),
+    )
+    return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
+
+
+class TaskCard(Struct, frozen=True):
+    """A task's title and status note, as shown in lists and on the board."""
+
+    task: str
+    title: str
+    why: str
+
+
+def _group_tasks_by_state(
+    context: Context, request: PageRequest
+) -> Mapping[str, Sequence[TaskCard]]:
+    """Return the running, waiting, ready and done tasks, grouped by state."""
+    cards: dict[str, list[TaskCard]] = {"running": [], "waiting": [], "ready": [], "done": []}
+    for state, task, title, detail in _iter_task_states(context, request):
+        if state in cards:
+            cards[state].append(TaskCard(task, title, detail))
+    return cards
+
+
+def _iter_task_states(
+    context: Context, request: PageRequest
+) -> Iterator[tuple[str, str, str, str]]:
+    """Yield the state, id, title and status note of each task, preferring the workers' view."""
+    cached = status_cache.load_status(context.space.store_dir)
+    cached_tasks = cached.tasks if cached else {}
+    rows = task_list(context, all_=True, limit=5 * CARDS_MAX).tasks
+    titles = {row.id: row.title for row in rows}
+    awaiting_decision = {row.task for row in request.needs.waits if row.kind != "review"}
+    questions = {need.task: need.why for need in request.needs.waits if need.kind == "input"}
+    for row in rows:
+        if row.removed:
+            continue
+        if row.id in questions:
+            state, detail = "needs_input", questions[row.id]
+        elif row.id in awaiting_decision:
+            state, detail = "review", f"{row.candidates} candidate{'s' * (row.candidates != 1)}"
+        elif row.id in cached_tasks:
+            state, detail = cached_tasks[row.id].state, cached_tasks[row.id].why
+            detail = format_writer(detail, context.space.replica) if state == "running" else detail
+        elif row.state != "open":
+            state, detail = row.state, ""
+        elif row.holder:
+            state, detail = _describe_claimed_task(context, row.id, row.holder)
+        elif row.candidates:
+            state, detail = "review", f"{row.candidates} candidate{'s' * (row.candidates != 1)}"
+        else:
+            state, detail = ("waiting" if row.blockers else "ready"), ""
+        if state == "waiting" and not detail:
+            names = [titles.get(other.id, other.id[:8]) for other in row.waits]
+            detail = f"depends on {', '.join(names[:3])}" if names else ""
+        yield state, row.id, row.title, detail
+
+
+def _describe_claimed_task(context: Context, task: str, holder: str) -> tuple[str, str]:
+    if race.was_race_interrupted(context.space, task):
+        return "waiting", "race stopped"
+    return "running", format_writer(holder, context.space.replica)
+
+
+def build_task_board_page(context: Context, request: PageRequest) -> PageView:
+    """Build the task board, with all tasks grouped by state."""
+    columns: dict[str, list[TaskCard]] = {state: [] for state in BOARD_STATES}
+    query = request.get_query("find").casefold()
+    for state, task, title, detail in _iter_task_states(context, request):
+        if query in title.casefold():
+            columns.setdefault(state, []).append(TaskCard(task, title, detail))
+    return PageView(
+        template="tasks.html",
+        title="Tasks",
+        nav="tasks",
+        values={"columns": columns, "most": CARDS_MAX, "find": request.get_query("find")},
+    )
+
+
+# --- --- integration branch --------------------------------------------------------------------------
+
+
+class BranchNode(Struct, frozen=True, kw_only=True):
+    """A candidate on the integration branch, with the candidates that depend on it."""
+
+    entry: TaskStanding
+    size: str
+    instead: str
+    """The author of the candidate that would replace it."""
+    dependents: Sequence[BranchNode]
+    count: int
+    """The number of direct and indirect dependents."""
+    also: Sequence[str]
+    """The titles of its other dependencies."""
+
+
+def build_branch_page(context: Context, _request: PageRequest) -> PageView:
+    """Build the page that shows what would land, its test status and its dependencies."""
+    values: dict[str, object] = {"branch": None}
+    if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
+        integration_branch = next_(context)
+        values = {
+            "branch": integration_branch,
+            "tree": _build_dependency_tree(context, integration_branch),
+            "others": list_unfinished_tasks(integration_branch),
+        }
+    return PageView(template="next.html", title="Next", nav="next", values=values)
+
+
+def _build_dependency_tree(
+    context: Context, integration_branch: BranchShape
+) -> Sequence[BranchNode]:
+    titles = {entry.task: entry.title for entry in integration_branch.results}
+    dependents_by_task: dict[str, list[TaskStanding]] = {}
+    for entry in integration_branch.results:
+        dependents_by_task.setdefault(entry.stands_on[0] if entry.stands_on else "", []).append(
+            entry
+        )
+    sized = {entry.task for entry in integration_branch.results[:SIZED_MAX]}
+
+    def build_node(entry: TaskStanding) -> BranchNode:
+        dependents = [build_node(other) for other in dependents_by_task.get(entry.task, ())]
+        is_sized = entry.task in sized
+        return BranchNode(
+            entry=entry,
+            size=_format_change_size(context, entry) if is_sized else "",
+            instead=_find_runner_up(context, entry) if is_sized else "",
+            dependents=dependents,
+            count=len(dependents) + sum(other.count for other in dependents),
+            also=[titles[other] for other in entry.stands_on[1:]],
+        )
+
+    return [build_node(entry) for entry in dependents_by_task.get("", ())]
+
+
+def _format_change_size(context: Context, entry: TaskStanding) -> str:
+    if entry.commit is None or not context.space.objects.is_readable(entry.commit):
+        return ""
+    return format_change_size(context.repository, entry.base, entry.commit).partition(", ")[2]
+
+
+def _find_runner_up(context: Context, entry: TaskStanding) -> str:
+    """Return the author of the task's next best candidate, or an empty string."""
+    places = [place.candidate for place in lookup.rank_candidates(context.space, entry.task).places]
+    own_content = next((place.result for place in places if place.id == entry.result), None)
+    others = (place for place in places if place.rejected is None and place.result != own_content)
+    return next((place.name for place in others), "")
+
+
+# --- --- agents, facts and log -----------------------------------------------------------------------
+
+
+RELIABLE_SAMPLE_MIN = 20
+"""A track record with fewer judged candidates than this is unreliable."""
+
+
+class AgentRecord(Struct, frozen=True, kw_only=True):
+    """An agent's track record: its accuracy and its stated confidence."""
+
+    name: str
+    judged: int
+    right: int
+    claimed: int | None
+    """Its average stated confidence in percent, or None if it never gave one."""
+    last: Sequence[bool]
+    """Whether each of its latest candidates was correct, oldest first."""
+
+
+def build_agents_page(context: Context, _request: PageRequest) -> PageView:
+    """Build the page of devices and agents, comparing stated confidence with accuracy."""
+    db = context.space.refresh_view()
+    groups: dict[str, list[JudgedCandidate]] = {}
+    for item in list_judged_candidates(db, get_trusted_replicas(db, context.space.replica)):
+        name = format_writer(item.author, context.space.replica).partition(".")[0]
+        groups.setdefault(name, []).append(item)
+    records = [_summarize_track_record(name, judged) for name, judged in groups.items()]
+    records.sort(key=lambda item: (-item.judged, item.name))
+    return PageView(
+        template="agents.html",
+        title="Agents",
+        nav="agents",
+        values={"found": members(context), "tracks": records, "known_from": RELIABLE_SAMPLE_MIN},
+    )
+
+
+def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> AgentRecord:
+    confidences = [candidate.confidence for candidate in judged if candidate.confidence is not None]
+    return AgentRecord(
+        name=name,
+        judged=len(judged),
+        right=sum(candidate.right for candidate in judged),
+        claimed=round(sum(confidences) / len(confidences)) if confidences else None,
+        last=[candidate.right for candidate in judged[-60:]],
+    )
+
+
+def build_facts_page(context: Context, request: PageRequest) -> PageView:
+    """Build the fact search page, with conflicting facts first."""
+    terms = request.get_query("find").split()
+    hits = fact_search(context, tuple(terms), limit=ROWS_MAX).hits if terms else None
+    return PageView(
+        template="facts.html",
+        title="Facts",
+        nav="facts",
+        values={
+            "find": request.get_query("find"),
+            "hits": hits,
+            "conflicts": fact_conflicts(context),
+        },
+    )
+
+
+def build_log_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of the newest log entries, filtered by the search text."""
+    query = request.get_query("find").casefold()
+    entries = read_log(context, limit=10 * ROWS_MAX if query else ROWS_MAX).entries
+    shown = [
+        entry for entry in entries if query in f"{entry.by} {entry.kind} {entry.line}".casefold()
+    ]
+    return PageView(
+        template="log.html",
+        title="Log",
+        nav="log",
+        values={
+            "find": request.get_query("find"),
+            "entries": [(entry, format_entry_fields(entry)) for entry in shown[:ROWS_MAX]],
+        },
+    )

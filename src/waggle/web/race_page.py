@@ -1,0 +1,202 @@
+"""The race pages: a timeline with one lane for each agent, transcripts and changes so far."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from waggle.agents import race, timeline
+from waggle.agents.event_log import read_events
+from waggle.agents.timeline import RaceTimeline
+from waggle.commands.context import Context
+from waggle.commands.operation import NUMBER_MAX
+from waggle.commands.race.transcript import format_run_stats, transcript
+from waggle.commands.results import lookup
+from waggle.errors import WaggleError
+from waggle.state import claims
+from waggle.state.runs import Run, list_latest_checkpoints, list_runs
+from waggle.state.tasks import Task
+from waggle.testrunner import runner
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.text import format_local_time
+from waggle.web import diff_view, timeline_chart
+from waggle.web.site import PageRequest, PageView
+from waggle.workqueue.model import WORKER_NAME_PREFIX
+
+PAGE_BYTES = 64 * 1024
+
+
+def build_race_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of a running or finished race."""
+    task = context.resolve_task(request.path["task"])
+    timeline, running = _load_timeline(context, task)
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    outcome = None if running else lookup.rank_candidates(context.space, task.id)
+    local_slots = {run.slot for run in local_runs}
+    values = {} if timeline is None else _build_live_values(timeline, running=running)
+    return PageView(
+        template="race.html",
+        title=task.body.title,
+        nav="tasks",
+        live=f"?race={task.id}" if running else "",
+        values={
+            "task": task,
+            "running": running,
+            "resumable": not running
+            and race.was_race_interrupted(context.space, task.id)
+            and any(run.is_pending for run in local_runs),
+            "stoppable": race.is_race_running(context.space, task.id),
+            "course": timeline,
+            "numbers": values,
+            "runs": {run.slot: run for run in local_runs},
+            "elsewhere": [
+                run
+                for run in list_runs(context.space.refresh_view(), task.id)
+                if run.slot not in local_slots
+            ],
+            "price": sum(run.cost_microusd or 0 for run in local_runs) or None,
+            "saved": _find_checkpointed_slots(context, task, local_runs),
+            "outcome": outcome,
+            "legend": "" if timeline is None else timeline_chart.format_legend(timeline),
+            "frames": any(name.endswith("-later") and path for name, path in values.items()),
+            "parts": timeline_chart.TICK_COUNT,
+        },
+    )
+
+
+def collect_live_values(context: Context, task: str) -> Mapping[str, str]:
+    """Return the values on a race's page that are updated live."""
+    timeline, running = _load_timeline(context, context.resolve_task(task))
+    return {} if timeline is None else _build_live_values(timeline, running=running)
+
+
+def _build_live_values(timeline: RaceTimeline, *, running: bool) -> Mapping[str, str]:
+    labels = timeline_chart.build_lane_labels(timeline.lanes)
+    state = "stopped" if "unfinished" in labels.values() else "finished"
+    return {
+        "state": "runs" if running else state,
+        **timeline_chart.build_chart_values(timeline, running=running),
+        **labels,
+    }
+
+
+def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, bool]:
+    now_ms = context.runtime.now_ms()
+    running = race.is_race_running(context.space, task.id) or _is_claimed_by_local_worker(
+        context, task, now_ms
+    )
+    baselines = [
+        item.results
+        for item in runner.load_baseline(context.space, task.id).values()
+        if item.results
+    ]
+    tests = sum(item.tests for item in baselines)
+    baseline_counts = (tests - sum(item.fails for item in baselines), tests) if tests else None
+    events = read_events(context.space, task.id)
+    return timeline.build_timeline(events, now_ms if running else None, baseline_counts), running
+
+
+def _is_claimed_by_local_worker(context: Context, task: Task, now_ms: int) -> bool:
+    """Return whether a local `waggle work` has the task, even a killed one with a live claim."""
+    db, worker = context.space.refresh_view(), f"{context.space.replica}/{WORKER_NAME_PREFIX}"
+    is_claimed = any(
+        claim.by.startswith(worker) for claim in claims.list_active_claims(db, task.id, now_ms)
+    )
+    return is_claimed and any(
+        run.is_pending for run in list_runs(db, task.id, context.space.replica)
+    )
+
+
+def _find_checkpointed_slots(context: Context, task: Task, local_runs: Sequence[Run]) -> set[int]:
+    """Return the slots of the runs that have a checkpoint."""
+    labels = {item.run for item in list_latest_checkpoints(context.space.refresh_view(), task.id)}
+    return {item.slot for item in local_runs if item.label in labels}
+
+
+def build_transcript_page(context: Context, request: PageRequest) -> PageView:
+    """Build the transcript page of one agent in a race."""
+    task, query = context.resolve_task(request.path["task"]), request.get_query("find")
+    begin = request.get_query_int("from", 0, NUMBER_MAX) or None
+    excerpt = transcript(
+        context, task.id, request.path["slot"], find=query, from_=begin, limit=PAGE_BYTES
+    )
+    local_runs = list_runs(context.space.refresh_view(), task.id, context.space.replica)
+    position = next(index for index, run in enumerate(local_runs) if run.slot == excerpt.slot)
+    first = excerpt.passages[0].n if excerpt.passages else 1
+    last = excerpt.passages[-1].n if excerpt.passages else excerpt.total
+    return PageView(
+        template="transcript.html",
+        title=f"{excerpt.agent}: {task.body.title}",
+        nav="tasks",
+        values={
+            "task": task,
+            "found": excerpt,
+            "took": list(format_run_stats(excerpt))[1:],
+            "find": query,
+            "cut": partial(_split_at_matches, find=query),
+            "before": local_runs[position - 1] if position else None,
+            "after": local_runs[position + 1] if position + 1 < len(local_runs) else None,
+            # Assume that the previous page has as many passages as this one.
+            "earlier": max(1, first - (last - first + 1)) if excerpt.before else None,
+            "later": last + 1 if excerpt.after else None,
+        },
+    )
+
+
+def _split_at_matches(text: str, find: str) -> list[str]:
+    """Split `text` at the matches of `find`, which become the odd-numbered pieces."""
+    return re.split(f"({re.escape(find)})", text, flags=re.IGNORECASE) if find else [text]
+
+
+# --- --- an agent's changes so far -------------------------------------------------------------------
+
+
+def build_changes_page(context: Context, request: PageRequest) -> PageView:
+    """Build the page of an agent's changes at its last checkpoint."""
+    task, slot = context.resolve_task(request.path["task"]), request.path["slot"]
+    db = context.space.refresh_view()
+    run = next(
+        (item for item in list_runs(db, task.id, context.space.replica) if str(item.slot) == slot),
+        None,
+    )
+    if run is None:
+        raise WaggleError(
+            "not_found", "no such agent on this device", "See the race page for its agents."
+        )
+    writer = f"{context.space.replica}/{run.name}"
+    checkpoint = next(
+        (item for item in list_latest_checkpoints(db, task.id) if item.writer == writer), None
+    )
+    return PageView(
+        template="progress.html",
+        title=f"{run.name}: {task.body.title}",
+        nav="tasks",
+        values={
+            "task": task,
+            "run": run,
+            "said": (
+                f"as of {format_local_time(timestamp_to_millis(checkpoint.at))}, checkpoint "
+                f"{checkpoint.n}"
+            )
+            if checkpoint
+            else "",
+            "here": f"/changes/{task.id}/{run.slot}",
+            "hidden": False,
+            "names": "",
+            "rows": [
+                {"id": checkpoint.commit if checkpoint else "", "name": run.name, "text": None}
+            ],
+            "chosen": [0],
+            "compared": checkpoint
+            and diff_view.build_side_by_side(
+                context.repository.common_dir,
+                run.base or task.body.base,
+                (checkpoint.commit, None),
+                file=request.get_query_int("file", 0, NUMBER_MAX)
+                if request.get_query("file")
+                else None,
+                part=request.get_query_int("part", 0, NUMBER_MAX),
+            ),
+        },
+    )

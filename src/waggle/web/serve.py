@@ -1,0 +1,135 @@
+"""The `web` command, which serves the web UI on this machine until Ctrl-C."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Annotated
+
+from waggle.commands.context import Context
+from waggle.commands.device.init import ensure_store
+from waggle.commands.operation import operation, opt
+from waggle.errors import WaggleError
+from waggle.store import operator_key, web_url
+from waggle.utils.model import Model
+
+if TYPE_CHECKING:
+    from waggle.web.site import Site
+
+GRACE_S = 1
+
+
+class PageClosed(Model, frozen=True, kw_only=True):
+    """The result of `waggle web` after the server has stopped."""
+
+    link: str
+    """The URL that it served."""
+
+
+def _format_closed(_result: PageClosed) -> Iterator[str]:
+    yield "The web UI has stopped. All commands work without it."
+
+
+@operation(
+    "web",
+    example="waggle web",
+    show=_format_closed,
+    progress_style="events",
+    race_refusal="the web UI is only for the operator",
+)
+def web(
+    context: Context,
+    *,
+    port: Annotated[
+        int, opt("the port to listen on; 0 picks a free one", "N", minimum=0, maximum=65535)
+    ] = 0,
+    demo: Annotated[
+        bool, opt("create a sample project and race real repair agents on its bugs")
+    ] = False,
+) -> PageClosed:
+    """Open the web UI.
+
+    The web UI shows what needs your attention and lets you review, approve and land candidates.
+    """
+    on_start: Callable[[Site], None] | None = None
+    if demo:
+        from waggle.web.demo import prepare_demo
+
+        context, on_start = prepare_demo(context)
+    ensure_store(context)
+    if not demo:
+        _offer_key_passphrase(context)
+    listener = _open_listener(port)
+    secret = context.runtime.entropy(16).hex()
+    url = f"http://127.0.0.1:{listener.getsockname()[1]}/{secret}/"
+    _protect_process_memory()
+    _run_server(context, listener, secret, url, on_start)
+    return PageClosed(link=url)
+
+
+def _offer_key_passphrase(context: Context) -> None:
+    """Prompt on the terminal for a passphrase if the operator key does not have one."""
+    with contextlib.suppress(WaggleError):  # without one, the UI works but cannot sign
+        if context.interactive and not operator_key.has_passphrase(context.environ):
+            operator_key.load_private_key(context.environ)
+
+
+def _open_listener(port: int) -> socket.socket:
+    listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    try:
+        listener.bind(("127.0.0.1", port))
+    except OSError as error:
+        listener.close()
+        raise WaggleError(
+            "busy",
+            f"cannot listen on port {port}: {error.strerror}",
+            "Omit --port to use a free one.",
+        ) from error
+    listener.listen()  # early connections wait until the server is ready
+    return listener
+
+
+def _protect_process_memory() -> None:
+    """Prevent the user's other processes from reading a passphrase from this one's memory."""
+    if sys.platform == "linux":
+        import ctypes
+
+        pr_set_dumpable = 4
+        ctypes.CDLL(None).prctl(pr_set_dumpable, 0, 0, 0, 0)
+
+
+def _run_server(
+    context: Context,
+    listener: socket.socket,
+    secret: str,
+    url: str,
+    on_start: Callable[[Site], None] | None,
+) -> None:
+    import uvicorn  # imported lazily: it takes as long to load as most commands take to run
+
+    from waggle.web.app import create_app
+    from waggle.web.site import Site
+
+    store_dir = context.repository.store_dir
+    with (
+        contextlib.closing(Site(context, secret)) as site,
+        web_url.publish_web_url(store_dir, url),
+    ):
+        if on_start is not None:
+            on_start(site)
+        settings = uvicorn.Config(
+            create_app(site),
+            log_level="warning",
+            access_log=False,
+            server_header=False,
+            timeout_graceful_shutdown=GRACE_S,
+        )
+        server = uvicorn.Server(settings)
+        context.emit("page", url)
+        threading.Thread(target=site.precompile_templates, daemon=True).start()
+        with contextlib.suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop
+            server.run(sockets=[listener])

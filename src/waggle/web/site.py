@@ -1,0 +1,199 @@
+"""The state that all requests share: the open space, the templates and the running actions."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from importlib.resources import files
+from typing import TYPE_CHECKING, Any
+
+import jinja2
+from markupsafe import Markup
+from msgspec import Struct
+
+from waggle import system
+from waggle.api.space import Space
+from waggle.commands import verdict_text
+from waggle.commands.context import Context
+from waggle.commands.status.attention import (
+    Need,
+    Needs,
+    collect_attention_items,
+    list_effects_in_doubt,
+)
+from waggle.log.entry import format_writer
+from waggle.utils.text import escape_invisible, format_size, shorten_id
+from waggle.web.forms import ActionRunner
+from waggle.workqueue import status_cache
+
+if TYPE_CHECKING:
+    from waggle.log.chain import Head
+
+LEDGER_POLL_MS = 60_000
+"""How often the ledger is polled."""
+WEB_DIR = str(files("waggle") / "faces" / "web")
+
+
+class PageRequest(Struct, frozen=True, kw_only=True):
+    """The path and query parameters of a request, and the items that need attention."""
+
+    path: Mapping[str, str]
+    query: Mapping[str, str]
+    needs: Needs
+
+    def get_query(self, name: str, default: str = "") -> str:
+        """Return a query parameter, or `default` if it is absent."""
+        return self.query.get(name, default)
+
+    def get_query_int(self, name: str, default: int, maximum: int) -> int:
+        """Return a non-negative query parameter capped at `maximum`, or `default` if invalid."""
+        text = self.get_query(name)
+        return min(int(text), maximum) if text.isdecimal() and text.isascii() else default
+
+
+class PageView(Struct, frozen=True, kw_only=True):
+    """A template and the values to render it with."""
+
+    template: str
+    title: str
+    values: Mapping[str, Any]
+    nav: str = ""
+    """The navigation item to highlight."""
+    status: int = 200
+    live: str = ""
+    """The query string for the page's live updates; see live_updates.py."""
+
+
+class Site:
+    """The web UI's state for one space of a repository."""
+
+    def __init__(self, context: Context, secret: str) -> None:
+        self._context = context
+        self.secret = secret
+        self.root = f"/{secret}"
+        self.space = Space(context.repository, context.space_name, context.runtime)
+        self.actions = ActionRunner(self.open_context)
+        self.name = os.path.basename(context.repository.work_tree or context.repository.git_dir)
+        self._attention_cache: tuple[object, Needs] | None = None
+        self._lock = threading.Lock()
+        self._in_doubt_effects: tuple[Need, ...] = ()
+        self._ledger_polled_ms = 0
+        self._templates = jinja2.Environment(
+            loader=jinja2.FileSystemLoader(os.path.join(WEB_DIR, "templates")),
+            autoescape=True,
+            undefined=jinja2.StrictUndefined,
+            finalize=_finalize_template_value,
+            trim_blocks=True,
+            lstrip_blocks=True,
+        )
+        self._templates.filters.update(
+            short=shorten_id, called=self._format_writer_name, amount=format_size
+        )
+        self._templates.globals.update(
+            root=self.root, project=self.name, fresh_key=self._generate_form_key
+        )
+        self._templates.globals.update(
+            verdict_label=verdict_text.format_label,
+            verdict_reason=verdict_text.format_reason,
+            verdict_caveat=verdict_text.format_caveat,
+            verdict_evidence=verdict_text.format_evidence,
+            verdict_counts=verdict_text.format_counts,
+        )
+
+    def close(self) -> None:
+        """Stop the running actions and close the space."""
+        self.actions.close()
+        self.space.close()
+
+    def precompile_templates(self) -> None:
+        """Compile all templates, so that the first requests do not wait for it."""
+        for name in self._templates.list_templates():
+            self._templates.get_template(name)
+
+    def _format_writer_name(self, writer: str) -> str:
+        return format_writer(writer, self.replica)
+
+    def _generate_form_key(self) -> str:
+        """Return a new idempotency key, so that a form that is submitted twice runs once."""
+        return self._context.runtime.entropy(12).hex()
+
+    @property
+    def replica(self) -> str:
+        """The id of this device."""
+        with self.space.stored() as local_space:
+            return local_space.replica
+
+    @contextmanager
+    def open_context(self, key: str | None = None) -> Iterator[Context]:
+        """Yield a command context for this thread."""
+        context = Context(
+            cwd=self._context.cwd,
+            environ=self._context.environ,
+            runtime=self._context.runtime,
+            space=self.space.name,
+            key=key,
+        )
+        with self.space.stored() as local_space:
+            context.borrow_space(local_space)
+            yield context
+
+    def read_log_heads(self) -> Mapping[str, Head]:
+        """Return the accepted head of each log, which changes with every write or sync."""
+        with self.space.stored() as local_space:
+            local_space.refresh_view()
+            return dict(local_space.view.get_accepted_heads())
+
+    def get_attention_items(self, context: Context) -> Needs:
+        """Return what needs the operator's attention, cached until a change or for 5 seconds."""
+        context.space.refresh_view()
+        status_version = status_cache.read_version(context.space.store_dir)
+        cache_key = (
+            dict(context.space.view.get_accepted_heads()),
+            status_version,
+            system.now_ms() // 5000,
+        )
+        with self._lock:
+            if system.now_ms() > self._ledger_polled_ms + LEDGER_POLL_MS:
+                self._ledger_polled_ms = system.now_ms()
+                threading.Thread(target=self._poll_ledger, daemon=True).start()
+            if self._attention_cache is None or self._attention_cache[0] != cache_key:
+                self._attention_cache = (
+                    cache_key,
+                    collect_attention_items(context, self._in_doubt_effects),
+                )
+            return self._attention_cache[1]
+
+    def _poll_ledger(self) -> None:
+        """Load the effects that are in doubt. Runs in a thread, as the ledger may be remote."""
+        with self.open_context() as context:
+            self._in_doubt_effects = list_effects_in_doubt(context)
+
+    def render_page(self, context: Context, view: PageView, action_key: str = "") -> str:
+        """Render `view` as HTML."""
+        attention = self.get_attention_items(context)
+        values = {
+            "title": view.title,
+            "nav": view.nav,
+            "needed": len(attention.wrong) + len(attention.waits),
+            "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
+            "acts": self.actions.list_visible(action_key),
+            "live": view.live,
+            **view.values,
+        }
+        return self._templates.get_template(view.template).render(values)
+
+
+def count_accepted_entries(admitted: Mapping[str, Head]) -> int:
+    """Return the number of accepted entries. A page rendered at a lower count is stale."""
+    return sum(head.seq for head in admitted.values())
+
+
+def _finalize_template_value(value: object) -> object:
+    """Prepare a value for output, making the invisible characters in untrusted text visible."""
+    if value is None:
+        return ""
+    if isinstance(value, str) and not isinstance(value, Markup):
+        return escape_invisible(value)
+    return value

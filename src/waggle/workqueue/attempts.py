@@ -1,0 +1,259 @@
+"""Run one agent on one task: its starting point, its prompt and the delivery of its candidate."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from waggle.agents import clients, prompts
+from waggle.agents.attempt import AttemptRunner, BrokerPool, RaceContext, RaceOptions
+from waggle.agents.credentials import LoginManager
+from waggle.agents.events import Event
+from waggle.agents.instructions import build_instructions
+from waggle.agents.resume import plan_resumption
+from waggle.agents.run_planning import plan_next_run
+from waggle.agents.sessions import EarlierWork
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.ranking import ballot, outcome
+from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.rules import DEFAULT_RULE
+from waggle.ranking.verdicts import format_verdict
+from waggle.space import Draft, LocalSpace
+from waggle.state.branch import ResultChosen
+from waggle.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.state.remarks import list_comments_for_run
+from waggle.state.runs import Run, RunEnd, list_runs
+from waggle.state.tasks import Task, find_task
+from waggle.testrunner.runner import TestEnvironment
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.cleanup import TASK_DIR_CHARS
+from waggle.workqueue.commit_hooks import describe_commit_rules
+from waggle.workqueue.delivery import Delivery, DeliveryContext
+from waggle.workqueue.model import AttemptPlan
+
+LEASE_S = 900
+"""How long a worker keeps a task without renewing its claim."""
+REBASE_TIMEOUT_S = 600.0
+"""The time limit for an agent to rebase a candidate onto the branch."""
+_DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+
+
+class ClosableBrokers(BrokerPool, Protocol):
+    """Brokers that can be closed."""
+
+    def close(self) -> None:
+        """Close the broker sockets."""
+
+
+class AttemptContext(Struct, frozen=True, kw_only=True):
+    """The state that all attempts of a worker share."""
+
+    space: LocalSpace
+    by: Agent
+    """The worker, which holds the claims."""
+    logins: LoginManager
+    open_brokers: Callable[[str], ClosableBrokers]
+    merge_cache: MergeCache
+    options: RaceOptions
+    delivery: DeliveryContext
+    listen: Callable[[Event], None]
+    bases: list[str] = field(default_factory=list)
+    """The commits whose environments running agents use."""
+
+    # --- claims ----------------------------------------------------------------------------
+
+    def claim_task(self, task: str, over: Sequence[str] = ()) -> str:
+        """Claim a task for this worker and return the claim's id."""
+        body = TaskClaim(task=task, lease_s=LEASE_S, over=tuple(over))
+        return self.space.append(Draft(body=body), self.by).id
+
+    def release_claim(self, claim: str) -> None:
+        """Release a claim so that others can take the task."""
+        self.space.append(Draft(body=TaskRelease(claims=(claim,))), self.by)
+
+    async def keep_claim_alive(self, claim: str) -> None:
+        """Renew a claim periodically until this coroutine is canceled."""
+        while True:
+            await asyncio.sleep(LEASE_S / 3)
+            self.space.append(Draft(body=TaskRenew(claim=claim, lease_s=LEASE_S)), self.by)
+
+    # --- the attempt -----------------------------------------------------------------------
+
+    async def run_attempt(self, plan: AttemptPlan, authors: set[str]) -> None:
+        """Run an agent on a task, test its change, and publish the candidate with its verdict.
+
+        The agent's name in the log is added to `authors` as soon as it is known.
+        """
+        with contextlib.ExitStack() as stack:
+            # Prepare before planning the run, because a failed setup is not an attempt at the task.
+            await self._hold_environment(plan.base, stack)
+            task = find_task(self.space.refresh_view(), plan.task)
+            run = self._find_resumable_run(task, plan) or self._plan_new_run(task, plan)
+            authors.add(f"{self.space.replica}/{run.name}")
+            test_env = await self._hold_environment(run.base or plan.base, stack)
+            await self._run_agent(task, run, plan, test_env)
+
+    async def _hold_environment(self, commit: str, stack: contextlib.ExitStack) -> TestEnvironment:
+        """Return the environment of `commit`, which is not removed until `stack` closes."""
+        self.bases.append(commit)
+        stack.callback(self.bases.remove, commit)
+        return await self.delivery.tests.runner.environments.prepare(commit)
+
+    async def _run_agent(
+        self, task: Task, run: Run, plan: AttemptPlan, test_env: TestEnvironment
+    ) -> None:
+        base = run.base or plan.base
+        brokers = self.open_brokers(task.id)
+        limit = REBASE_TIMEOUT_S if plan.rebases else self.options.timeout_s
+        directory = os.path.join(self.options.directory, task.id[:TASK_DIR_CHARS])
+        options = RaceOptions(
+            directory=directory,
+            jobs=1,
+            checkpoint_s=self.options.checkpoint_s,
+            timeout_s=limit,
+            session=self.options.session,
+        )
+        prompt, earlier = await asyncio.to_thread(self._build_prompt, task, run, plan)
+        delivery = Delivery(self.delivery, task, run, plan)
+        attempt = AttemptRunner(
+            self.space,
+            task,
+            run,
+            options,
+            RaceContext(test_env=test_env, brokers=brokers, logins=self.logins),
+            self._build_listener(plan, delivery),
+            prompt,
+            publish=delivery.publish,
+            start_commit=await asyncio.to_thread(
+                self._build_start_commit, base, plan.initial_change
+            ),
+            earlier=earlier,
+        )
+        try:
+            tree = await attempt.prepare_worktree()
+            await attempt.execute(tree)
+        except asyncio.CancelledError:
+            # Its progress is checkpointed, so any free agent can continue from there.
+            end = RunEnd(task=task.id, slot=run.slot, status="stopped", note="its worker stopped")
+            self.space.append(Draft(body=end), attempt.by)
+            raise
+        finally:
+            await asyncio.to_thread(brokers.close)
+
+    def _build_prompt(
+        self, task: Task, run: Run, plan: AttemptPlan
+    ) -> tuple[str, EarlierWork | None]:
+        """Return the agent's prompt, and the conversation that it resumes after an answer."""
+        commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
+        commit_rules = describe_commit_rules(self.space.repository)
+        instructions = build_instructions(plan.agent, commands, commit_rules)
+        prompt = (
+            f"{prompts.load_prompt_with_note(self.space, task)}{plan.extra_prompt}{instructions}"
+        )
+        if plan.answered is None:
+            return prompt, None
+        return plan_resumption(self.space, task, run, plan.answered, prompt)
+
+    def _build_listener(self, plan: AttemptPlan, delivery: Delivery) -> Callable[[Event], None]:
+        """Return a listener that adds what an attempt starts from, and the verdict at its end."""
+        description = "rebasing an earlier candidate" if plan.rebases else ""
+        description = description or (
+            f"joining {plan.joins_agent} on this task" if plan.joins_agent else ""
+        )
+        description = description or ("continuing with your answer" if plan.answered else "")
+        description = description or (
+            "continuing from earlier progress" if plan.initial_change else ""
+        )
+
+        def listen(event: Event) -> None:
+            verdict = delivery.verdict
+            if event.event == "started" and description:
+                event = replace(event, message=description)
+            elif event.event == "ended" and verdict is not None:
+                message = event.message or format_verdict(verdict)
+                event = replace(event, verdict=verdict.kind, message=message)
+            self.listen(event)
+
+        return listen
+
+    async def run_race(self, plans: Sequence[AttemptPlan], authors: set[str]) -> None:
+        """Run several agents on a task, and choose the best candidate once all have ended."""
+        attempts = (self.run_attempt(plan, authors) for plan in plans)
+        outcomes = await asyncio.gather(*attempts, return_exceptions=True)
+        db = self.space.refresh_view()
+        task = find_task(db, plans[0].task)
+        trusted = get_trusted_replicas(db, self.space.replica)
+        task_ballot = ballot.read_ballot(db, task.id, trusted, self.space.replica)
+        eligible = tuple(
+            candidate for candidate in task_ballot.candidates if _may_be_chosen(candidate)
+        )
+        rule = outcome.parse_rule_expression(task.body.rule or DEFAULT_RULE)
+        for ranked in outcome.rank_candidates(
+            replace(task_ballot, candidates=eligible), rule
+        ).places[:1]:
+            self.space.append(Draft(body=ResultChosen(candidate=ranked.candidate.id)), self.by)
+        for error in outcomes:
+            if isinstance(error, BaseException):
+                raise error
+
+    def _find_resumable_run(self, task: Task, plan: AttemptPlan) -> Run | None:
+        """Return a local run that the same agent left unfinished, if it can be resumed.
+
+        A run can be resumed if its client keeps its conversation, or if it ended without its
+        outcome being recorded.
+        """
+        if plan.rebases or plan.joins_agent or plan.answered:
+            return None
+        command = clients.abbreviate_home(plan.agent)
+        db, local_replica = self.space.refresh_view(), self.space.replica
+        for run in reversed(list_runs(db, task.id, local_replica)):
+            is_unfinished = run.is_pending or (run.status == "stopped" and run.candidate is None)
+            if (
+                run.command == command
+                and is_unfinished
+                and not list_comments_for_run(db, task.id, local_replica, run.slot)
+            ):
+                had_ended = os.path.exists(
+                    self.space.get_run_path(task.id, f"{run.label}.outcome.json")
+                )
+                if had_ended or clients.resolve_logged_spec(run.command).output_format:
+                    return run
+        return None
+
+    def _plan_new_run(self, task: Task, plan: AttemptPlan) -> Run:
+        run_plan = plan_next_run(self.space, task.id, plan.agent)
+        body = replace(run_plan, base=plan.base, on=plan.based_on, refits=plan.rebases)
+        self.space.append(Draft(body=body), self.by)
+        local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
+        return next(run for run in local_runs if run.slot == body.slot)
+
+    def _build_start_commit(self, base: str, change: tuple[str, str] | None) -> str | None:
+        """Return a commit of an earlier change merged onto `base`, or None if it does not apply."""
+        if change is None:
+            return None
+        try:
+            changes = self.merge_cache.open_tree(base).merge(*change)
+        except WaggleError:  # the earlier change is damaged, so the agent starts from scratch
+            return None
+        if isinstance(changes, MergeConflict) or not changes:
+            return None
+        name, _, email = _DEFAULT_IDENTITY[:-1].partition(" <")
+        new_commit = NewCommit(
+            changes=changes, message="earlier progress\n", name=name, email=email, at_s=0
+        )
+        return write_commits(self.space.repository, base, [new_commit])[0].commit
+
+
+def _may_be_chosen(candidate: BallotCandidate) -> bool:
+    verdict = candidate.verdict
+    if verdict is None or candidate.rejected is not None:
+        return False
+    return verdict.is_accepted or verdict.awaits_review

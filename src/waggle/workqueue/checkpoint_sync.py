@@ -1,0 +1,82 @@
+"""Share agents' checkpoints through the remote, so that other devices can continue their work.
+
+Each device has one ref, which exists only on the remote and is overwritten by each push, so it
+leaves no history. It points at a commit whose parents are the latest checkpoints of the running
+attempts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from waggle.git.subprocess_git import EMPTY_TREE, Git
+from waggle.git.transport import build_noninteractive_env, create_remote_job
+from waggle.space import LocalSpace
+from waggle.workqueue import target
+from waggle.workqueue.model import Attempt
+from waggle.worktree import commits
+
+REF_NAMESPACE = "waggle-work"
+PUSH_INTERVAL_MS = 5 * 60 * 1000
+"""How often checkpoints are pushed to the remote."""
+CHECKPOINT_BYTES_MAX = 10 * 1024 * 1024
+"""Larger checkpoints stay on their device."""
+FETCH_TIMEOUT_S = 60.0
+
+
+def get_checkpoint_ref(space: LocalSpace, replica: str) -> str:
+    """Return the name of a device's checkpoint ref on remotes."""
+    prefix = "refs/heads" if space.config.prefix.startswith("refs/heads/") else "refs"
+    return f"{prefix}/{REF_NAMESPACE}/{space.name}/{replica}"
+
+
+def push_checkpoints(
+    space: LocalSpace, remote: str, checkpoints: Sequence[str], environ: Mapping[str, str]
+) -> str | None:
+    """Push checkpoints to a remote, and return an error message or None on success.
+
+    Checkpoints that are large or appear to contain a secret are not pushed.
+    """
+    shareable = [checkpoint for checkpoint in checkpoints if _is_shareable(space, checkpoint)]
+    if not shareable:
+        return None
+    parents = [argument for checkpoint in shareable for argument in ("-p", checkpoint)]
+    git = commits.open_common_git(space.repository)
+    commit = git.run_text(
+        "commit-tree",
+        EMPTY_TREE,
+        *parents,
+        "-m",
+        "checkpoints of running attempts",
+        env=commits.NEUTRAL_AUTHOR,
+    )
+    refs = {get_checkpoint_ref(space, space.replica): commit}
+    error = target.push_refs(space.repository, remote, refs, environ, "--force", "--no-verify")
+    return error.text if error else None
+
+
+def _is_shareable(space: LocalSpace, commit: str) -> bool:
+    size = space.objects.measure_new_objects([commit])
+    if size is None or size > CHECKPOINT_BYTES_MAX:
+        return False
+    text = commits.build_contextless_diff(space.repository, f"{commit}^", commit)
+    return not space.scan_for_secrets(text, location="checkpoint")
+
+
+def fetch_checkpoint(
+    space: LocalSpace, remote: str, attempt: Attempt, environ: Mapping[str, str]
+) -> None:
+    """Fetch an attempt's checkpoint, if it is missing locally and its device has pushed it."""
+    git = Git(space.repository.common_dir, environ=build_noninteractive_env(environ))
+    if (
+        attempt.checkpoint is None
+        or git.run_with_status("cat-file", "-e", attempt.checkpoint, ok_statuses=(0, 1, 128))[0]
+        == 0
+    ):
+        return
+    arguments = ("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
+    command = git.build_command(
+        (*arguments, "--refmap=", remote, get_checkpoint_ref(space, attempt.replica))
+    )
+    with create_remote_job(git, FETCH_TIMEOUT_S) as job:
+        job.run(command)

@@ -1,0 +1,130 @@
+"""Find and remove tasks that several devices imported from the same line of a shared task file."""
+
+from __future__ import annotations
+
+import re
+import sqlite3
+from collections.abc import Callable, Collection, Iterable, Sequence
+
+from waggle.log.entry import Agent
+from waggle.ranking import candidates
+from waggle.space import Draft, LocalSpace
+from waggle.state import tasks
+from waggle.state.fields import list_current_writes
+from waggle.state.task_entries import SUPERSEDED_MAX, TaskAdd, TaskRemove
+from waggle.state.task_lists import list_dependents
+from waggle.state.tasks import Task
+from waggle.view.trust import get_trusted_replicas
+
+RECENT_ENTRIES_MAX = 10_000
+"""The number of each device's latest entries that are searched for imported tasks."""
+_IMPORT_KEY = re.compile(r"page .* add ")
+"""The start of an imported task's key, which names the task file and then the line."""
+
+
+def read_import_keys(space: LocalSpace, devices: Iterable[str]) -> dict[str, str]:
+    """Return the import key of each task that `devices` imported, keyed by task id."""
+    return {
+        link.id: key
+        for device in devices
+        for link in space.get_accepted_entries().read_latest(device, RECENT_ENTRIES_MAX)
+        if (key := link.envelope.key)
+        and _IMPORT_KEY.match(key)
+        and link.envelope.kind == TaskAdd.KIND
+    }
+
+
+def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
+    """Map each open task whose line another device imported earlier to the device that added it.
+
+    A task is not a duplicate if its content differs, it has a candidate, or other tasks depend on
+    it. Untrusted devices are ignored. The earliest task is never a duplicate, so every line keeps
+    one.
+    """
+    db = space.refresh_view()
+    trusted = get_trusted_replicas(db, space.replica)
+    if len(trusted) < 2:
+        return {}
+    trusted_tasks = [
+        item for item in tasks.list_visible_tasks(db) if _get_author_device(item) in trusted
+    ]
+    similar = _filter_shared_across_devices(trusted_tasks, lambda item: item.body.title)
+    contents = {item.id: _serialize_task_content(db, item) for item in similar}
+    similar = _filter_shared_across_devices(similar, lambda item: contents[item.id])
+    import_keys = read_import_keys(space, set(map(_get_author_device, similar)))
+    originals: dict[tuple[str, str], Task] = {}
+    duplicates: dict[str, str] = {}
+    for item in sorted(similar, key=lambda item: (item.at, item.id)):
+        original = originals.setdefault(
+            (import_keys.get(item.id, item.id), contents[item.id]), item
+        )
+        is_untouched = item.state == "open" and not candidates.exist_for_task(db, item.id)
+        if _get_author_device(original) != _get_author_device(item) and is_untouched:
+            duplicates[item.id] = _get_author_device(item)
+    depended_on = {""}
+    while depended_on:
+        depended_on = {
+            item for item in duplicates if not duplicates.keys() >= {*list_dependents(db, item)}
+        }
+        duplicates = {item: duplicates[item] for item in duplicates if item not in depended_on}
+    return duplicates
+
+
+def _get_author_device(task: Task) -> str:
+    return task.by.partition("/")[0]
+
+
+def _filter_shared_across_devices(
+    all_tasks: Iterable[Task], key: Callable[[Task], str]
+) -> list[Task]:
+    """Return the tasks whose key occurs on several devices, if one such task is still open."""
+    groups: dict[str, list[Task]] = {}
+    for task in all_tasks:
+        groups.setdefault(key(task), []).append(task)
+    return [
+        task
+        for group in groups.values()
+        if len(set(map(_get_author_device, group))) > 1
+        and any(task.state == "open" for task in group)
+        for task in group
+    ]
+
+
+def _serialize_task_content(db: sqlite3.Connection, task: Task) -> str:
+    """Return a task's fields as text, except for its state and its dependencies."""
+    fields = tasks.read_task_fields(db, task.id)
+    values = (fields[name].latest_head.value for name in fields if name not in {"state", "depends"})
+    return "\n".join(values)
+
+
+def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
+    """Remove the duplicates that this device added, and return their ids."""
+    own = [task for task, device in find_duplicate_tasks(space).items() if device == space.replica]
+    drafts = []
+    for task in own:
+        seen = tuple(
+            edit.id
+            for edit in list_current_writes(tasks.read_task_fields(space.refresh_view(), task))
+        )
+        drafts.append(Draft(body=TaskRemove(task=task, over=seen[:SUPERSEDED_MAX])))
+    space.append_all(drafts, by)
+    return own
+
+
+def find_replacement_tasks(space: LocalSpace, removed: Collection[str]) -> dict[str, str]:
+    """Map each removed task to the remaining task that was imported from the same line."""
+    if not removed:
+        return {}
+    by_line, import_keys = dict[str, str](), read_import_keys(space, space.updater.get_log_ends())
+    for item in tasks.list_visible_tasks(space.refresh_view()):
+        if item.id in import_keys:
+            by_line[import_keys[item.id]] = item.id
+    return {
+        item: by_line[import_keys[item]] for item in removed if import_keys.get(item) in by_line
+    }
+
+
+def describe_removed_duplicates(removed: Sequence[str]) -> str:
+    """Return a message about the removed duplicates."""
+    tasks = "1 task was" if len(removed) == 1 else f"{len(removed)} tasks were"
+    return f"{tasks} removed as duplicates: another device imported the same lines first"

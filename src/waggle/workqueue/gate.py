@@ -1,0 +1,316 @@
+"""Keep the integration branch tested: find the candidate that breaks it, and land what passes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Mapping
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.errors import WaggleError
+from waggle.log.entry import Agent
+from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict
+from waggle.space import Draft, LocalSpace
+from waggle.state import branch as noted
+from waggle.state.branch import FAILING_MAX, ResultBreaks, TreeCheck, TreeClaim
+from waggle.testrunner.gate import record_verdict
+from waggle.testrunner.verdict import format_failing
+from waggle.utils.text import format_count, format_truncated_list, shorten_id
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.branch_tests import QueueTests
+from waggle.workqueue.landing import HookRejectedError, land_commits
+from waggle.workqueue.loader import read_checks
+from waggle.workqueue.model import GATE_VERSION
+from waggle.workqueue.refs import find_external_commit
+from waggle.workqueue.scheduler import Culprit, TreeToTest, find_next_bisect_step
+from waggle.workqueue.snapshot import Snapshot
+
+TREE_LEASE_S = 120
+"""How long a device keeps its claim to test a tree without renewing it."""
+RETRY_DELAY_S = 30.0
+"""The delay before a retry when the tests could not run."""
+BATCH_MAX = 6
+"""At most this many candidates wait to be tested together."""
+
+
+class Urgency(Struct, frozen=True, kw_only=True):
+    """Whether a branch's test may wait for more candidates, so that one run covers several."""
+
+    next_may_wait: bool = False
+    review_may_wait: bool = False
+
+
+class BranchTester:
+    """Tests the branch on this device, one tree at a time, and lands it."""
+
+    def __init__(
+        self,
+        space: LocalSpace,
+        by: Agent,
+        tests: QueueTests,
+        sync: Callable[[], object],
+        notify: Callable[..., None],
+        wakeup: asyncio.Event,
+    ) -> None:
+        """Store the dependencies. `notify` reports progress, and `wakeup` is set after a write."""
+        self.space = space
+        self.by = by
+        self.tests = tests
+        self.active_job: asyncio.Task[None] | None = None
+        self.landed: list[str] = []
+        self._last_refusal = "", ""
+        """The last tip that could not land, and the reason."""
+        self._retry_landing_ms = 0
+        self._sync = sync
+        self._notify = notify
+        self._wakeup = wakeup
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no branch test or landing is running on this device."""
+        return self.active_job is None or self.active_job.done()
+
+    def has_landable_commits(self, snapshot: Snapshot) -> bool:
+        """Return whether the branch has commits, and landing its tip has not already failed."""
+        return bool(snapshot.branch.commits) and snapshot.tip != self._last_refusal[0]
+
+    async def update_baseline(self, snapshot: Snapshot) -> None:
+        """Run the baseline tests on a new target. Raise `environment` if they cannot run."""
+        if self.tests.onto == snapshot.target.commit:
+            return
+        if not self.tests.has_result_for(snapshot.target.commit):
+            self._notify("target", f"running the baseline tests on {snapshot.target.name}")
+        warned = self.tests.list_baseline_warnings()
+        check = await self.tests.set_baseline(snapshot.target.commit)
+        recorded = {
+            (previous.tree, previous.ran, previous.failing)
+            for previous in self._read_local_checks(snapshot)
+        }
+        if self.tests.commands and (check.tree, check.ran, check.failing) not in recorded:
+            self.space.append(Draft(body=check), self.by)
+            self._wakeup.set()
+        for warning in self.tests.list_baseline_warnings():
+            if warning not in warned:
+                self._notify("warning", warning)
+
+    def test_or_land(
+        self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
+    ) -> None:
+        """Test the tree that the branch needs next, unless another device is testing it.
+
+        `waggle/review` is tested after `waggle/next`. A passing `waggle/next` lands if `environ`,
+        the environment to push from, is given. Raise any error of the previous test run.
+        """
+        if self.active_job is not None:
+            if not self.active_job.done():
+                return
+            self.active_job.result()
+            self.active_job = None
+        if not snapshot.is_tested:
+            self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
+        elif environ is not None and self._is_landing_due(snapshot):
+            self.active_job = asyncio.create_task(self._land_branch(snapshot, environ))
+        else:
+            self._advance_bisection(snapshot.with_review(), may_wait=urgency.review_may_wait)
+
+    def _is_landing_due(self, snapshot: Snapshot) -> bool:
+        if not snapshot.branch.commits or snapshot.branch.blocked_reason:
+            return False
+        return (
+            self.has_landable_commits(snapshot)
+            or self.space.runtime.now_ms() >= self._retry_landing_ms
+        )
+
+    def _advance_bisection(self, snapshot: Snapshot, *, may_wait: bool) -> None:
+        """Take the next step towards a passing tip: test a tree, or blame a candidate."""
+        trees, queue_state = snapshot.trees, snapshot.queue
+        step = find_next_bisect_step(trees, queue_state, self._list_trees_claimed_by_others())
+        if step is None:
+            return
+        recent = trees[-BATCH_MAX:]
+        if (
+            may_wait
+            and not queue_state.passing.isdisjoint(recent)
+            and queue_state.failing.isdisjoint(recent)
+        ):
+            return
+        step = self._require_local_evidence(snapshot, step)
+        if isinstance(step, Culprit):
+            self._record_blame(snapshot, step.index)
+        elif step is not None:
+            self.active_job = asyncio.create_task(self._test_tree(snapshot, step.index))
+
+    def _require_local_evidence(
+        self, snapshot: Snapshot, step: TreeToTest | Culprit
+    ) -> TreeToTest | Culprit | None:
+        """Return the step to take, first testing locally whatever a blame would rely on."""
+        trees, shortfalls = snapshot.trees, snapshot.queue.shortfalls
+        failed_locally = {
+            check.tree: bool(check.exit) or check.tree in shortfalls
+            for check in self._read_local_checks(snapshot)
+        }
+        if isinstance(step, TreeToTest):
+            return (
+                None if trees[step.index] in failed_locally else step
+            )  # tested since the snapshot
+        for index in (step.index - 1, step.index):
+            if index and trees[index] not in failed_locally:
+                return TreeToTest(index)
+        if failed_locally[trees[step.index]] and not failed_locally.get(trees[step.index - 1], 0):
+            return step
+        return None  # the local results do not confirm it, so other devices must decide
+
+    def _read_local_checks(self, snapshot: Snapshot) -> list[noted.TreeTestResult]:
+        since_ms = snapshot.queue.failures_since_ms
+        return read_checks(
+            self.space.refresh_view(), self.tests.digest, [self.space.replica], since_ms
+        )
+
+    async def _test_tree(self, snapshot: Snapshot, index: int) -> None:
+        tree, last = snapshot.trees[index], len(snapshot.tips) - 1
+        description = f"{last} candidate{'s' * (last != 1)} together"
+        if index < last:
+            description = f"the first {index} of {description}"
+        renewing = None
+        try:
+            if tree in self._list_trees_claimed_by_others():
+                return
+            self._claim_tree(tree)
+            await asyncio.to_thread(self._sync)  # otherwise two devices often start together
+            if tree in self._list_trees_claimed_by_others() or self._has_new_blame(snapshot, index):
+                return
+            renewing = asyncio.create_task(self._keep_claim_alive(tree))
+            self._notify("testing", description)
+            check = await self.tests.run_on_branch(snapshot.target.commit, snapshot.tips[index])
+            self.space.append(Draft(body=check), self.by)
+            self._wakeup.set()
+            self._notify("tested", f"{description}: {self._describe_check(check)}")
+        except WaggleError as error:
+            self._notify("warning", f"{error.message}. {error.next_step}")
+            await asyncio.sleep(RETRY_DELAY_S)
+        finally:
+            if renewing is not None:
+                renewing.cancel()
+
+    def _describe_check(self, check: TreeCheck) -> str:
+        if check.exit:
+            new_failures = [
+                name for name in check.failing if name not in self.tests.baseline.failing
+            ]
+            return format_failing(new_failures or check.failing)
+        if check.fails:
+            names = format_truncated_list(check.failing, 3) or format_count(check.fails, "test")
+            return f"no new failures; already failing on the target: {names}"
+        return "all tests pass" if self.tests.commands else "there are no tests to run"
+
+    @property
+    def _writer(self) -> str:
+        return f"{self.space.replica}/{self.by.name}"
+
+    def _has_new_blame(self, snapshot: Snapshot, index: int) -> bool:
+        """Return whether a candidate in this prefix has been blamed since the snapshot."""
+        db = self.space.refresh_view()
+        blamed = noted.read_blame(db, GATE_VERSION, get_trusted_replicas(db, self.space.replica))
+        candidates = (
+            commit.candidate for commit in snapshot.branch.commits[:index] if commit.candidate
+        )
+        return any(
+            blamed.get(candidate) != snapshot.queue.candidates[candidate].blame
+            for candidate in candidates
+        )
+
+    def _list_trees_claimed_by_others(self) -> set[str]:
+        """Return the trees that other workers are testing."""
+        now_ms = self.space.runtime.now_ms()
+        claims = noted.read_trees_under_test(self.space.refresh_view(), self.tests.digest, now_ms)
+        return {tree for tree, writer in claims.items() if writer != self._writer}
+
+    def _claim_tree(self, tree: str) -> None:
+        body = TreeClaim(tree=tree, tests=self.tests.digest, lease_s=TREE_LEASE_S)
+        self.space.append(Draft(body=body), self.by)
+
+    async def _keep_claim_alive(self, tree: str) -> None:
+        while True:
+            await asyncio.sleep(TREE_LEASE_S / 2)
+            self._claim_tree(tree)
+
+    def _record_blame(self, snapshot: Snapshot, index: int) -> None:
+        """Record the candidate at which the tests start to fail."""
+        candidate = snapshot.branch.commits[index - 1].candidate
+        if candidate is None:
+            reverted = snapshot.branch.reverted
+            self._report_cannot_land(
+                snapshot,
+                "nothing can land: the tests fail after reverting "
+                f"{format_truncated_list(list(map(shorten_id, reverted)), 3)}. To keep the "
+                f"change, run `waggle approve {shorten_id(reverted[0])}`",
+            )
+            return
+        tree = snapshot.trees[index]
+        shortfall = snapshot.queue.shortfalls.get(tree)
+        recorded = next(
+            (check.failing for check in self._read_local_checks(snapshot) if check.tree == tree), ()
+        )
+        new_failures = tuple(name for name in recorded if name not in self.tests.baseline.failing)
+        failing = (shortfall,) if shortfall else new_failures or recorded
+        body = ResultBreaks(
+            candidate=candidate,
+            without=snapshot.trees[index - 1],
+            tree=tree,
+            failing=failing[:FAILING_MAX],
+            gate=GATE_VERSION,
+            onto=find_external_commit(self.space.repository, snapshot.target.commit),
+        )
+        self.space.append(Draft(body=body), self.by)
+        message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"
+        self._notify("unfit", message, snapshot.queue.candidates[candidate].task)
+        self._wakeup.set()
+
+    def _report_cannot_land(self, snapshot: Snapshot, reason: str) -> None:
+        """Report why the current tip cannot land, unless that was already reported."""
+        refusal = snapshot.tip, reason
+        if refusal != self._last_refusal:
+            self._notify("warning", reason)
+        self._last_refusal = refusal
+
+    async def _land_branch(self, snapshot: Snapshot, environ: Mapping[str, str]) -> None:
+        runner = self.tests.runner
+        try:
+            await land_commits(
+                self.tests.test_env,
+                snapshot.target,
+                snapshot.tip,
+                environ,
+                runner.directory,
+                environments=runner.environments,
+            )
+        except WaggleError as error:
+            if isinstance(error, HookRejectedError) and self._fail_candidate(snapshot, error):
+                return
+            self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
+            self._retry_landing_ms = self.space.runtime.now_ms() + int(RETRY_DELAY_S * 1000)
+            return
+        self.landed += snapshot.branch.candidates
+        count = len(snapshot.branch.candidates)
+        self._notify("landed", f"{count} candidate{'s' * (count != 1)} on {snapshot.target.name}")
+        self._wakeup.set()
+
+    def _fail_candidate(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
+        """Record a hook's rejection as a failed attempt, unless the operator has approved it."""
+        candidate = snapshot.queue.candidates[error.candidate]
+        if candidate.approved:
+            return False
+        reason = error.rejection[:REASON_CHARS_MAX]
+        verdict = replace(candidate.verdict or Verdict(kind="failed"), kind="failed", reason=reason)
+        record_verdict(self.space, candidate.id, verdict)
+        self._notify("unfit", f"{shorten_id(candidate.id)} cannot land: {reason}", candidate.task)
+        self._wakeup.set()
+        return True
+
+    async def stop(self) -> None:
+        if self.active_job is not None:
+            self.active_job.cancel()
+            with contextlib.suppress(asyncio.CancelledError):  # the cancellation was requested
+                await self.active_job

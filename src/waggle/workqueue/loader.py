@@ -1,0 +1,346 @@
+"""Load the queue's state from the view, ignoring the entries of untrusted devices."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+import msgspec
+
+from waggle.agents import clients
+from waggle.ranking import candidates, rulings
+from waggle.ranking.candidates import LandableCandidate
+from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.space import LocalSpace
+from waggle.state import branch, claims, pauses, runs, task_lists
+from waggle.state import tasks as task_set
+from waggle.state.agent_questions import list_questions
+from waggle.state.branch import TreeTestResult
+from waggle.state.fields import filter_modified_tasks
+from waggle.state.runs import LatestCheckpoint, PlannedRun
+from waggle.state.tasks import Task
+from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.ids import blake2b
+from waggle.utils.text import format_count
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue.duplicate_tasks import find_duplicate_tasks
+from waggle.workqueue.model import (
+    GATE_VERSION,
+    NEWER_GATE,
+    WORKER_NAME_PREFIX,
+    Attempt,
+    AttemptOutcome,
+    ClaimHolder,
+    QueuedCandidate,
+    QueuedTask,
+    QueueState,
+)
+
+EARLY_EXIT_MS = 60_000
+_TASK_REVIEW_REASON = "the task requires approval"
+
+
+def compute_tests_digest(commands: Sequence[str]) -> str:
+    """Return a digest of test commands. Results recorded for other commands do not apply."""
+    text = "\0".join((f"gate {GATE_VERSION}", *commands))
+    return blake2b(text.encode(), digest_size=16).hexdigest()
+
+
+def read_checks(
+    db: sqlite3.Connection, digest: str, replicas: Collection[str], failures_since_ms: int
+) -> list[TreeTestResult]:
+    """Return what `replicas` recorded about trees, without failures before `failures_since_ms`."""
+    checks = branch.list_tree_test_results(db, digest, replicas)
+    return [
+        check
+        for check in checks
+        if not check.exit or timestamp_to_millis(check.at) >= failures_since_ms
+    ]
+
+
+def load_queue_state(space: LocalSpace, tests: Sequence[str]) -> QueueState:
+    """Load the queue's tasks, candidates and attempts. `tests` are the branch's test commands."""
+    db, now_ms = space.refresh_view(), space.runtime.now_ms()
+    trusted = get_trusted_replicas(db, space.replica)
+    listed = task_lists.list_tasks(db, -1, removed=True)
+    queued_candidates = _load_candidates(
+        db, trusted, {item.id for item in listed if item.body.review}, compute_tests_digest(tests)
+    )
+    overruled = (
+        candidate for candidate in queued_candidates.values() if candidate.approved_after_blame
+    )
+    failures_since_ms = max((candidate.approved_at for candidate in overruled), default=0)
+    checks = read_checks(db, compute_tests_digest(tests), trusted, failures_since_ms)
+    passing = frozenset(item.tree for item in checks if not item.exit)
+    test_counts: dict[str, dict[str, int]] = {}
+    for check in checks:
+        if not check.exit and check.ran is not None:
+            test_counts.setdefault(check.tree, {})[check.replica] = check.ran
+    attempts = _load_attempts(db, trusted, queued_candidates)
+    return QueueState(
+        tasks=_load_tasks(
+            db,
+            listed,
+            trusted,
+            queued_candidates,
+            {item.task for item in attempts},
+            find_duplicate_tasks(space),
+        ),
+        candidates=queued_candidates,
+        attempts=attempts,
+        holders={
+            task: ClaimHolder(
+                task_claims[0].by,
+                task_claims[0].ends_ms,
+                timestamp_to_millis(task_claims[0].at),
+                len(task_claims) > 1,
+            )
+            for task, task_claims in claims.group_active_claims_by_task(db, now_ms).items()
+        },
+        passing=passing,
+        failing=frozenset(item.tree for item in checks if item.exit) - passing,
+        failures_since_ms=failures_since_ms,
+        test_counts=test_counts,
+        excused={check.tree: _list_failure_names(check) for check in checks if not check.exit},
+        paused=_get_pause_reason(db),
+    )
+
+
+def _list_failure_names(check: TreeTestResult) -> tuple[str, ...]:
+    return check.failing or ((format_count(check.fails, "test"),) if check.fails else ())
+
+
+def _get_pause_reason(db: sqlite3.Connection) -> str | None:
+    pause = pauses.find_active_pause(db)
+    return None if pause is None else pause.reason or "no reason given"
+
+
+# --- candidates ----------------------------------------------------------------------------------
+
+
+def _load_candidates(
+    db: sqlite3.Connection, trusted: Collection[str], review_tasks: Collection[str], digest: str
+) -> dict[str, QueuedCandidate]:
+    """Load the landable candidates. Those of `review_tasks` need a person's approval."""
+    landable = candidates.list_landable(db, trusted)
+    chosen, blamed = (
+        branch.read_race_winners(db, trusted),
+        branch.read_blame(db, GATE_VERSION, trusted),
+    )
+    decided = {row.task for row in landable if row.id in chosen}
+    decisions = _OperatorDecisions(db, {row.task for row in landable})
+    verdicts = read_verdicts(db, [row.id for row in landable], trusted)
+    loaded = {}
+    for row in landable:
+        approved_at, rejected_at = decisions.get_decision_times(row)
+        review = "" if row.review == NEWER_GATE else row.review
+        review = review or (_TASK_REVIEW_REASON if row.task in review_tasks and row.worked else "")
+        verdict = verdicts.get(row.id)
+        is_accepted = (
+            row.id in chosen or row.worked == 2 or (row.worked == 3 and row.task in decided)
+        )
+        loaded[row.id] = QueuedCandidate(
+            id=row.id,
+            task=row.task,
+            at=row.at,
+            base=row.base,
+            commit=row.commit,
+            author=row.author,
+            person=row.person or "",
+            # A commit hook can still reject it at landing.
+            accepted=is_accepted and not (verdict and verdict.kind == "failed"),
+            chosen=row.id in chosen,
+            review=review,
+            approved_at=approved_at,
+            rejected_at=rejected_at,
+            blame=blamed.get(row.id),
+            rejection=decisions.find_rejection_reason(row) if rejected_at > approved_at else "",
+            verdict=verdict,
+            promised_tests=_find_promised_tests(verdict, digest, is_approved=approved_at > 0),
+            message=row.message or "",
+            held_for=row.held_for,
+            repeats=row.repeats,
+        )
+    return loaded
+
+
+def _find_promised_tests(verdict: Verdict | None, digest: str, *, is_approved: bool) -> int | None:
+    if verdict is None:
+        # Older versions did not count tests, but allowed no removal without an approval.
+        return None if is_approved else 0
+    return verdict.test_count_change if verdict.counted_with == digest else None
+
+
+class _OperatorDecisions:
+    """Operators' decisions: approvals, rejections, and rejections of all of a task's candidates."""
+
+    def __init__(self, db: sqlite3.Connection, tasks: Iterable[str]) -> None:
+        self._rulings_by_task = {
+            task: rulings.list_for_task(db, task)
+            for task in rulings.filter_tasks_with_rulings(db, tasks)
+        }
+        self._rejected = rulings.get_rejection_times(db)
+        self._db = db
+
+    def find_rejection_reason(self, candidate: LandableCandidate) -> str:
+        """Return the operator's reason for rejecting `candidate`, or all candidates of its task."""
+        rejection = rulings.get_rejections(self._db, candidate.task).get(candidate.id)
+        blanket = (
+            ruling
+            for ruling in self._rulings_by_task.get(candidate.task, ())
+            if not ruling.candidate
+        )
+        ruling = rejection or next(blanket, None)
+        return ruling.reason if ruling else ""
+
+    def get_decision_times(self, candidate: LandableCandidate) -> tuple[int, int]:
+        """Return when a candidate was last approved and last rejected, with 0 for never."""
+        approved, rejected = 0, self._rejected.get(candidate.id, 0)
+        for ruling in self._rulings_by_task.get(candidate.task, ()):
+            if ruling.candidate == candidate.id:
+                approved = max(approved, ruling.made)
+            elif ruling.candidate is None and candidate.at >> 16 <= ruling.made:
+                rejected = max(rejected, ruling.made)
+        return approved, rejected
+
+
+# --- tasks ---------------------------------------------------------------------------------------
+
+
+def _load_tasks(
+    db: sqlite3.Connection,
+    listed: Sequence[Task],
+    trusted: Collection[str],
+    queued_candidates: Mapping[str, QueuedCandidate],
+    attempted: Collection[str],
+    duplicates: Collection[str],
+) -> dict[str, QueuedTask]:
+    loaded, edited = {}, filter_modified_tasks(db, [task.id for task in listed])
+    for task in listed:
+        loaded[task.id] = QueuedTask(
+            id=task.id,
+            at=task.at,
+            title=task.body.title,
+            priority=task.body.priority,
+            depends=task.body.depends,
+            labels=task.body.labels,
+            assignee=task.body.assignee,
+            dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
+            done_manually=task.state == "done" and _is_done_manually(db, task, queued_candidates),
+            edited_at=_get_last_edit_time(db, task) if task.id in attempted else 0,
+            is_trusted=task.by.partition("/")[0] in trusted
+            and (task.id not in edited or _has_trusted_prompt(db, task, trusted)),
+        )
+    return loaded
+
+
+def _is_done_manually(
+    db: sqlite3.Connection, task: Task, queued_candidates: Mapping[str, QueuedCandidate]
+) -> bool:
+    """Return whether a task was marked as done manually, rather than for a queue candidate.
+
+    A task that a worker marked stays done only while its candidate is accepted. A candidate that
+    was applied from a race is in the user's working tree, and reaches the target from there.
+    """
+    state = task_set.read_task_fields(db, task.id)["state"].latest_head
+    _, candidate_id = msgspec.json.decode(state.value)
+    if candidate_id not in queued_candidates:
+        return True
+    candidate, is_by_worker = queued_candidates[candidate_id], f"/{WORKER_NAME_PREFIX}" in state.by
+    return not (
+        is_by_worker or candidate.accepted or candidate.approved_at or candidate.rejected_at
+    )
+
+
+def _get_last_edit_time(db: sqlite3.Connection, task: Task) -> int:
+    """Return when the task's title, prompt or note last changed."""
+    fields = task_set.read_task_fields(db, task.id)
+    edits = (fields[name].latest_head for name in ("title", "prompt", "note"))
+    return max((edit.at for edit in edits if edit.id != task.id), default=0)
+
+
+def _has_trusted_prompt(db: sqlite3.Connection, task: Task, trusted: Collection[str]) -> bool:
+    """Return whether the task's current title and prompt come from trusted devices."""
+    fields = task_set.read_task_fields(db, task.id)
+    edits = (fields["title"].latest_head, fields["prompt"].latest_head)
+    return all(edit.by.partition("/")[0] in trusted for edit in edits)
+
+
+# --- attempts ------------------------------------------------------------------------------------
+
+
+def _load_attempts(
+    db: sqlite3.Connection,
+    trusted: Collection[str],
+    queued_candidates: Mapping[str, QueuedCandidate],
+) -> tuple[Attempt, ...]:
+    planned = [run for run in runs.list_worker_runs(db) if run.replica in trusted]
+    checkpoints: dict[tuple[str, str, str], LatestCheckpoint] = {}
+    for task in {run.task for run in planned}:
+        for checkpoint in runs.list_latest_checkpoints(db, task):
+            checkpoints[task, checkpoint.writer.partition("/")[0], checkpoint.run] = checkpoint
+    questions = {(item.task, item.replica, item.slot): item for item in list_questions(db, trusted)}
+    attempts = []
+    for run in planned:
+        question = questions.get((run.task, run.replica, run.slot))
+        candidate = queued_candidates.get(run.candidate or "")
+        outcome = "asked" if question and run.status else _classify_outcome(run, candidate)
+        rejected = candidate if candidate and candidate.accepted and candidate.rejected else None
+        last_checkpoint = checkpoints.get((run.task, run.replica, f"run-{run.slot}"))
+        note = run.note
+        if not note and outcome == "spent" and candidate and candidate.verdict:
+            note = candidate.verdict.reason
+        attempts.append(
+            Attempt(
+                task=run.task,
+                replica=run.replica,
+                slot=run.slot,
+                agent=run.name,
+                vendor=get_vendor(run.command),
+                at=run.at,
+                based_on=frozenset(run.stood_on),
+                outcome=outcome,
+                ended_ms=run.ended_at >> 16,
+                ended_early=_ended_early_without_change(run) and question is None,
+                note=f"the operator rejected it: {rejected.rejection}" if rejected else note,
+                question=question,
+                is_unfinished=run.status in {"crashed", "timeout"} and question is None,
+                is_rejected=rejected is not None or _was_rejected_by_review(candidate),
+                at_limit=run.status == "paused",
+                until_ms=run.until or 0,
+                rebases=run.refits,
+                checkpoint=last_checkpoint.commit if last_checkpoint else None,
+                worked_ms=(last_checkpoint.at - run.at >> 16) if last_checkpoint else 0,
+            )
+        )
+    return tuple(attempts)
+
+
+def _was_rejected_by_review(candidate: QueuedCandidate | None) -> bool:
+    """Return whether a candidate was tested and failed for a reason other than a failing test."""
+    verdict = candidate.verdict if candidate else None
+    if verdict is None or verdict.kind != "failed":
+        return False
+    return verdict.test_count_change is not None and not verdict.failing_tests
+
+
+def _ended_early_without_change(run: PlannedRun) -> bool:
+    changed_nothing = run.status in {"empty", "crashed"} and run.candidate is None
+    return changed_nothing and run.duration_ms < EARLY_EXIT_MS
+
+
+def _classify_outcome(run: PlannedRun, candidate: QueuedCandidate | None) -> AttemptOutcome:
+    if run.status is None:
+        return "running"
+    if run.status in {"paused", "stopped"}:
+        return "paused"
+    return (
+        "done"
+        if candidate is not None and candidate.accepted and not candidate.rejected
+        else "spent"
+    )
+
+
+def get_vendor(command: str) -> str:
+    """Return the owner of an agent's usage limits: a known client's name, or its program's."""
+    return clients.resolve_logged_spec(command).vendor

@@ -1,0 +1,233 @@
+"""The queue's state as plain values: tasks, candidates and attempts.
+
+All scheduling decisions are based on these values. loader.py reads them from the view, and tests
+build them directly to simulate queue runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.ranking.verdicts import Verdict
+from waggle.state.agent_questions import AgentQuestion
+from waggle.state.branch import Blame
+from waggle.utils.clock import timestamp_to_millis
+
+AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
+"""The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""
+GATE_VERSION = 2
+"""The version of the rules for accepting a tree. Test results of other versions are ignored."""
+NEWER_GATE = "it needs a newer version of waggle"
+"""The `review` reason that keeps older versions from judging a candidate; this one ignores it."""
+WORKER_NAME_PREFIX = "worker-"
+"""The prefix of every worker's name."""
+
+
+class QueuedTask(Struct, frozen=True, kw_only=True):
+    """A task, as workers and the merge queue see it."""
+
+    id: str
+    at: int
+    title: str
+    priority: int = 5
+    depends: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
+    assignee: str | None = None
+    dropped: bool = False
+    """Whether it was dropped or removed. Its candidates are ignored, and its dependents wait."""
+    done_manually: bool = False
+    """Whether someone marked it as done, in which case it needs no candidate."""
+    edited_at: int = 0
+    """When its requirements last changed. Earlier attempts do not count against it."""
+    is_trusted: bool = True
+    """Whether this device or a trusted one added it, so that it may run locally."""
+
+
+class QueuedCandidate(Struct, frozen=True, kw_only=True):
+    """A candidate, as the merge queue sees it."""
+
+    id: str
+    task: str
+    at: int
+    base: str
+    """The commit that it is based on."""
+    commit: str
+    author: str
+    """`replica/agent`."""
+    person: str = ""
+    """The git identity of the user whose device made it, as `Name <address>`."""
+    accepted: bool = False
+    """Whether a worker's tests passed, or it was chosen in a race."""
+    chosen: bool = False
+    """Whether it won its race."""
+    review: str = ""
+    """Why a person must approve it first, or "" if no approval is needed."""
+    approved_at: int = 0
+    rejected_at: int = 0
+    """The time of the operator's latest decision in milliseconds, or 0 if there is none."""
+    breaks: bool = False
+    """Whether the branch's tests fail with it and pass without it."""
+    blame: Blame | None = None
+    """The latest record of that, which may no longer apply; see blame.py."""
+    rejection: str = ""
+    """The operator's reason for rejecting it."""
+    verdict: Verdict | None = None
+    """None for candidates of older versions, and for those that nobody tested."""
+    promised_tests: int | None = 0
+    """How many tests it adds under the queue's commands; None if that is unknown."""
+    message: str = ""
+    """The commit message that its author wrote."""
+    held_for: tuple[str, ...] = ()
+    """Tasks in review that its base contains although its task does not depend on them."""
+    repeats: str | None = None
+    """The candidate that it was asked to rebase, if it makes exactly the same change."""
+
+    @property
+    def needs_approval(self) -> bool:
+        """Whether it lands only with the operator's approval."""
+        return not self.accepted or bool(self.review)
+
+    @property
+    def approved_after_blame(self) -> bool:
+        """Whether the operator approved it although the branch's tests had failed with it."""
+        return (
+            self.blame is not None
+            and self.approved
+            and self.approved_at > timestamp_to_millis(self.blame.at)
+        )
+
+    @property
+    def awaits_review(self) -> bool:
+        """Whether it would be accepted if the operator approved it."""
+        return self.accepted and bool(self.review) and not self.approved and not self.rejected
+
+    @property
+    def approved(self) -> bool:
+        """Whether the operator's latest decision was to approve it."""
+        return self.approved_at > self.rejected_at
+
+    @property
+    def rejected(self) -> bool:
+        """Whether the operator's latest decision was to reject it."""
+        return self.rejected_at > 0 and self.rejected_at >= self.approved_at
+
+    @property
+    def is_eligible(self) -> bool:
+        """Whether it may be on the integration branch, ignoring conflicts and dependencies."""
+        if self.rejected:
+            return False
+        return self.approved or (self.accepted and not self.review)
+
+
+class Attempt(Struct, frozen=True, kw_only=True):
+    """One agent's attempt at a task."""
+
+    task: str
+    replica: str
+    slot: int
+    agent: str
+    """Its name in the race of its task."""
+    vendor: str
+    """The owner of its usage limits: the client's name, or the command's for an unknown client."""
+    at: int
+    based_on: frozenset[str] = frozenset()
+    """The candidates of its task's dependencies that its base contained."""
+    outcome: AttemptOutcome = "running"
+    ended_ms: int = 0
+    ended_early: bool = False
+    """Whether it ended within a minute without changes, as clients do at a usage limit."""
+    note: str = ""
+    at_limit: bool = False
+    """Whether it was paused because its client was unavailable, such as at a usage limit."""
+    until_ms: int = 0
+    """When its vendor is available again, if that is known."""
+    rebases: str | None = None
+    """The candidate that it was asked to rebase onto the branch."""
+    checkpoint: str | None = None
+    """The commit with its progress so far."""
+    worked_ms: int = 0
+    """How long it had run at that checkpoint."""
+    question: AgentQuestion | None = None
+    is_unfinished: bool = False
+    """Whether its agent crashed or ran out of time."""
+    is_rejected: bool = False
+    """Whether it is spent because the operator, a reviewer or a hook rejected its candidate."""
+
+
+class AttemptPlan(Struct, frozen=True, kw_only=True):
+    """The agent, base and instructions for an attempt that is about to start."""
+
+    task: str
+    agent: str
+    """Its client's name or command line."""
+    base: str
+    based_on: tuple[str, ...] = ()
+    """The candidates of the task's dependencies that the base contains."""
+    initial_change: tuple[str, str] | None = None
+    """A change to continue from, as the commits before and after it."""
+    continues_unfinished: bool = False
+    """Whether that change is what an agent left when it crashed or ran out of time."""
+    extra_prompt: str = ""
+    """Text that is appended to the task in the agent's prompt."""
+    rebases: str | None = None
+    is_race: bool = False
+    """Whether other agents attempt the same task, so that a winner must be chosen."""
+    joins_agent: str = ""
+    """The agent that is already running on the task, if this attempt joins it."""
+    held_for: tuple[str, ...] = ()
+    """Tasks in review that the base contains although the task does not depend on them."""
+    message: str = ""
+    """The commit message of the candidate that it rebases, for an agent that leaves none."""
+    promised_tests: int | None = None
+    """How many tests that candidate adds."""
+    answered: AgentQuestion | None = None
+    """The question whose answer this attempt continues from."""
+
+
+class ClaimHolder(Struct, frozen=True):
+    """Who has claimed a task, and until when."""
+
+    writer: str
+    until_ms: int
+    since_ms: int = 0
+    is_joined: bool = False
+    """Whether someone else has claimed it too."""
+
+    @property
+    def is_worker(self) -> bool:
+        """Whether the holder is a worker rather than an agent that a person started."""
+        return self.writer.partition("/")[2].startswith(WORKER_NAME_PREFIX)
+
+    def blocks_workers(self, task: QueuedTask, now_ms: int) -> bool:
+        """Return whether workers must leave the task to this holder.
+
+        A task file line that names an agent claims the task for that agent. Such a claim does not
+        block workers, which start that agent.
+        """
+        return self.until_ms > now_ms and self.writer.partition("/")[2] != task.assignee
+
+
+class QueueState(Struct, frozen=True, kw_only=True):
+    """Everything that the log records about the queue."""
+
+    tasks: Mapping[str, QueuedTask]
+    candidates: Mapping[str, QueuedCandidate]
+    attempts: tuple[Attempt, ...] = ()
+    holders: Mapping[str, ClaimHolder] = {}
+    passing: frozenset[str] = frozenset()
+    """Trees that passed the tests."""
+    failing: frozenset[str] = frozenset()
+    """Trees that failed the tests and did not pass them on any device."""
+    failures_since_ms: int = 0
+    """Earlier failures are ignored, because the operator then approved a blamed candidate."""
+    test_counts: Mapping[str, Mapping[str, int]] = {}
+    """How many tests ran on each passing tree, by device."""
+    excused: Mapping[str, tuple[str, ...]] = {}
+    """The tests that fail on each passing tree, as they do on the target."""
+    shortfalls: Mapping[str, str] = {}
+    """Trees of the branch that fail because they run too few tests, with a description."""
+    paused: str | None = None
+    """The reason that the operator paused all work, or None if it is not paused."""

@@ -1,0 +1,267 @@
+"""A project's policy for queue runs, read from `.waggle.toml` on the target branch.
+
+The policy is read only from a commit of that branch, so a candidate cannot loosen the rules that
+apply to it, and one that changes the file needs approval. Command-line options can only tighten it.
+"""
+
+from __future__ import annotations
+
+import math
+import shlex
+import tomllib
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta, Struct
+
+from waggle.agents import acp, clients
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.state.task_entries import Line
+from waggle.utils.files import decode_text
+from waggle.utils.globs import filter_matching_paths
+from waggle.utils.text import (
+    describe_validation_error,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.worktree.commits import open_common_git, read_blobs
+
+POLICY_FILE = ".waggle.toml"
+POLICY_BYTES_MAX = 16 * 1024
+COMMANDS_MAX = 16
+GLOBS_MAX = 256
+Dollars = Annotated[float, Meta(ge=0)]
+
+
+class Budget(Struct, frozen=True, kw_only=True):
+    """Spending limits in dollars. None means no limit."""
+
+    night: Dollars | None = None
+    """From noon to noon, across all devices."""
+    task: Dollars | None = None
+    """For all attempts at one task."""
+
+
+class WorkPolicy(Struct, frozen=True, kw_only=True):
+    """A project's requirements for queue runs."""
+
+    tests: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
+    """Commands that must pass, for each candidate and for the branch."""
+    setup: Line | None = None
+    """A command that prepares the tests."""
+    review: Annotated[tuple[Line, ...], Meta(max_length=GLOBS_MAX)] = ()
+    """Globs of paths whose changes need a person's approval. `.waggle.toml` is always included."""
+    agents: Annotated[tuple[Line, ...], Meta(max_length=COMMANDS_MAX)] = ()
+    """The allowed clients, such as `claude` or `codex:MODEL`. If empty, any agent is allowed."""
+    budget: Budget = Budget()
+    signoff: bool = False
+    """Whether landed commits get a `Signed-off-by` trailer for the user who lands them."""
+
+    def explain_required_review(self, changed: Iterable[str]) -> str:
+        """Return why a change to these paths needs a person's approval, or "" if it does not."""
+        protected = filter_matching_paths(changed, (POLICY_FILE, *self.review))
+        return f"it changes {format_truncated_list(protected, 3)}" if protected else ""
+
+
+class LoadedPolicy(Struct, frozen=True, kw_only=True):
+    """A policy with the warnings that loading it produced."""
+
+    policy: WorkPolicy
+    warnings: tuple[str, ...] = ()
+
+
+# --- reading -------------------------------------------------------------------------------------
+
+
+def read_policy(repository: Repository, commit: str) -> LoadedPolicy:
+    """Return the policy in a commit of the target branch, or an empty one if it has no file.
+
+    Unknown settings produce warnings. Raise `invalid`, with the line number, for any other mistake.
+    """
+    row = open_common_git(repository).run("ls-tree", "-z", "--full-tree", commit, "--", POLICY_FILE)
+    if not row:
+        return LoadedPolicy(policy=WorkPolicy())
+    mode, _, blob = row.partition(b"\t")[0].decode().split(" ")
+    if not mode.startswith("100"):
+        raise _make_policy_error(commit, 0, "it is not a regular file")
+    data = read_blobs(repository, [blob])[blob]
+    if len(data) > POLICY_BYTES_MAX:
+        raise _make_policy_error(commit, 0, f"it is larger than {POLICY_BYTES_MAX} bytes")
+    try:
+        text = decode_text(data).replace("\r\n", "\n")
+        document = tomllib.loads(text)
+    except (ValueError, RecursionError) as error:  # invalid UTF-8 or TOML; the message has the line
+        raise _make_policy_error(commit, 0, str(error) or "it is nested too deeply") from error
+    problem = _find_policy_error(document)
+    if problem is not None:
+        raise _make_policy_error(
+            commit,
+            _find_first_matching_line(text, lambda prefix: _find_policy_error(prefix) is not None),
+            problem,
+        )
+    unknown = [
+        f"{POLICY_FILE}, line "
+        f"{_find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
+        f"{sanitize_line(path, 80)} is not a setting in this version"
+        for path in _list_unknown_settings(document)
+    ]
+    return LoadedPolicy(policy=msgspec.convert(document, WorkPolicy), warnings=tuple(unknown))
+
+
+def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
+    place = f", line {line}" if line else ""
+    return WaggleError(
+        "invalid",
+        f"{POLICY_FILE}{place}: {problem}",
+        "Nothing was started. Fix the file on the target branch (currently at "
+        f"{shorten_id(commit)}).",
+    )
+
+
+def _find_policy_error(document: Mapping[str, Any]) -> str | None:
+    """Return a description of the first error in a policy, or None if it is valid."""
+    try:
+        policy = msgspec.convert(document, WorkPolicy)
+    except msgspec.ValidationError as error:
+        return describe_validation_error(error)
+    for glob in policy.review:
+        try:
+            filter_matching_paths((), [glob])
+        except ValueError as error:
+            return f"review: {error}"
+    for agent in policy.agents:
+        if not _is_known_client(agent):
+            client_names = ", ".join(client.name for client in clients.CLIENTS)
+            return (
+                f"agents: {agent!r} is not a known client; use one of {client_names}, or a form "
+                "such as codex:MODEL"
+            )
+    for name, dollars in (("night", policy.budget.night), ("task", policy.budget.task)):
+        if dollars is not None and not math.isfinite(dollars):
+            return f"budget.{name}: {dollars} is not a valid amount; omit it for no limit"
+    return None
+
+
+def _is_known_client(agent: str) -> bool:
+    try:
+        command = clients.resolve_agent_spec(agent)
+        return command.preset or (command.acp and shlex.join(command.argv) in acp.COMMANDS)
+    except WaggleError:  # not a valid command
+        return False
+
+
+def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
+    budget = document.get("budget", {})
+    inner = budget.keys() - {*Budget.__struct_fields__}
+    outer = document.keys() - {*WorkPolicy.__struct_fields__}
+    return sorted([*outer, *(f"budget.{name}" for name in inner)])
+
+
+def _has_unknown_setting(name: str, document: Mapping[str, Any]) -> bool:
+    return name in _list_unknown_settings(document)
+
+
+def _find_first_matching_line(text: str, predicate: Callable[[Mapping[str, Any]], bool]) -> int:
+    """Return the line of the first TOML statement after which `predicate` is true.
+
+    The parser does not report positions. But every prefix that ends with a complete statement is
+    valid TOML, so the line can be found by bisection.
+    """
+    rows = text.split("\n")
+    low, high = 0, len(rows)
+    while high - low > 1:
+        end = middle = (low + high) // 2
+        while (document := _try_parse_toml(rows[:end])) is None:
+            end += 1  # skip to the end of a multi-line list
+        if predicate(document):
+            high = middle
+        else:
+            low = end
+    return high
+
+
+def _try_parse_toml(rows: Sequence[str]) -> dict[str, Any] | None:
+    try:
+        return tomllib.loads("\n".join(rows))
+    except tomllib.TOMLDecodeError:  # the prefix ends inside a statement
+        return None
+
+
+# --- options -------------------------------------------------------------------------------------
+
+
+def tighten_policy(
+    policy: WorkPolicy,
+    *,
+    tests: Sequence[str] = (),
+    setup: str | None = None,
+    review: Sequence[str] = (),
+    agents: Sequence[str] = (),
+    daily_budget: float | None = None,
+    task_budget: float | None = None,
+) -> WorkPolicy:
+    """Return the policy with command-line options added. None of its requirements is dropped.
+
+    Tests and globs are added, `setup` runs after the policy's setup, and the smaller of two budgets
+    applies. `agents` selects the agents to run. Raise `not_allowed` for an agent that the policy
+    does not allow.
+    """
+    for agent in agents:
+        require_allowed_agent(policy, agent)
+    return WorkPolicy(
+        tests=tuple(dict.fromkeys([*policy.tests, *tests])),
+        setup=" && ".join(dict.fromkeys(filter(None, [policy.setup, setup]))) or None,
+        review=tuple(dict.fromkeys([*policy.review, *review])),
+        agents=tuple(agents) or policy.agents,
+        budget=Budget(
+            night=_min_limit(policy.budget.night, daily_budget),
+            task=_min_limit(policy.budget.task, task_budget),
+        ),
+        signoff=policy.signoff,
+    )
+
+
+def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:
+    """Raise `not_allowed` if the policy does not allow `agent`."""
+    if policy.agents and not any(
+        _matches_allowed_agent(allowed, agent) for allowed in policy.agents
+    ):
+        raise WaggleError(
+            "not_allowed",
+            f"{POLICY_FILE} allows only {', '.join(policy.agents)}, not {agent!r}",
+            "Use one of these agents, or change that file on the target branch.",
+        )
+
+
+def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
+    """Describe the settings that differ between two policies."""
+    old, new = _flatten_settings(before), _flatten_settings(after)
+    return "; ".join(
+        f"{name} = {_format_setting(value)}, was {_format_setting(old[name])}"
+        for name, value in new.items()
+        if value != old[name]
+    )
+
+
+def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
+    settings = msgspec.structs.asdict(policy)
+    budget = msgspec.structs.asdict(settings.pop("budget"))
+    return settings | {f"budget.{name}": value for name, value in budget.items()}
+
+
+def _format_setting(value: object) -> str:
+    return "nothing" if value in {None, ()} else msgspec.json.encode(value).decode()
+
+
+def _matches_allowed_agent(allowed: str, agent: str) -> bool:
+    """Return whether `agent` uses the client of `allowed`, and its model if it names one."""
+    permitted, requested = clients.resolve_agent_spec(allowed), clients.resolve_agent_spec(agent)
+    return permitted.client == requested.client and permitted.model in {None, requested.model}
+
+
+def _min_limit(*limits: float | None) -> float | None:
+    return min((limit for limit in limits if limit is not None), default=None)

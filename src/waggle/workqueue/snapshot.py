@@ -1,0 +1,184 @@
+"""A snapshot of the queue: the log's state, the target, and the branches built from them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.log.entry import Agent
+from waggle.merge.tree_merge import MergeCache, write_commits
+from waggle.space import Draft, LocalSpace
+from waggle.state import branch as noted
+from waggle.state.branch import LANDED_MAX, ResultLanded
+from waggle.view.trust import get_trusted_replicas
+from waggle.workqueue import refs, status_cache, target
+from waggle.workqueue.blame import apply_test_count_guard, resolve_blame
+from waggle.workqueue.branch import Branch, build_branches, parse_landed_candidates
+from waggle.workqueue.loader import load_queue_state
+from waggle.workqueue.model import QueueState
+from waggle.workqueue.scheduler import ScheduledTask, compute_task_states
+from waggle.workqueue.target import Target
+from waggle.worktree import commits
+
+_RECORDING_AGENT = Agent(name="waggle-branch")
+"""The author of the entries that record which candidates reached the target."""
+
+
+class Snapshot(Struct, frozen=True, kw_only=True):
+    """One device's view of the log, the target and the integration branch at one moment."""
+
+    queue: QueueState
+    target: Target
+    branch: Branch
+    tasks: Mapping[str, ScheduledTask]
+    """The state of each task."""
+    tips: tuple[str, ...]
+    """The target's commit, followed by the integration branch's commits."""
+    trees: tuple[str, ...]
+    """The tree of each commit in `tips`."""
+    review_branch: Branch
+    """`waggle/review`: the same commits, then the candidates in review and what needs them."""
+    review_tips: tuple[str, ...]
+    review_trees: tuple[str, ...]
+    already_failing: tuple[str, ...] = ()
+    """Tests that fail on the tip of `waggle/next` and are excused because the target fails them."""
+
+    def with_review(self) -> Snapshot:
+        """Return this snapshot with `waggle/review` in place of `waggle/next`."""
+        return replace(
+            self, branch=self.review_branch, tips=self.review_tips, trees=self.review_trees
+        )
+
+    @property
+    def tip(self) -> str:
+        """The integration branch's last commit."""
+        return self.tips[-1]
+
+    @property
+    def is_tested(self) -> bool:
+        """Whether the tip of the branch has passed the tests."""
+        return self.trees[-1] in self.queue.passing
+
+
+def take_snapshot(
+    space: LocalSpace,
+    merge_cache: MergeCache,
+    onto: str,
+    tests: Sequence[str],
+    environ: Mapping[str, str],
+) -> Snapshot:
+    """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates."""
+    repository = space.repository
+    target_branch = target.resolve_target(repository, onto, environ)
+    _record_squashed_landings(space, merge_cache, target_branch)
+    queue_state = load_queue_state(space, tests)
+    recorded = target.filter_still_landed(
+        repository,
+        target_branch.commit,
+        noted.list_landed_candidates(
+            space.view.db, get_trusted_replicas(space.view.db, space.replica)
+        ),
+    )
+    on_target = target.list_landed_candidates(
+        repository, target_branch.commit, queue_state, recorded
+    )
+    if any(result.blame for result in queue_state.candidates.values()):
+        queue_state = resolve_blame(
+            queue_state, refs.find_external_commit(repository, target_branch.commit)
+        )
+    accepted, with_review = build_branches(
+        merge_cache, queue_state, target_branch.commit, on_target
+    )
+    written = write_commits(
+        repository, target_branch.commit, [item.new_commit for item in with_review.commits]
+    )
+    target_tree = commits.get_tree_id(repository, target_branch.commit)
+    tips = (target_branch.commit, *(item.commit for item in written))
+    trees = (target_tree, *(item.tree for item in written))
+    next_index = len(accepted.commits)
+    refs.update_queue_refs(repository, tips[next_index], tips[-1])
+    # Failures on the target itself are not blamed on any candidate.
+    queue_state = replace(
+        queue_state,
+        passing=queue_state.passing | {target_tree},
+        failing=queue_state.failing - {target_tree},
+    )
+    queue_state = apply_test_count_guard(queue_state, with_review, trees)
+    snapshot = Snapshot(
+        queue=queue_state,
+        target=target_branch,
+        branch=accepted,
+        tasks=compute_task_states(queue_state, accepted, space.runtime.now_ms(), with_review),
+        tips=tips[: next_index + 1],
+        trees=trees[: next_index + 1],
+        review_branch=with_review,
+        review_tips=tips,
+        review_trees=trees,
+        already_failing=queue_state.excused.get(trees[next_index], ()),
+    )
+    _save_status_cache(space, snapshot)
+    return snapshot
+
+
+def _record_squashed_landings(
+    space: LocalSpace, merge_cache: MergeCache, current_target: Target
+) -> None:
+    """Record the candidates that reached the target without their trailers, as in a squash merge.
+
+    Prefixes of the branch are checked as a whole, because a single candidate may no longer be
+    recognizable after later ones changed the same lines.
+    """
+    previous = status_cache.load_status(space.store_dir)
+    if (
+        previous is None
+        or previous.onto != current_target.name
+        or previous.base == current_target.commit
+    ):
+        return
+    tips = previous.tips[len(previous.tips) - len(previous.results) :]  # the first may be a revert
+    for length in range(len(tips), 0, -1):
+        if not space.objects.is_readable(tips[length - 1]):
+            return
+        if (
+            merge_cache.open_tree(current_target.commit).merge(previous.base, tips[length - 1])
+            == ()
+        ):
+            git = commits.open_common_git(space.repository)
+            in_history = parse_landed_candidates(
+                [git.run_text("log", "--format=%B", f"{previous.base}..{current_target.commit}")]
+            )
+            unrecorded = [item for item in previous.results[:length] if item not in in_history]
+            if unrecorded:
+                body = ResultLanded(
+                    candidates=tuple(unrecorded[:LANDED_MAX]), commit=current_target.commit
+                )
+                space.append(Draft(body=body), _RECORDING_AGENT)
+            return
+
+
+def _save_status_cache(space: LocalSpace, snapshot: Snapshot) -> None:
+    branch = snapshot.branch
+    status = status_cache.CachedStatus(
+        at_ms=space.runtime.now_ms(),
+        onto=snapshot.target.name,
+        base=snapshot.target.commit,
+        tips=snapshot.tips[1:],
+        tested=snapshot.is_tested,
+        results=branch.candidates,
+        landed=len(branch.landed),
+        unfit=snapshot.review_branch.excluded,
+        stuck=branch.blocked_reason,
+        already_failing=snapshot.already_failing,
+        tasks={
+            task: status_cache.CachedTask(
+                state=scheduled.state,
+                why=scheduled.reason,
+                result=scheduled.candidate,
+                waits_for=scheduled.waits_for,
+            )
+            for task, scheduled in snapshot.tasks.items()
+        },
+    )
+    status_cache.save_status(space.store_dir, status)

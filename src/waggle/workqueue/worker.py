@@ -1,0 +1,583 @@
+"""The worker, which takes tasks, runs agents on them, keeps the branch tested and lands it.
+
+There is no coordinator. Each worker reads the log, makes its own decisions (scheduler.py) and
+records what it does. Concurrent actions are resolved in the same way on every device, so any worker
+can die at any moment and the others continue.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from waggle.agents.events import EventName
+from waggle.errors import WaggleError
+from waggle.state import claims, query_costs
+from waggle.state.costs import compute_spend_since, sum_costs
+from waggle.state.runs import list_run_usage
+from waggle.utils.text import format_local_time
+from waggle.view.trust import get_trusted_replicas, load_scans
+from waggle.workqueue import cleanup
+from waggle.workqueue.attempt_planner import AttemptPlanner
+from waggle.workqueue.attempts import AttemptContext
+from waggle.workqueue.checkpoint_sync import PUSH_INTERVAL_MS, fetch_checkpoint, push_checkpoints
+from waggle.workqueue.gate import BranchTester, Urgency
+from waggle.workqueue.loader import get_vendor
+from waggle.workqueue.model import Attempt, AttemptPlan, ClaimHolder, QueuedTask, QueueState
+from waggle.workqueue.scheduler import (
+    JOIN_DELAY_MS,
+    ScheduledTask,
+    find_active_rebases,
+    find_running_attempt,
+    get_dependency_candidates,
+    get_vendor_backoffs,
+    has_started_since_claim,
+    list_joinable_tasks,
+    list_startable_tasks,
+)
+from waggle.workqueue.snapshot import Snapshot, take_snapshot
+from waggle.workqueue.start_point import find_start_point
+from waggle.workqueue.task_states import record_task_states
+from waggle.workqueue.worker_setup import WorkerConfig, WorkerContext, WorkerSummary
+
+ERRORS_MAX = 3
+"""The worker stops when this many attempts at a task in a row cannot be run or judged."""
+ERROR_PAUSE_S = 30.0
+DISK_BYTES_MIN = 10**9
+"""No agent starts if less disk space than this is free."""
+
+
+class RunningAttempt(Struct):
+    """An attempt that is running on this worker."""
+
+    job: asyncio.Task[None]
+    plan: AttemptPlan
+    authors: set[str]
+    """The agents that are working on it, as `replica/agent`."""
+    attempts: AttemptContext
+    """The context that it was started with. The target's policy may have changed since."""
+    stopped: bool = False
+
+
+class Worker:
+    """A running worker. The event loop runs in one thread, and slow calls run in other threads."""
+
+    def __init__(self, context: WorkerContext, config: WorkerConfig, onto: str) -> None:
+        """Set up the worker. `onto` is the target commit that `config` was built from."""
+        attempts = config.attempts
+        self.context = context
+        self.options = config.options
+        self.attempts = attempts
+        self.running: dict[str, RunningAttempt] = {}
+        """The running attempts, keyed by claim id."""
+        self.wakeup = asyncio.Event()
+        self.started = 0
+        self.branch_tester = BranchTester(
+            attempts.space, attempts.by, config.tests, context.sync, self._notify, self.wakeup
+        )
+        self.planner = AttemptPlanner(attempts.space, config.tests.test_env, context.random_below)
+        self._checkpoints_pushed_ms = 0
+        """When checkpoints were last pushed to the remote."""
+        self._policy_commit = onto
+        """The target commit whose policy was last loaded."""
+        self._policy_error = ""
+        """Why that policy prevents agents from starting, or ""."""
+        self._untrusted_task_count = 0
+        """The number of tasks from untrusted devices that were last reported."""
+        self._reported_block_reason = ""
+        """The last reported reason that no agents start."""
+        self._errors: dict[str, list[WaggleError]] = {}
+        """Why the latest attempts at each task could not be run or judged."""
+        self._snapshot_space = context.open_space()
+
+    async def run(self) -> WorkerSummary:
+        """Process tasks until the end time, or until nothing is left to do."""
+        self._release_stale_claims()
+        await asyncio.to_thread(cleanup.clean_up_killed_worker, self.attempts.options.directory)
+        try:
+            snapshot, pause_s = await self._refresh_and_reload_config()
+            while not self._should_exit(snapshot):
+                self._raise_repeated_error()
+                await self._remove_old_environments(snapshot)
+                push_environ = self.context.environ if self.options.land else None
+                self.branch_tester.test_or_land(
+                    snapshot, push_environ, self._assess_urgency(snapshot)
+                )
+                self._stop_obsolete_attempts(snapshot)
+                await self._start_agents(snapshot)
+                await self._push_checkpoints_if_due(snapshot)
+                with contextlib.suppress(TimeoutError):  # others may have written by then
+                    await asyncio.wait_for(self.wakeup.wait(), self._clamp_to_end_time(pause_s))
+                self.wakeup.clear()  # later events may be missing from the next snapshot
+                snapshot, pause_s = await self._refresh_and_reload_config()
+            for attempt in self.running.values():
+                self._stop_attempt(attempt, "the end time was reached")
+            await self._cancel_running_jobs()
+            snapshot, _ = await self._sync_and_refresh()
+            await asyncio.to_thread(self._remove_finished_task_dirs, snapshot)
+            await self._remove_old_environments(snapshot)
+            landed = tuple(self.branch_tester.landed)
+            return WorkerSummary(snapshot=snapshot, started=self.started, landed=landed)
+        finally:
+            await self._cancel_running_jobs()
+            self._snapshot_space.close()
+
+    def _raise_repeated_error(self) -> None:
+        for errors in self._errors.values():
+            if len(errors) >= ERRORS_MAX:
+                raise errors[-1]
+
+    def _release_stale_claims(self) -> None:
+        """Release the claims of a killed worker with this name, so that its attempts can resume."""
+        space = self.attempts.space
+        stale = claims.list_writer_claims(space.refresh_view(), self._writer, self.context.now_ms())
+        for claim in stale:
+            self.attempts.release_claim(claim.id)
+
+    def _clamp_to_end_time(self, pause_s: float) -> float:
+        """Shorten a pause so that it ends no later than this worker's end time."""
+        end_ms = self.options.until_ms
+        remaining_s = pause_s if end_ms is None else (end_ms - self.context.now_ms()) / 1000
+        return max(0.0, min(pause_s, remaining_s))
+
+    def _stop_attempt(self, attempt: RunningAttempt, reason: str) -> None:
+        self._notify("stopped", f"{reason}; its progress is saved", attempt.plan.task)
+        attempt.stopped = True
+        attempt.job.cancel()
+
+    def _remove_finished_task_dirs(self, snapshot: Snapshot) -> None:
+        busy = self._list_running_tasks()
+        finished = [
+            task
+            for task, scheduled in snapshot.tasks.items()
+            if scheduled.state in {"done", "failed", "dropped"} and task not in busy
+        ]
+        cleanup.remove_task_dirs(self.attempts.options.directory, finished)
+
+    async def _remove_old_environments(self, snapshot: Snapshot) -> None:
+        """Delete the environments of trees that nothing will use again, while no tests run."""
+        attempts = self.attempts
+        has_mixed_configs = any(
+            attempt.attempts is not attempts for attempt in self.running.values()
+        )
+        if (
+            self.branch_tester.is_idle
+            and not attempts.delivery.publishing
+            and not has_mixed_configs
+        ):
+            tips = (snapshot.target.commit, snapshot.tip, snapshot.review_tips[-1])
+            await self.branch_tester.tests.runner.environments.remove_unused(
+                {*tips, *attempts.bases}
+            )
+
+    def _assess_urgency(self, snapshot: Snapshot) -> Urgency:
+        """Let branch tests wait for candidates that are about to arrive, to test them together."""
+        if self.attempts.delivery.under_test:
+            return Urgency(next_may_wait=True, review_may_wait=True)
+        ready = list_startable_tasks(
+            snapshot.queue, self._list_own_tasks(snapshot), self.context.now_ms()
+        )
+        is_blocking = any(find_start_point(snapshot, task) is None for task in ready)
+        # A worker without an end time tests `waggle/review` before it exits.
+        can_test_later = bool(self.running) and self.options.until_ms is None
+        return Urgency(review_may_wait=can_test_later and not is_blocking)
+
+    async def _cancel_running_jobs(self) -> None:
+        """Cancel all attempts and branch tests. The agents' progress is saved."""
+        jobs = [attempt.job for attempt in self.running.values()]
+        for attempt in self.running.values():
+            if not attempt.stopped:  # a second cancellation would interrupt its cleanup
+                attempt.stopped = attempt.job.cancel()
+        if jobs:
+            await asyncio.wait(jobs)
+        await self.branch_tester.stop()
+
+    # --- refreshing ------------------------------------------------------------------------------
+
+    async def _refresh_and_reload_config(self) -> tuple[Snapshot, float]:
+        """Refresh the snapshot and reload `.waggle.toml` if the target moved."""
+        snapshot, pause_s = await self._sync_and_refresh()
+        while snapshot.target.commit != self._policy_commit:
+            self._policy_commit, self._policy_error = snapshot.target.commit, ""
+            try:
+                config = await self.context.reload_config(self._policy_commit)
+            except WaggleError as error:
+                self._policy_error = f"{error.message}. {error.next_step}"
+                break
+            if config is not None:
+                self.options, self.attempts = config.options, config.attempts
+                self.branch_tester.tests = config.tests
+                snapshot, pause_s = await self._sync_and_refresh()  # with the new test commands
+        await self.branch_tester.update_baseline(snapshot)
+        self._warn_about_untrusted_tasks(snapshot)
+        return snapshot, pause_s
+
+    async def _sync_and_refresh(self) -> tuple[Snapshot, float]:
+        pause_s = await asyncio.to_thread(self.context.sync)
+        snapshot = await asyncio.to_thread(self._take_snapshot)
+        if record_task_states(self.attempts.space, self.attempts.by, snapshot):
+            self.wakeup.set()  # the next sync sends it to the others
+        return snapshot, pause_s
+
+    def _take_snapshot(self) -> Snapshot:
+        options = self.options
+        return take_snapshot(
+            self._snapshot_space,
+            self.attempts.merge_cache,
+            options.onto,
+            options.tests,
+            self.context.environ,
+        )
+
+    def _warn_about_untrusted_tasks(self, snapshot: Snapshot) -> None:
+        """Warn when there are more ready tasks from untrusted devices than before."""
+        ready = [
+            snapshot.queue.tasks[item.task]
+            for item in snapshot.tasks.values()
+            if item.state == "ready"
+        ]
+        count = sum(not item.is_trusted for item in ready)
+        if count > self._untrusted_task_count:
+            subject = f"{count} tasks come" if count > 1 else "a task comes"
+            next_step = "if it is yours, run `waggle members trust DEVICE --operator --reason TEXT`"
+            self._notify("warning", f"{subject} from an untrusted device; {next_step}")
+        self._untrusted_task_count = count
+
+    def _should_exit(self, snapshot: Snapshot) -> bool:
+        if self.options.until_ms is not None:
+            return self.context.now_ms() >= self.options.until_ms
+        if self.running or self.wakeup.is_set() or not self.branch_tester.is_idle:
+            return False  # after a wake-up, an agent may have ended since the snapshot
+        may_start = not self._policy_error and not self._is_budget_spent()
+        if may_start and any(self._is_task_pending(snapshot, task) for task in snapshot.tasks):
+            return False
+        may_land = self.branch_tester.has_landable_commits(snapshot)
+        if self.options.land and may_land and not snapshot.branch.blocked_reason:
+            return False
+        if snapshot.branch.blocked_reason or not self.options.tests:
+            return True
+        is_refused = bool(snapshot.branch.commits) and not may_land
+        return snapshot.with_review().is_tested if snapshot.is_tested else is_refused
+
+    def _is_task_pending(self, snapshot: Snapshot, task: str) -> bool:
+        """Return whether this worker can still take a task, or a worker is running it."""
+        scheduled = snapshot.tasks[task]
+        if scheduled.state == "running":
+            return snapshot.queue.holders[task].is_worker
+        return scheduled.state == "ready" and self._may_take_task(snapshot.queue.tasks[task])
+
+    async def _push_checkpoints_if_due(self, snapshot: Snapshot) -> None:
+        """Periodically push the agents' checkpoints, so that other devices can continue them."""
+        now_ms, remote = self.context.now_ms(), snapshot.target.remote
+        if remote is None or now_ms < self._checkpoints_pushed_ms + PUSH_INTERVAL_MS:
+            return
+        local_replica = self.attempts.space.replica
+        checkpoints = [
+            attempt.checkpoint
+            for attempt in snapshot.queue.attempts
+            if attempt.replica == local_replica
+            and attempt.checkpoint
+            and attempt.outcome in {"running", "paused"}
+            and snapshot.tasks[attempt.task].state != "done"
+        ]
+        self._checkpoints_pushed_ms = now_ms
+        if checkpoints:
+            error = await asyncio.to_thread(self._push_checkpoints, remote, checkpoints)
+            if error:
+                self._notify(
+                    "warning",
+                    f"could not push the agents' checkpoints, so they stay on this device: {error}",
+                )
+
+    def _push_checkpoints(self, remote: str, checkpoints: Sequence[str]) -> str | None:
+        with self.context.open_space() as space:
+            return push_checkpoints(space, remote, checkpoints, self.context.environ)
+
+    # --- agents ----------------------------------------------------------------------------
+
+    async def _start_agents(self, snapshot: Snapshot) -> None:
+        """Start agents while there are free job slots and ready tasks."""
+        reason = self._explain_start_blocked(snapshot) or self._explain_usage_limit(snapshot.queue)
+        if reason != self._reported_block_reason:
+            self._reported_block_reason = reason
+            self._notify("warning" if reason else "going_on", reason or "agents can start again")
+        if reason:
+            return
+        joined = [attempt for attempt in self.running.values() if attempt.plan.joins_agent]
+        if len(self.running) >= self.options.jobs and not joined:
+            return
+        tried: set[str] = set()
+        while self._list_available_agents(snapshot.queue) and (
+            scheduled := self._find_next_task(snapshot, tried)
+        ):
+            if len(self.running) >= self.options.jobs:
+                if joined and not any(attempt.stopped for attempt in self.running.values()):
+                    self._stop_attempt(joined[-1], "another task needs the agent")
+                return
+            tried.add(scheduled.task)
+            snapshot = await self._claim_and_start(snapshot.queue.tasks[scheduled.task], scheduled)
+        await self._join_running_tasks(snapshot, self._list_own_tasks(snapshot))
+
+    def _list_own_tasks(self, snapshot: Snapshot) -> dict[str, ScheduledTask]:
+        """Return the ready and running tasks that this worker is allowed to take."""
+        return {
+            task: scheduled
+            for task, scheduled in snapshot.tasks.items()
+            if scheduled.state in {"ready", "running"}
+            and self._may_take_task(snapshot.queue.tasks[task])
+        }
+
+    def _find_next_task(self, snapshot: Snapshot, tried: set[str]) -> ScheduledTask | None:
+        """Return the first task in written order that has a tested commit to start from."""
+        ready = list_startable_tasks(
+            snapshot.queue, self._list_own_tasks(snapshot), self.context.now_ms()
+        )
+        skipped = tried | self._list_running_tasks()
+        fresh = (task for task in ready if task.task not in skipped)
+        return next((task for task in fresh if find_start_point(snapshot, task)), None)
+
+    async def _join_running_tasks(
+        self, snapshot: Snapshot, states: dict[str, ScheduledTask]
+    ) -> None:
+        """Start idle agents on tasks that other agents are already working on."""
+        queue_state, soon_ms = snapshot.queue, self.context.now_ms() + JOIN_DELAY_MS
+        if (
+            not self.options.joins
+            or self.options.race > 1
+            or list_startable_tasks(queue_state, states, soon_ms)
+        ):
+            return
+        while len(self.running) < self.options.jobs and self._list_available_agents(queue_state):
+            joinable_tasks = list_joinable_tasks(
+                queue_state, states, self.context.now_ms(), self.options.until_ms
+            )
+            joinable_tasks = [task for task in joinable_tasks if find_start_point(snapshot, task)]
+            if not joinable_tasks:
+                return
+            scheduled = self.planner.choose_random(joinable_tasks)
+            await self._claim_and_start(
+                queue_state.tasks[scheduled.task],
+                scheduled,
+                find_running_attempt(queue_state, scheduled.task),
+            )
+            del states[scheduled.task]
+
+    def _explain_start_blocked(self, snapshot: Snapshot) -> str:
+        """Return why no agent may start now, or "" if they may."""
+        space = self.attempts.space
+        db = space.refresh_view()
+        trusted = get_trusted_replicas(db, space.replica)
+        if self._policy_error:
+            return self._policy_error
+        if snapshot.queue.paused is not None:
+            return f"work is paused: {snapshot.queue.paused}"
+        if any(
+            scan.wake_timestamp for replica, scan in load_scans(db).items() if replica in trusted
+        ):
+            return (
+                "this device's clock is behind those of other devices; agents start once it is "
+                "corrected"
+            )
+        if self._is_budget_spent():
+            return "the budget is used up; see `waggle cost` for details"
+        if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
+            return "this disk has less than 1 GB free"
+        return ""
+
+    def _may_take_task(self, task: QueuedTask) -> bool:
+        """Return whether a task is trusted, has the requested labels and is within its budget."""
+        if not task.is_trusted or not {*self.options.labels} <= {*task.labels}:
+            return False
+        limit, db = self.options.task_microusd, self.attempts.space.refresh_view()
+        if limit is None:
+            return True
+        task_bills = [
+            *list_run_usage(db, 0, task.id),
+            *query_costs.list_query_usage(db, 0, task.id),
+        ]
+        return (sum_costs(task_bills, ()).cost_microusd or 0) < limit
+
+    def _is_budget_spent(self) -> bool:
+        """Return whether the agents' cost has reached the budget."""
+        limit, space = self.options.budget_microusd, self.attempts.space
+        if limit is None:
+            return False
+        db = space.refresh_view()
+        return (
+            compute_spend_since(db, self.options.since_ms, get_trusted_replicas(db, space.replica))
+            >= limit
+        )
+
+    def _list_available_agents(self, queue_state: QueueState) -> list[str]:
+        """Return the agents whose clients are not at a usage limit on this device."""
+        backoffs = get_vendor_backoffs(
+            queue_state.attempts, self.attempts.space.replica, self.context.now_ms()
+        )
+        return [agent for agent in self.options.agents if get_vendor(agent) not in backoffs]
+
+    def _explain_usage_limit(self, queue_state: QueueState) -> str:
+        """Return until when all clients are at a usage limit, or "" if one is available."""
+        if self._list_available_agents(queue_state):
+            return ""
+        backoffs = get_vendor_backoffs(
+            queue_state.attempts, self.attempts.space.replica, self.context.now_ms()
+        )
+        ends_ms = min(backoffs[get_vendor(agent)] for agent in self.options.agents)
+        reason = "each is at a usage limit, or exited immediately without changes twice in a row"
+        return f"no agent can start before {format_local_time(ends_ms)}: {reason}"
+
+    async def _claim_and_start(
+        self, task: QueuedTask, scheduled: ScheduledTask, joined_attempt: Attempt | None = None
+    ) -> Snapshot:
+        """Claim a task, check that no other claim was earlier, and start an agent on it.
+
+        `joined_attempt` is the attempt that the agent joins, if any. Return the snapshot taken
+        after the claim.
+        """
+        space = self.attempts.space
+        claim = self.attempts.claim_task(
+            task.id, () if joined_attempt else self._list_replaceable_claims(task)
+        )
+        if len(get_trusted_replicas(space.refresh_view(), space.replica)) > 1:
+            # A sync fetches before it pushes, so concurrent claims are only seen on the next one.
+            await asyncio.to_thread(self.context.sync)
+        snapshot, _ = await self._sync_and_refresh()
+        start = find_start_point(snapshot, scheduled)
+        reason = snapshot.review_branch.excluded.get(scheduled.candidate_to_rebase or "", "")
+        available = self._list_available_agents(
+            snapshot.queue
+        )  # one may have reached its limit meanwhile
+        if (
+            start is None
+            or not available
+            or not self._has_won_claim(
+                snapshot, task.id, claim, position=1 if joined_attempt else 0
+            )
+            or (
+                scheduled.candidate_to_rebase
+                and find_active_rebases(snapshot.queue, snapshot.review_branch).get(reason)
+                != task.id
+            )
+            or (
+                joined_attempt is None
+                and not await asyncio.to_thread(self.context.reserve, task.id)
+            )
+        ):
+            self.attempts.release_claim(claim)
+            return snapshot
+        remote = snapshot.target.remote
+        last = [item for item in snapshot.queue.attempts if item.task == task.id][-1:]
+        if last and remote and not joined_attempt:
+            await asyncio.to_thread(fetch_checkpoint, space, remote, last[0], self.context.environ)
+        busy = [item.plan.agent for item in self.running.values()]
+        plan = self.planner.plan_attempt(
+            snapshot, scheduled, start, available, busy, joined_attempt
+        )
+        plans = (
+            self.planner.plan_race(plan, self.options.race, available)
+            if self.options.race > 1
+            else []
+        )
+        authors = set[str]()
+        job = asyncio.create_task(self._run_claimed_attempts(plans or [plan], claim, authors))
+        self.running[claim] = RunningAttempt(job, plan, authors, self.attempts)
+        self.started += max(1, len(plans))
+        return snapshot
+
+    def _list_replaceable_claims(self, task: QueuedTask) -> list[str]:
+        """Return the claims on a task that no longer block this worker."""
+        now_ms = self.context.now_ms()
+        return [
+            claim.id
+            for claim in claims.list_unreleased_claims(self.attempts.space.refresh_view(), task.id)
+            if claim.by == self._writer
+            or not ClaimHolder(claim.by, claim.ends_ms).blocks_workers(task, now_ms)
+        ]
+
+    def _has_won_claim(self, snapshot: Snapshot, task: str, claim: str, position: int) -> bool:
+        """Return whether `claim` is at `position` among the claims on a task that is still open."""
+        scheduled = snapshot.tasks.get(task)
+        active_claims = claims.list_active_claims(
+            self.attempts.space.refresh_view(), task, self.context.now_ms()
+        )
+        if scheduled is None or scheduled.state not in {"running", "ready"}:
+            return False
+        if [other.id for other in active_claims[position : position + 1]] != [claim]:
+            return False
+        return position > 0 or not self._has_other_worker_started(snapshot, task)
+
+    def _has_other_worker_started(self, snapshot: Snapshot, task: str) -> bool:
+        others = {
+            claim.by.partition("/")[0]: claim.at
+            for claim in claims.list_active_claims(
+                self.attempts.space.refresh_view(), task, self.context.now_ms()
+            )
+            if claim.by != self._writer
+        }
+        return has_started_since_claim(snapshot.queue, task, others)
+
+    async def _run_claimed_attempts(
+        self, plans: Sequence[AttemptPlan], claim: str, authors: set[str]
+    ) -> None:
+        renewing, task = asyncio.create_task(self.attempts.keep_claim_alive(claim)), plans[0].task
+        try:
+            if len(plans) > 1:
+                await self.attempts.run_race(plans, authors)
+            else:
+                await self.attempts.run_attempt(plans[0], authors)
+            self._errors.pop(task, None)
+        except WaggleError as error:
+            self._notify("warning", f"{error.message}. {error.next_step}", task)
+            errors = self._errors.setdefault(task, [])
+            errors.append(error)
+            if len(errors) < ERRORS_MAX:  # the network may recover
+                await asyncio.sleep(ERROR_PAUSE_S * len(errors) ** 2)
+        finally:
+            renewing.cancel()
+            self.attempts.release_claim(claim)
+            if not plans[0].joins_agent:
+                await asyncio.shield(asyncio.to_thread(self.context.unreserve, task))
+            self.running.pop(claim, None)
+            self.wakeup.set()
+
+    def _list_running_tasks(self) -> set[str]:
+        """Return the tasks that this worker's agents are working on."""
+        return {attempt.plan.task for attempt in self.running.values()}
+
+    def _stop_obsolete_attempts(self, snapshot: Snapshot) -> None:
+        """Stop agents whose task was finished or dropped, or whose dependencies have changed."""
+        for attempt in self.running.values():
+            if attempt.stopped:
+                continue
+            task = attempt.plan.task
+            scheduled = snapshot.tasks[task]
+            candidate = snapshot.queue.candidates.get(scheduled.candidate or "")
+            # A blamed candidate may be back only to be retested, so its rebase continues.
+            is_finished = candidate is not None and (
+                candidate.id != attempt.plan.rebases or candidate.approved
+            )
+            if scheduled.state == "dropped":
+                self._stop_attempt(attempt, "the task was dropped or removed")
+            elif is_finished and candidate and candidate.author not in attempt.authors:
+                is_local = candidate.author.startswith(f"{self.attempts.space.replica}/")
+                finished_by = "by another agent" if is_local else "on another device"
+                self._stop_attempt(attempt, f"the task was finished {finished_by}")
+            elif get_dependency_candidates(snapshot.review_branch, snapshot.queue.tasks[task]) != {
+                *attempt.plan.based_on
+            }:
+                self._stop_attempt(
+                    attempt, "a change that it was based on is no longer on the branch"
+                )
+
+    # --- reporting -------------------------------------------------------------------------------
+
+    @property
+    def _writer(self) -> str:
+        return f"{self.attempts.space.replica}/{self.attempts.by.name}"
+
+    def _notify(self, event: EventName, message: str, task: str = "") -> None:
+        self.context.notify(event, message, task)

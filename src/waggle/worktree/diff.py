@@ -1,0 +1,323 @@
+"""A candidate's changes, as a list of files and as a patch that the candidate cannot influence.
+
+Attributes (`*.py -diff`), diff drivers and git settings are ignored, because what a person sees
+before applying a candidate must be exactly what is applied.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+import msgspec
+from msgspec import Struct
+
+from waggle.errors import WaggleError
+from waggle.git.locate import Repository
+from waggle.utils.globs import filter_matching_paths
+from waggle.utils.model import Model
+from waggle.worktree import commits
+from waggle.worktree.commits import (
+    LINK,
+    FileChange,
+    list_file_changes,
+    open_common_git,
+    read_blobs,
+    to_display_path,
+)
+
+_BINARY_SIGNATURES = (
+    b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"\0\0\1\0", b"PK\3\4",
+    b"\x1f\x8b\x08", b"\xfd7zXZ\0", b"\x28\xb5\x2f\xfd", b"wOFF\0", b"wOF2\0", b"\0\1\0\0",
+    b"OTTO\0", b"\x7fELF", b"\0asm", b"MZ\x90\0", b"\xca\xfe\xba\xbe", b"\xcf\xfa\xed\xfe",
+    b"SQLite format 3\0", b"\x93NUMPY", b"\0\0\0\x20ftyp",
+)  # fmt: skip
+"""The signatures of images, archives, fonts and executables.
+
+Any other file is shown as text. A heuristic based on non-text bytes would let a candidate hide code
+by putting such bytes in a comment. GIF is not listed, because a script can start with its
+signature.
+"""
+PROMPT_DIFF_CHARS_MAX = 20_000
+"""The maximum length of a diff in an agent's prompt."""
+_INDEX_LINE = re.compile(rb"^index ([0-9a-f]+)\.\.([0-9a-f]+)", re.MULTILINE)
+
+
+def build_patch(
+    repository: Repository, base: str | None, commit: str, *, text: bool = False
+) -> bytes:
+    """Return the diff between two commits like `git diff`, with every byte of every text file.
+
+    A known binary format is summarized in one line unless `text` is set.
+    """
+    raw = commits.run_diff_tree(repository, base, commit, "-p", "-M", "--text", "--no-color")
+    if text or b"\0" not in raw:
+        return raw
+    parts = {part: _find_binary_blob(part) for part in split_patch_by_file(raw)}
+    contents = read_blobs(repository, [blob_id for blob_id in parts.values() if blob_id])
+    return b"".join(
+        _omit_binary_content(part)
+        if contents.get(blob, b"").startswith(_BINARY_SIGNATURES)
+        else part
+        for part, blob in parts.items()
+    )
+
+
+def split_patch_by_file(raw: bytes) -> Iterator[bytes]:
+    """Yield each file's part of a patch. Content lines cannot be mistaken for a file header."""
+    start = 0
+    while start < len(raw):
+        next_header = raw.find(b"\ndiff --git ", start)
+        end = len(raw) if next_header < 0 else next_header + 1
+        yield raw[start:end]
+        start = end
+
+
+def _find_binary_blob(part: bytes) -> str:
+    """Return the blob ID for a file's part of a patch, or "" if the part contains no NUL."""
+    match = _INDEX_LINE.search(part) if b"\0" in part else None
+    if match is None:
+        return ""
+    old, new = match.groups()
+    return (old if new.strip(b"0") == b"" else new).decode()
+
+
+def _omit_binary_content(part: bytes) -> bytes:
+    """Return a file's part of a patch with its content replaced by a one-line summary."""
+    header, _, content = part.partition(b"\n@@ ")
+    return header + b"\nbinary, %d bytes of difference: --text shows them\n" % len(content)
+
+
+def build_diffstat(repository: Repository, base: str | None, commit: str) -> bytes:
+    """Return the size of the change per file, like `git diff --stat`."""
+    return commits.run_diff_tree(repository, base, commit, "--stat", "-M", "--text")
+
+
+def format_change_size(repository: Repository, base: str | None, commit: str) -> str:
+    """Return the size of a change as text, such as `2 files, +9 -2`."""
+    rows = commits.run_diff_tree(repository, base, commit, "--numstat", "-M", "--text").splitlines()
+    counts = [row.split(b"\t")[:2] for row in rows]  # dashes for a binary file
+    added, removed = (
+        sum(int(count[side].replace(b"-", b"0")) for count in counts) for side in (0, 1)
+    )
+    return f"{len(rows)} file{'s' * (len(rows) != 1)}, +{added} -{removed}"
+
+
+def count_changed_lines(
+    repository: Repository, base: str | None, commit_ids: Sequence[str]
+) -> Mapping[str, tuple[int, int]]:
+    """Return the number of added and removed lines for each of `commit_ids`."""
+    if base is None or not commit_ids:
+        return {}
+    for commit_id in commit_ids:
+        commits.check_tree_size(repository, base, commit_id)
+    query = "".join(f"{commit_id} {base}\n" for commit_id in commit_ids).encode()
+    diff_args = ("diff-tree", "-r", "--stdin", "--no-ext-diff", "--no-textconv", "--numstat", "-M")
+    counts = dict.fromkeys(commit_ids, (0, 0))
+    commit = ""
+    for row in (
+        open_common_git(repository)
+        .run(*diff_args, "--text", data=query)
+        .decode(errors="replace")
+        .splitlines()
+    ):
+        fields = row.split("\t")
+        if len(fields) == 1:
+            commit = row
+        elif fields[0].isdecimal() and commit in counts:
+            added, removed = counts[commit]
+            counts[commit] = added + int(fields[0]), removed + int(fields[1])
+    return counts
+
+
+def format_diff_for_prompt(repository: Repository, before: str, after: str) -> str:
+    """Return a diff for an agent's prompt, truncated if it is long, or "" if it is unreadable."""
+    with contextlib.suppress(WaggleError):  # the agent then works without the diff
+        text = commits.run_diff_tree(repository, before, after, "-p", "-M").decode(errors="replace")
+        return (
+            text
+            if len(text) <= PROMPT_DIFF_CHARS_MAX
+            else f"{text[:PROMPT_DIFF_CHARS_MAX]}\n[truncated]"
+        )
+    return ""
+
+
+def is_same_change(repository: Repository, first: tuple[str, str], second: tuple[str, str]) -> bool:
+    """Return whether two pairs of commits differ by the same lines, wherever those lines are."""
+    git = commits.open_common_git(repository)
+    try:
+        patches = [
+            commits.run_diff_tree(repository, *pair, "-p", "-U0") for pair in (first, second)
+        ]
+        ids = [git.run("patch-id", "--stable", data=patch).split()[:1] for patch in patches]
+    except WaggleError:  # one of them is unreadable, so they cannot be compared
+        return False
+    return ids[0] == ids[1]
+
+
+# --- --- Sensitive files -----------------------------------------------------------------------------
+# Files that the user's own tools obey or run. The user is warned before they enter the working
+# tree.
+#
+# A candidate's code runs only when someone runs it. These files take effect just by existing: an
+# agent's hook at its next start, an editor's task when the directory is opened, CI after a push.
+
+EXECUTABLE = "100755"
+
+
+class SensitiveFileKind(Struct, frozen=True, kw_only=True):
+    """A category of sensitive files."""
+
+    description: str
+    """The effect of such a file, as a phrase that follows its path."""
+    globs: tuple[str, ...]
+    """All-lowercase patterns match case-insensitively."""
+    needs_confirmation: bool = True
+    """Whether the file takes effect automatically, so that the user must confirm it first."""
+
+
+SENSITIVE_FILE_KINDS = (
+    SensitiveFileKind(
+        description="lists programs that your coding agents start",
+        globs=("**/.mcp.json", "**/mcp.json", "**/mcp_config.json"),
+    ),
+    SensitiveFileKind(
+        description="your coding agents follow its instructions",
+        globs=(
+            "**/.claude/**", "**/claude.md", "**/claude.local.md", "**/agents.md",
+            "**/agents.override.md", "**/.agents/**", "**/.codex/**", "**/.gemini/**",
+            "**/gemini.md", "**/.qwen/**", "**/qwen.md", "**/opencode.json", "**/opencode.jsonc",
+            "**/.opencode/**", "**/.cursor/**", "**/.cursorrules", "**/.aider.conf.yml",
+            ".github/copilot-instructions.md", ".github/instructions/**", ".github/prompts/**",
+            ".github/agents/**", ".github/hooks/**",
+            "**/.windsurf/**", "**/.windsurfrules", "**/.clinerules", "**/.clinerules/**",
+            "**/.roo/**", "**/.roorules", "**/.continue/**", "**/.kiro/**", "**/.junie/**",
+            "**/.amazonq/**", "**/.augment/**", "**/.goosehints", "**/.crush.json",
+        ),
+    ),
+    SensitiveFileKind(
+        description="your CI runs it with its secrets after a push",
+        globs=(
+            ".github/workflows/**", "**/.github/actions/**", "**/action.yml", "**/action.yaml",
+            ".gitlab-ci.yml", ".gitlab/**", ".circleci/**", ".travis.yml", "azure-pipelines.yml",
+            ".azure-pipelines/**", "bitbucket-pipelines.yml", ".buildkite/**", ".drone.yml",
+            ".woodpecker.yml", ".woodpecker/**", ".forgejo/workflows/**", ".gitea/workflows/**",
+            ".cirrus.yml", "appveyor.yml", ".appveyor.yml", "**/jenkinsfile",
+        ),
+    ),
+    SensitiveFileKind(
+        description="configures your editor, which may run commands from it",
+        globs=(
+            "**/.vscode/**", "**/*.code-workspace", "**/.idea/**", "**/.fleet/**", "**/.zed/**",
+            "**/.vimrc", "**/.exrc", "**/.nvimrc", "**/.nvim.lua", "**/.dir-locals.el",
+            "**/.devcontainer/**", "**/.devcontainer.json", "**/*.sublime-project",
+        ),
+    ),
+    SensitiveFileKind(
+        description="git runs it if hooks are set up",
+        globs=(
+            "**/.githooks/**", "**/.husky/**", "**/.pre-commit-config.yaml", "**/lefthook.yml",
+            "**/.lefthook.yml", "**/.lefthook/**", "**/.overcommit.yml",
+        ),
+    ),
+    SensitiveFileKind(
+        description="configures git, including what it shows as changed",
+        globs=("**/.gitattributes", ".gitmodules", "**/.gitconfig"),
+        needs_confirmation=False,
+    ),
+    SensitiveFileKind(
+        description="your shell loads it when you enter the directory",
+        globs=(
+            "**/.envrc", "**/.tool-versions", "**/mise.toml", "**/.mise.toml", "**/mise.local.toml",
+            "**/.mise/**", "**/.autoenv", "**/.autoenv.zsh", "**/.env.fish",
+        ),
+    ),
+    SensitiveFileKind(
+        description="configures your package manager",
+        globs=(
+            "**/.npmrc", "**/.yarnrc", "**/.yarnrc.yml", "**/.yarn/**", "**/.pnpmfile.cjs",
+            "**/.cargo/config.toml", "**/.cargo/config", "**/pip.conf",
+        ),
+    ),
+    SensitiveFileKind(
+        description="runs when the project is installed or tested",
+        globs=("**/setup.py", "**/conftest.py", "**/sitecustomize.py", "**/*.pth", "**/build.rs"),
+        needs_confirmation=False,
+    ),
+)  # fmt: skip
+"""A path belongs to the first kind that matches it."""
+
+
+class Obeyed(Model, frozen=True, kw_only=True):
+    """A file that one of the user's tools obeys or runs."""
+
+    path: str
+    why: str
+    asks: bool
+
+
+def find_sensitive_files(
+    changes: Iterable[FileChange], read_blob: Callable[[str], bytes]
+) -> list[Obeyed]:
+    """Return the changed files that the user's tools would obey or run."""
+    sensitive_files = []
+    for change in changes:
+        if change.is_deleted or change.is_submodule:
+            continue
+        classification = _classify_by_content(change, read_blob) or _classify_by_path(change.path)
+        if classification is None and change.mode == EXECUTABLE != change.old_mode:
+            classification = "is now executable", False
+        if classification is not None:
+            sensitive_files.append(
+                Obeyed(
+                    path=to_display_path(change.path), why=classification[0], asks=classification[1]
+                )
+            )
+    return sensitive_files
+
+
+def find_sensitive_files_in_commit(
+    repository: Repository, base: str | None, commit: str
+) -> list[Obeyed]:
+    """Return the files changed by `commit` that the user's tools would obey or run."""
+    return find_sensitive_files(
+        list_file_changes(repository, base, commit),
+        lambda blob: read_blobs(repository, [blob])[blob],
+    )
+
+
+def _classify_by_path(path: str) -> tuple[str, bool] | None:
+    return next(
+        (
+            (kind.description, kind.needs_confirmation)
+            for kind in SENSITIVE_FILE_KINDS
+            if filter_matching_paths([path], kind.globs)
+        ),
+        None,
+    )
+
+
+def _classify_by_content(
+    change: FileChange, read_blob: Callable[[str], bytes]
+) -> tuple[str, bool] | None:
+    if change.mode == LINK:
+        target = read_blob(change.blob).decode(errors="replace")
+        resolved = posixpath.normpath(posixpath.join(posixpath.dirname(change.path), target))
+        if posixpath.isabs(target) or resolved == ".." or resolved.startswith("../"):
+            return f"is a symlink that points outside the repository, to {target}", True
+    elif posixpath.basename(change.path) == "package.json":
+        old_scripts = {} if change.is_new else _parse_package_scripts(read_blob(change.old_blob))
+        if _parse_package_scripts(read_blob(change.blob)) != old_scripts:
+            return "changes the scripts that your package manager runs", False
+    return None
+
+
+def _parse_package_scripts(text: bytes) -> object:
+    """Return the scripts in a package.json. An invalid file has none, since none would run."""
+    try:
+        manifest = msgspec.json.decode(text)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return {}
+    return manifest.get("scripts") or {} if isinstance(manifest, dict) else {}
