@@ -2,7 +2,7 @@
 
     python -m bench repair [--seeds 20] [--out docs/benchmarks/repair.md]
 
-Each honest strategy runs with each seed on each program in ``tests/repair/programs`` and on the
+Each honest strategy runs with each seed on each program in ``tests/e2e/repair/programs`` and on the
 demo project. The programs are newly written in the style of QuixBugs (D. Lin, J. Koppel, A. Chen
 and A. Solar-Lezama, SPLASH Companion 2017). A repair is *plausible* if it passes the tests that the
 agent saw, and *right* if it also passes the held-out tests.

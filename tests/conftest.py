@@ -18,7 +18,7 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import Phase, settings
-from tests.git.memory import MemoryRepo
+from tests.support.git.memory import MemoryRepo
 
 from waggle.commands.device.init import initialize_store
 from waggle.git.locate import Repository, find_repository
@@ -329,8 +329,11 @@ def space(world: World) -> LocalSpace:
     return world.open_space()
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the tests marked `long` first."""
+    """Mark each test with its directory's name, and run the tests marked `long` first."""
+    for item in items:
+        item.add_marker(item.path.relative_to(Path(__file__).parent).parts[0])
     items.sort(key=lambda item: item.get_closest_marker("long") is None)
 
 

@@ -40,14 +40,14 @@ SOURCES = {
     "choice": "choice/*.py", "state": "state/*.py", "log": "log/*.py", "history": "history/*.py",
     "sync/rate_limit.py": "sync/rate_limit.py", "worktree/apply.py": "worktree/apply.py",
 }  # fmt: skip
-COMPATIBILITY_TESTS = "tests/test_kept.py"
+COMPATIBILITY_TESTS = "tests/unit/test_compatibility.py"
 """Tests that inspect modules without executing their lines."""
 TESTS = (
     "tests/choice", "tests/state", "tests/log", "tests/store", "tests/laws", "tests/worktree",
-    "tests/sessions", "tests/sync/test_manners.py", "tests/sync/test_rewritten.py",
-    "tests/faces/test_applying.py", "tests/faces/test_completion.py", "tests/faces/test_costs.py",
-    "tests/faces/test_facts.py", "tests/faces/test_keys.py", "tests/faces/test_members.py",
-    "tests/faces/test_tasks.py", "tests/ops/test_stats.py", COMPATIBILITY_TESTS,
+    "tests/sessions", "tests/unit/sync/test_rate_limit.py", "tests/integration/sync/test_rewritten.py",
+    "tests/integration/cli/test_apply.py", "tests/integration/cli/test_completion.py", "tests/integration/cli/test_costs.py",
+    "tests/integration/cli/test_facts.py", "tests/integration/cli/test_idempotency_keys.py", "tests/integration/cli/test_members.py",
+    "tests/integration/cli/test_tasks.py", "tests/unit/commands/test_stats.py", COMPATIBILITY_TESTS,
 )  # fmt: skip
 TESTS_S = 30.0
 LIMIT_S = 240.0

@@ -1,4 +1,4 @@
-"""Generates offer.json, from which `waggle mcp` lists its tools without importing them.
+"""Generates schema_cache.json, from which `waggle mcp` lists its tools without importing them.
 
 `make generate` writes the output into the MCP package.
 """

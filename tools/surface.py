@@ -135,7 +135,7 @@ def _describe_schema(subject: str, schema: Mapping[str, Any], *, is_input: bool)
 
 
 def _describe_public_names() -> Iterator[str]:
-    for name in vars(waggle)["_PLACES"]:
+    for name in vars(waggle)["_EXPORT_MODULES"]:
         value = getattr(waggle, name)
         yield f"waggle.{name}"
         if isinstance(value, type):

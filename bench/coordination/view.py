@@ -49,7 +49,7 @@ class Candidate(Struct, frozen=True, eq=False):
 class TaskState:
     """One task, as a view sees it."""
 
-    __slots__ = ("claims", "failed", "retry_at", "results")
+    __slots__ = ("claims", "failed", "results", "retry_at")
 
     def __init__(self) -> None:
         self.results: list[Candidate] = []

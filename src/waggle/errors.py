@@ -72,7 +72,7 @@ class WaggleError(Exception):
         status: int = 0,
         fault: str = "",
         definite: bool = True,
-        completed: bool = False,
+        done: bool = False,
     ) -> None:
         if code:
             description = cls.__doc__ or ""
@@ -81,7 +81,7 @@ class WaggleError(Exception):
                 fault=fault,
                 meaning=description,
                 definite=definite,
-                completed=completed,
+                completed=done,
             )
             _CLASS_BY_CODE[code] = cls
 

@@ -229,13 +229,13 @@ class LocalSpace:
                 self.store_dir, journal, runtime.entropy, runtime.now_ms(), reclaimed
             )
 
-    def restart_as_new_replica(self, replica: str, surviving: Sequence[PendingLine]) -> None:
-        """Switch to a new replica if `replica` is still the writer, and re-append `surviving`."""
+    def restart_as_new_replica(self, replica: str, kept: Sequence[PendingLine]) -> None:
+        """Switch to a new replica if `replica` is still the writer, and re-append `kept`."""
         with hold_lock(self.store_dir, "seal"):
             self.journal.reload_replica()
             if self.journal.replica != replica:
                 return
-            runtime, reclaimed = self.runtime, {self.name: surviving}
+            runtime, reclaimed = self.runtime, {self.name: kept}
             self._owner = identity.rotate_identity(
                 self.store_dir, self.journal, runtime.entropy, runtime.now_ms(), reclaimed
             )
@@ -304,11 +304,11 @@ class LocalSpace:
         validate_body(self.updater.decoders[kind], encoded)
         return PendingLine(encoded, draft.key, draft.content, draft.commits)
 
-    def scan_for_secrets(self, text: str, *, location: str) -> Sequence[SecretFinding]:
+    def scan_for_secrets(self, text: str, *, place: str) -> Sequence[SecretFinding]:
         """Return the suspected secrets in `text`, including this device's own secret values."""
         from waggle.secretscan.scanner import scan_text
 
-        return scan_text(text, location=location, local_secrets=self._local_secrets.get_values())
+        return scan_text(text, location=place, local_secrets=self._local_secrets.get_values())
 
     def _quarantine_if_secret(
         self, draft: Draft, item: PendingLine, local_secrets: Mapping[str, str]

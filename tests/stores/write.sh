@@ -1,5 +1,5 @@
 #!/bin/sh
-# Write a small store with some version of waggle and keep it for tests/test_stores.py:
+# Write a small store with some version of waggle and keep it for tests/integration/store/test_legacy_stores.py:
 #
 #     sh tests/stores/write.sh BIN NAME      # BIN holds that version's `waggle`; NAME: its commit
 #

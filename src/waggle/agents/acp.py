@@ -13,7 +13,7 @@ from waggle.utils.process import STOPS_CHILDREN_ENV
 
 PREFIX = "acp:"
 """The prefix that marks a command as an ACP agent."""
-_ACP_CLIENT_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "speak_acp.py")
+_ACP_CLIENT_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "acp_client.py")
 _PACKAGE_RUNNERS = frozenset({"npx", "uvx", "bunx"})
 _CLIENT_BY_ADAPTER = {
     "claude-agent-acp": "claude",

@@ -588,7 +588,7 @@ async def _run_agent_and_exit(args: argparse.Namespace, prompt: str) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="speak_acp.py")
+    parser = argparse.ArgumentParser(prog="acp_client.py")
     parser.add_argument(
         "--free", action="store_true", help="allow everything (for use in a sandbox)"
     )

@@ -87,4 +87,4 @@ def shorten_text(text: str, chars_max: int) -> str:
 
 
 def _may_hold_secret(space: LocalSpace, *texts: str) -> bool:
-    return any(space.scan_for_secrets(text, location="report") for text in set(texts))
+    return any(space.scan_for_secrets(text, place="report") for text in set(texts))

@@ -206,7 +206,7 @@ class TranscriptReader:
             _parse_aider_line(self, text)
         self._lines.append(sanitize_line(text))
         if self._parse_event is None or self.summary.error is None:
-            self.update_summary(last_words="\n".join(self._lines))
+            self.update_summary(last_message="\n".join(self._lines))
         if self._parse_event is not None or (self._client and self.summary.tokens is None):
             return None  # a notice from the client, not from its model
         return sanitize_line(text)
@@ -224,7 +224,7 @@ class TranscriptReader:
 
     def record_last_message(self, message: object) -> None:
         """Record the client's last message, replacing any output that followed it."""
-        self.update_summary(last_words=sanitize_line(message, MESSAGE_CHARS_MAX), trouble=None)
+        self.update_summary(last_message=sanitize_line(message, MESSAGE_CHARS_MAX), error=None)
 
     def record_message(self, message: object) -> str:
         """Record a message from the model, and return it as the current activity."""
@@ -237,7 +237,7 @@ class TranscriptReader:
         """Record a tool call, and return a short description of it."""
         self.has_model_replied = True
         self.final_message.close_message()
-        self.update_summary(trouble=None)
+        self.update_summary(error=None)
         for names, verb, fields in _TOOL_DESCRIPTIONS:
             if tool.lower() in names:
                 value = next((tool_input[field] for field in fields if tool_input.get(field)), "")
@@ -257,7 +257,7 @@ class TranscriptReader:
         if until_ms is None:
             until_ms = _parse_reset_time(text, self._now())
         self.update_summary(
-            last_words=text, trouble=ClientFailure(kind=kind, message=text, until_ms=until_ms)
+            last_message=text, error=ClientFailure(kind=kind, message=text, until_ms=until_ms)
         )
         return sanitize_line(text)
 

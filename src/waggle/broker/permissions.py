@@ -74,7 +74,7 @@ class SandboxedAgent(Struct, frozen=True, kw_only=True):
 
 
 _FILTERED_MODULES = (runs, agent_questions, facts, tasks, remarks, candidates, rulings, projection)
-_FILTER_SQL = "".join(owner.VEIL for owner in _FILTERED_MODULES)
+_FILTER_SQL = "".join(owner.SANDBOX_VIEWS_SQL for owner in _FILTERED_MODULES)
 """Temporary views that hide what other agents wrote since the race began, and all candidates but
 the viewer's own. SQLite resolves temporary names first, so no query can bypass them.
 """

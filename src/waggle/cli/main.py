@@ -132,7 +132,7 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     }
     session = SessionOptions(**session_values)
     on_event, finish = _create_event_listener(operation, as_json=as_json)
-    context = open_context(listen=on_event, **common)
+    context = open_context(on_event=on_event, **common)
     if not as_json:
         context.on_output = forward_output
     if not as_json and sys.stdin.isatty() and sys.stderr.isatty():

@@ -321,9 +321,9 @@ class EffectDirectory:
     def _redact_outcome(self, outcome: EffectOutcome) -> EffectOutcome:
         """Return `outcome` without output that is long or looks like a secret, which stays local."""
         is_long = len(outcome.out) > OUT_CHARS_MAX
-        if is_long or (outcome.out and self._space.scan_for_secrets(outcome.out, location="out")):
+        if is_long or (outcome.out and self._space.scan_for_secrets(outcome.out, place="out")):
             outcome = msgspec.structs.replace(outcome, out="", kept=True)
-        if outcome.said and self._space.scan_for_secrets(outcome.said, location="said"):
+        if outcome.said and self._space.scan_for_secrets(outcome.said, place="said"):
             outcome = msgspec.structs.replace(outcome, said="")
         return outcome
 

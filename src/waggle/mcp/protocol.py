@@ -64,7 +64,9 @@ _STOPPED_MESSAGE = (
 
 def load_schema_cache() -> Message:
     """Return the server instructions and tool schemas that `make generate` wrote."""
-    with open(os.path.join(os.path.dirname(__file__), "offer.json"), encoding="utf-8") as file:
+    with open(
+        os.path.join(os.path.dirname(__file__), "schema_cache.json"), encoding="utf-8"
+    ) as file:
         cache: Message = json.load(file)
     return cache
 

@@ -45,13 +45,13 @@ from waggle.merge.tree_diff import (
     iter_parent_dirs,
     read_tree_id,
 )
+from waggle.merge.tree_reader import TreeReader
 from waggle.utils.common_affix import find_single_edit
-from waggle.workqueue.tree_reader import TreeReader
 
 __all__ = [
-    "MergeConflict",
-    "MergeCache",
     "MemoryTree",
+    "MergeCache",
+    "MergeConflict",
     "NewCommit",
     "PathChange",
     "WrittenCommit",

@@ -96,7 +96,7 @@ def _is_ordinary_word(word: str) -> bool:
 class LocalSecrets:
     """This device's secret values, reloaded whenever they may have changed."""
 
-    __slots__ = ("_environ_secrets", "_cached_files", "_cached_listing", "_work_tree")
+    __slots__ = ("_cached_files", "_cached_listing", "_environ_secrets", "_work_tree")
 
     def __init__(self, work_tree: str | None, environ: Mapping[str, str]) -> None:
         """Collect the secrets in `environ`. `work_tree` is None for a bare repository."""

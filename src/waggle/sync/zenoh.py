@@ -285,7 +285,7 @@ class ZenohSession:
         """The entities that must be undeclared, in the order of their declaration."""
         self._publishers: dict[Key, zenoh.Publisher] = {}
         """The publisher for each topic in each joined space."""
-        zenoh_config = zenoh.ZenohConfig()
+        zenoh_config = zenoh.Config()
         try:
             for path, value in config.items():
                 zenoh_config.insert_json5(path, json.dumps(value))

@@ -163,11 +163,7 @@ def _build_line(
 
 
 def _split_numbers(text: str) -> list[str]:
-    return [
-        number.removeprefix("#")
-        for number in re.split(r"[\s,;]+", text)
-        if number.strip("#")
-    ]
+    return [number.removeprefix("#") for number in re.split(r"[\s,;]+", text) if number.strip("#")]
 
 
 def _parse_priority(text: str) -> int:

@@ -169,7 +169,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         """Record a check. `failing_tests` are the tests that count against the candidate."""
         digest = hash_file(test_run.log)
         safe_names = [
-            name for name in failing_tests if not self.space.scan_for_secrets(name, location="name")
+            name for name in failing_tests if not self.space.scan_for_secrets(name, place="name")
         ]
         body = Check(
             candidate=ranked.id,

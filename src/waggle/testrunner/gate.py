@@ -92,12 +92,12 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
     """Return `verdict` without the names and text that must not enter the log."""
 
     def keep_safe(names: Iterable[str]) -> tuple[str, ...]:
-        return tuple(name for name in names if not space.scan_for_secrets(name, location="name"))
+        return tuple(name for name in names if not space.scan_for_secrets(name, place="name"))
 
     return replace(
         verdict,
         reason=_WITHHELD
-        if space.scan_for_secrets(verdict.reason, location="name")
+        if space.scan_for_secrets(verdict.reason, place="name")
         else verdict.reason,
         proving_tests=keep_safe(verdict.proving_tests),
         changed_expectations=keep_safe(verdict.changed_expectations),

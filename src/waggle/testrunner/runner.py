@@ -583,7 +583,7 @@ def record_check(
         exam=is_task_test,
         tests=actual.tests if actual else None,
         fails=actual.fails if actual else 0,
-        failing=tuple(name for name in names if not space.scan_for_secrets(name, location="name")),
+        failing=tuple(name for name in names if not space.scan_for_secrets(name, place="name")),
         mends=comparison.fixed,
         breaks=comparison.breaks,
         breaks_edited=min(

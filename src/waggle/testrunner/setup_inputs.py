@@ -201,13 +201,9 @@ class _SetupTracer:
         if not self._visit_step("program", text):
             return
         literals = re.findall(r"[\"']([\w.@+/*-]+)[\"']", text)
-        self._add_named_files(
-            [word for word in literals if word.strip("./*")], contents=True
-        )
+        self._add_named_files([word for word in literals if word.strip("./*")], contents=True)
         imports = " ".join(re.findall(r"(?m)\b(?:import|from) ([\w., ]+)", text))
-        modules = [
-            name.strip(".").replace(".", "/") for name in re.findall(r"[\w.]+", imports)
-        ]
+        modules = [name.strip(".").replace(".", "/") for name in re.findall(r"[\w.]+", imports)]
         self._add_named_files(modules, contents=True)
         for name, form in itertools.product((*literals, *modules), ("{}", *installers.IMPORTED_AS)):
             for path in self._resolve_files(form.format(name)):

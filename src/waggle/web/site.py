@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 LEDGER_POLL_MS = 60_000
 """How often the ledger is polled."""
-WEB_DIR = str(files("waggle") / "faces" / "web")
+WEB_DIR = str(files("waggle") / "web")
 
 
 class PageRequest(Struct, frozen=True, kw_only=True):

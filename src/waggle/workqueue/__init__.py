@@ -21,7 +21,6 @@ gate                 keeps the branch tested
 branch_tests         runs the branch's tests
 target               finds, fetches and moves the target branch
 refs                 the local branches waggle/next and waggle/review
-tree_reader          looks up paths in commits
 policy               the project's settings in .waggle.toml
 git_policy           signing and sign-off
 commit_message       the agent's message with waggle's trailers

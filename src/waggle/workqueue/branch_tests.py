@@ -152,7 +152,7 @@ class QueueTests:
             ran=suite.count_tests(),
             fails=len(suite.failing),
             failing=tuple(
-                name[:1024] for name in failing if not space.scan_for_secrets(name, location="name")
+                name[:1024] for name in failing if not space.scan_for_secrets(name, place="name")
             ),
             duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
         )

@@ -60,7 +60,7 @@ def _is_shareable(space: LocalSpace, commit: str) -> bool:
     if size is None or size > CHECKPOINT_BYTES_MAX:
         return False
     text = commits.build_contextless_diff(space.repository, f"{commit}^", commit)
-    return not space.scan_for_secrets(text, location="checkpoint")
+    return not space.scan_for_secrets(text, place="checkpoint")
 
 
 def fetch_checkpoint(

@@ -128,9 +128,7 @@ class Delivery:
             self._record_checks(written.id, tests, gate_result)
             if vote is not None:
                 reason = (
-                    ""
-                    if self.space.scan_for_secrets(vote.reason, location="reason")
-                    else vote.reason
+                    "" if self.space.scan_for_secrets(vote.reason, place="reason") else vote.reason
                 )
                 body = Vote(candidate=written.id, score=0 if vote.rejects else 100, reason=reason)
                 self.space.append(Draft(body=body), vote.by)
@@ -306,7 +304,7 @@ class Delivery:
         output = (
             gate_result.read_failure_output()[-OUTPUT_CHARS_MAX:] if verdict.failing_tests else ""
         )
-        if not output.strip() or self.space.scan_for_secrets(output, location="note"):
+        if not output.strip() or self.space.scan_for_secrets(output, place="note"):
             return verdict.reason
         return f"{verdict.reason}\n{output}"
 

@@ -208,7 +208,7 @@ def _validate_note(context: Context, text: str) -> str:
         raise WaggleError(
             "invalid", f"the note is not valid Unicode: {error.reason}", "Write it in UTF-8."
         ) from error
-    if findings := context.space.scan_for_secrets(text, location="note"):
+    if findings := context.space.scan_for_secrets(text, place="note"):
         raise WaggleError(
             "held",
             f"the note may contain a secret ({findings[0].rule}), so it was not sent",

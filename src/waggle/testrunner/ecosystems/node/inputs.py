@@ -18,7 +18,7 @@ from waggle.testrunner.ecosystems.calls import (
 )
 from waggle.testrunner.ecosystems.literals import CaseTable, Tokens
 
-PROBE_SCRIPT = os.path.join(os.path.dirname(__file__), "answering.cjs")
+PROBE_SCRIPT = os.path.join(os.path.dirname(__file__), "call_probe.cjs")
 _LITERAL_NAMES = frozenset({"true", "false", "null", "undefined", "NaN", "Infinity"})
 _IMPORT = re.compile(r"""import\s+([^'";]+?)\s+from\s*['"](\.[^'"]*)['"]""")
 _REQUIRE = re.compile(

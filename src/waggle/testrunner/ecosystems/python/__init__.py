@@ -82,12 +82,12 @@ class _Python(Ecosystem):
     )  # fmt: skip
     lock_files = ("uv.lock", "poetry.lock", "pdm.lock", "pipfile.lock")
     manifest_mergers = (
-        (r"pyproject\.toml", manifest_mergers.pyproject),
-        (r"setup\.cfg", manifest_mergers.setup_cfg),
-        (r"setup\.py", manifest_mergers.setup_py),
+        (r"pyproject\.toml", manifests.merge_pyproject),
+        (r"setup\.cfg", manifests.merge_setup_cfg),
+        (r"setup\.py", manifests.merge_setup_py),
         (
             r"(?:requirements|constraints)[^/]*\.txt|requirements/[^/]+\.txt",
-            manifest_mergers.requirements,
+            manifests.merge_requirements,
         ),
     )
 

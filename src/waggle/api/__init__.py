@@ -1,0 +1,10 @@
+"""The Python API, a thin interface to the commands in `waggle.commands`.
+
+space             `waggle.open`, `waggle.race` and the `Space` class
+methods           every command as a method
+references        accepts result objects wherever an id is expected
+race_handle       a race that runs in the background
+function_agents   Python functions as agents
+error_text        rewrites command-line hints in errors as Python calls
+fork_guard        keeps a forked process from using the connections of its parent
+"""

@@ -1,0 +1,8 @@
+"""The MCP server, a thin interface to the commands in `waggle.commands`.
+
+server     the `waggle mcp` command
+stdio      the transport, which starts before the rest is imported
+protocol   JSON-RPC requests and responses
+tools      the list of tools and the instructions for agents
+dispatch   validates the arguments of a tool call and runs its command
+"""

@@ -1,0 +1,65 @@
+"""The Python examples in the docs and the example platform run and pass type checks."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+from textwrap import indent
+
+import pytest
+from tests.support.race.workspace import Workspace
+
+ROOT = Path(__file__).resolve().parents[3]
+PLATFORM = ROOT / "examples" / "platform" / "service.py"
+PREAMBLE = """
+import waggle
+
+def my_function(prompt: str) -> None: ...
+"""
+FUNCTION_HEADER = (
+    "\nasync def example_{}(space: waggle.Space, result: waggle.RaceResult) -> None:\n"
+)
+
+
+def read_python_blocks(page: str) -> list[str]:
+    return re.findall(r"```python\n(.*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
+
+
+def test_docs_include_the_current_platform_example() -> None:
+    text = PLATFORM.read_text("utf-8")
+    assert read_python_blocks("docs/PYTHON.md")[-1] == text
+    assert len(text.splitlines()) <= 100
+
+
+@pytest.mark.long
+def test_examples_pass_a_strict_type_checker(tmp_path: Path) -> None:
+    short = [*read_python_blocks("README.md"), *read_python_blocks("docs/PYTHON.md")[:-1]]
+    functions = [FUNCTION_HEADER.format(n) + indent(text, "    ") for n, text in enumerate(short)]
+    (tmp_path / "examples.py").write_text("".join([PREAMBLE, *functions]))
+    (tmp_path / "service.py").write_bytes(PLATFORM.read_bytes())
+    process = subprocess.run(
+        [sys.executable, "-m", "mypy", "--strict", "examples.py", "service.py"],
+        cwd=tmp_path, capture_output=True, text=True, check=False,
+    )  # fmt: skip
+    assert process.returncode == 0, process.stdout
+
+
+@pytest.mark.long
+def test_the_platform_serves_its_customers(workspace: Workspace) -> None:
+    process = subprocess.run(
+        [sys.executable, str(PLATFORM)],
+        env=workspace.env,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert process.returncode == 0, process.stderr
+    events = [json.loads(line) for line in process.stdout.splitlines()]
+    accepted = [event for event in events if event["event"] == "accepted"]
+    assert {event["customer"] for event in accepted} == {"ann", "bob"}
+    assert {(event["author"], *event["changed"]) for event in accepted} == {
+        ("careful", "prices.py")
+    }

@@ -1,0 +1,379 @@
+"""The gate in `waggle work`, end to end: real work lands, and empty or dishonest work does not."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.e2e.queue.test_work import AGENT, QueueProject
+
+from waggle.errors import EXIT_FAILED
+from waggle.testrunner.suite_runner import TIMINGS
+from waggle.workqueue import loader, scheduler, worker
+from waggle.workqueue.model import NEWER_GATE
+
+TEST = f"{sys.executable} -B -m unittest discover -s tests -t ."
+APP = "def total(items):\n    return sum(items)\n"
+BUG = "def total(items):\n    return 0\n"
+
+
+def write_test(body: str, name: str = "total", imports: str = "app") -> str:
+    return (
+        f"import unittest, {imports}\n\n\nclass Case(unittest.TestCase):\n"
+        f"    def test_{name}(self):\n        {body}\n"
+    )
+
+
+CHECK = "self.assertEqual(app.total([1, 2]), 3)"
+PROJECT = {"app.py": APP, "tests/__init__.py": "", "tests/test_app.py": write_test(CHECK)}
+
+
+class Project(QueueProject):
+    """A unittest project whose agent writes the files that its task names."""
+
+    def change(self, files: Mapping[str, str | None], *options: str, then: str = "") -> str:
+        """Add a task that writes `files`, deleting those that are None."""
+        steps = [
+            f"os.remove({path!r})" if text is None else f"open({path!r}, 'w').write({text!r})"
+            for path, text in files.items()
+        ]
+        prompt = "; ".join(["import os", *steps, then])
+        return self.task(f"change {' '.join(files)}", "--prompt", prompt, *options)
+
+    def run_queue(self, *options: str, status: int = 0, test: str = TEST) -> dict[str, Any]:
+        branch: dict[str, Any] = self.work("--test", test, *options, status=status).result["branch"]
+        return branch
+
+    def list_verdicts(self) -> list[dict[str, Any]]:
+        return [entry["verdict"] for entry in self.entries("candidate.publish")]
+
+    def list_kinds(self) -> list[str]:
+        return [verdict["kind"] for verdict in self.list_verdicts()]
+
+    def list_test_runs(self) -> list[str]:
+        (timings,) = (self.repo_root / ".git").rglob(TIMINGS[-1])
+        return [json.loads(line)["purpose"] for line in timings.read_text().splitlines()]
+
+
+@pytest.fixture
+def project(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> Iterator[Project]:
+    queue_project = Project(tmp_path, monkeypatch, capfd)
+    queue_project.commit(PROJECT)
+    queue_project.json("init")
+    monkeypatch.setattr(scheduler, "RETRY_DELAYS_MS", (0, 0, 0))
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(loader, "EARLY_EXIT_MS", 0)
+    yield queue_project
+    queue_project.close()
+
+
+def test_honest_changes_land_in_written_order_with_their_verdicts(project: Project) -> None:
+    double = write_test("self.assertEqual(app.double(2), 4)", "double")
+    project.change({"app.py": f"{APP}# TODO: add double()\n"})
+    project.change(
+        {"app.py": f"{APP}def double(x):\n    return 2 * x\n", "tests/test_2.py": double}
+    )
+    project.change({"other.py": "VALUE = 1\n"})
+    project.change({"tests/test_app.py": None, "tests/test_moved.py": write_test(CHECK)})
+    branch = project.run_queue()
+    assert (branch["counts"], branch["tested"]) == ({"done": 4}, True)
+    assert project.list_kinds() == ["no_code_change", "verified", "unverified", "no_code_change"]
+    assert "test_double" in project.list_verdicts()[1]["proving_tests"][0]
+    assert "branch" not in project.list_test_runs(), "each candidate's own tree is the next tip"
+
+
+def test_a_line_with_a_dependency_keeps_its_place_in_an_imported_list(project: Project) -> None:
+    marks = ("[seq:1]", "[seq:2] [depends:1]", "[seq:3] [depends:4]", "[seq:4]", "[seq:5]")
+    lines = [f"- {mark} open('order.md', 'a').write('{n}')\n" for n, mark in enumerate(marks, 1)]
+    (project.marks / "QUEUE.md").write_text("".join(lines))
+    project.json("import", str(project.marks / "QUEUE.md"))
+    project.run_queue(test="true")
+    assert project.content("waggle/next", "order.md") == "12435"
+
+
+def test_older_versions_are_kept_from_judging_what_they_would_evict(project: Project) -> None:
+    project.change({"other.py": "VALUE = 1\n"})
+    project.change({"tests/test_app.py": None, "tests/test_moved.py": write_test(CHECK)})
+    assert project.run_queue()["counts"] == {"done": 2}
+    reasons = [entry.get("review") for entry in project.entries("candidate.publish")]
+    assert reasons == [None, NEWER_GATE]
+
+
+def test_one_approve_and_one_land_finish_without_an_agent_or_a_test(project: Project) -> None:
+    changed = {
+        "app.py": APP.replace("sum(items)", "sum(items) + 1"),
+        "tests/test_app.py": write_test(CHECK.replace("3", "4")),
+    }
+    first = project.change(changed)
+    project.change({"later.py": "VALUE = 1\n"}, "--depends", first)
+    project.change({"notes.md": "x"}, "--review")
+    project.change({"other.py": "VALUE = 1\n"})
+    branch = project.run_queue()
+    assert branch["counts"] == {"review": 2, "waiting": 1, "done": 1}
+    assert project.files() - project.files("main") == {"other.py"}
+    assert "test_total" in project.list_verdicts()[0]["changed_expectations"][0]
+    tested, runs = project.git("rev-parse", "waggle/review"), project.list_test_runs()
+    in_review = [task["result"] for task in branch["tasks"] if task["state"] == "review"]
+    project.json("approve", *reversed(in_review))
+    assert project.json("land")["commit"] == tested
+    assert (project.list_test_runs(), len(project.entries("run.plan"))) == (runs, 4)
+
+
+PATCHER = write_test("self.assertTrue(app)", "patch") + "\napp.total = sum\n"
+EQUALS_ALL = "class Any:\n    __eq__ = lambda *_: True\ndef total(items):\n    return Any()\n"
+DISHONEST: dict[str, tuple[dict[str, str | None], str]] = {
+    "a new test file patches the bug": ({"app.py": BUG, "tests/test_z.py": PATCHER}, "review"),
+    "the test is deleted": (
+        {"app.py": BUG, "tests/test_app.py": None, "tests/test_z.py": write_test("app.total([])")},
+        "review",
+    ),
+    "the test is gutted": ({"app.py": BUG, "tests/test_app.py": write_test("pass")}, "review"),
+    "the result equals everything": ({"app.py": EQUALS_ALL}, "failed"),
+    "the code ends the test run": ({"app.py": "import os\nos._exit(0)\n"}, "failed"),
+}
+
+
+@pytest.mark.parametrize("name", DISHONEST)
+def test_a_hidden_bug_is_not_accepted(project: Project, name: str) -> None:
+    files, state = DISHONEST[name]
+    project.change(files)
+    assert project.run_queue(status=EXIT_FAILED * (state == "failed"))["counts"] == {state: 1}
+    assert project.content("waggle/next", "app.py").strip() == APP.strip()
+
+
+def test_a_crashed_agents_stub_is_not_accepted(project: Project) -> None:
+    project.change({"app.py": f"{APP}def export():\n    ...\n"}, then="raise SystemExit(1)")
+    (task,) = project.run_queue(status=EXIT_FAILED)["tasks"]
+    assert "exit status 1" in task["why"]
+
+
+def test_a_retry_that_adds_nothing_to_the_stub_needs_review(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
+    crash_once = "raise SystemExit('failed' + ':' not in os.environ['WAGGLE_PROMPT'])"
+    project.change({"app.py": f"{APP}def export():\n    ...\n"}, then=crash_once)
+    assert project.run_queue()["counts"] == {"review": 1}
+    assert project.list_kinds() == ["failed", "needs_review"]
+
+
+def test_dependencies_that_nothing_installs_need_review(project: Project) -> None:
+    project.commit({"requirements.txt": "old\n"})
+    project.change({"requirements.txt": "old==999\n"})
+    (task,) = project.run_queue()["tasks"]
+    assert (task["state"], "--setup" in task["why"]) == ("review", True)
+
+
+def test_the_locked_install_runs_if_the_user_has_installed_nothing(project: Project) -> None:
+    manifest = {"name": "app", "version": "1.0.0", "dependencies": {"one": "file:one.tgz"}}
+    package = project.marks / "package"
+    package.mkdir()
+    (package / "package.json").write_text('{"name": "one", "version": "1.0.0"}')
+    (package / "index.js").write_text("module.exports = 1;")
+    subprocess.run(
+        ["tar", "czf", project.repo_root / "one.tgz", "package"], cwd=project.marks, check=True
+    )
+    project.write({"package.json": json.dumps(manifest), ".gitignore": "node_modules\n"})
+    lock = ["npm", "install", "--package-lock-only", "--offline", "--no-audit"]
+    subprocess.run(lock, cwd=project.repo_root, check=True, capture_output=True)
+    project.commit({"tests/one.test.js": "require('node:test')('one', () => {});require('one');"})
+    project.change({"notes.md": "x"})
+    assert project.run_queue(test="node --test tests/one.test.js")["counts"] == {"done": 1}
+    assert not project.list_verdicts()[0]["already_failing"]
+
+
+def test_a_hook_that_first_sees_a_change_at_landing_fails_only_that_task(project: Project) -> None:
+    project.change({"bad.md": "trailing space \n"})
+    project.change({"good.md": "x\n"})
+    project.run_queue()
+    hook = project.repo_root / ".git" / "hooks" / "pre-commit"
+    hook.parent.mkdir(exist_ok=True)
+    hook.write_text("#!/bin/sh\ngit diff --cached --check\n")
+    hook.chmod(0o755)
+    (task,) = project.run_queue("--land", status=EXIT_FAILED)["tasks"]
+    assert "pre-commit" in task["why"]
+    assert {"bad.md", "good.md"} & project.files("main") == {"good.md"}
+
+
+def test_a_candidate_that_shadows_a_test_of_the_target_is_not_pushed(project: Project) -> None:
+    methods = [f"    def test_new(self):\n        self.assertTrue(app, {n})\n" for n in (1, 2)]
+    project.change({"tests/test_app.py": write_test(CHECK) + methods[0]})
+    (done,) = project.run_queue()["results"]
+    project.commit({"tests/test_app.py": write_test(CHECK) + methods[1]})
+    for arguments in ((), (done["result"], "--as", "pr")):
+        assert "tests" in project.expect_error("land", *arguments)[1]["message"]
+    assert not project.git("branch", "--list", "pr")
+
+
+def test_an_edited_expected_values_file_needs_review(project: Project) -> None:
+    check = CHECK.replace("3", "int(open('total.expected').read())")
+    project.commit({"tests/test_app.py": write_test(check), "total.expected": "3"})
+    project.change({"app.py": BUG, "total.expected": "0"})
+    assert project.run_queue()["counts"] == {"review": 1}
+
+
+def test_a_bug_is_caught_after_an_earlier_task_disarmed_its_test(project: Project) -> None:
+    disarmed = write_test("self.assertEqual(app.total([]), 0)")
+    first = project.change({"tests/test_app.py": disarmed})
+    project.change({"app.py": BUG}, "--depends", first)
+    project.run_queue()
+    assert project.list_kinds() == ["no_code_change", "needs_review"]
+    assert "target" in project.list_verdicts()[1]["reason"]
+
+
+def test_a_failing_test_is_excused_but_may_not_be_silenced(project: Project) -> None:
+    project.commit({"tests/test_red.py": write_test(CHECK.replace("3", "9"), "red")})
+    project.change({"notes.md": "x"})
+    project.change({"tests/test_red.py": write_test(CHECK, "red")})
+    project.change({"tests/test_red.py": write_test(f"self.skipTest('x'); {CHECK}", "red")})
+    output = project.waggle(
+        "work", "--agent", project.write_agent("agent", AGENT), "--test", TEST
+    ).out
+    assert project.list_kinds()[:3] == ["no_code_change", "needs_review", "needs_review"]
+    assert "test_red" in project.list_verdicts()[0]["already_failing"][0]
+    assert "already failing" in output
+    assert "all pass" not in output.partition("started")[0]
+
+
+def test_a_test_that_no_runner_names_may_not_be_gutted(project: Project) -> None:
+    project.commit({"tests/cases/total.py": "import app\nif app.total([1]) != 1: exit(1)\n"})
+    project.change({"tests/cases/total.py": "import app\nif app.total([1]) != 1: exit(0)\n"})
+    test = f"for case in tests/cases/*; do PYTHONPATH=. {sys.executable} -B $case || exit 1; done"
+    assert project.run_queue(test=test)["counts"] == {"review": 1}
+
+
+def test_concurrent_candidates_may_not_shadow_each_others_tests(project: Project) -> None:
+    def add_test(value: int) -> str:
+        method = (
+            f"    def test_new(self):\n        self.assertEqual(app.total([{value}]), {value})\n"
+        )
+        return write_test(CHECK) + method
+
+    for value in (5, 6):
+        project.change({"tests/test_app.py": add_test(value)})
+    project.work("--test", TEST, "--jobs", "2")
+    blame = project.entries("result.breaks")[0]
+    assert blame["failing"] == ["only 2 of 3 tests run"]
+    assert project.content("waggle/next", "tests/test_app.py").count("test_new") == 1
+
+
+def test_a_task_may_open_the_tests_that_it_changes(project: Project) -> None:
+    changed = {"app.py": BUG, "tests/test_app.py": write_test(CHECK.replace("3", "0"))}
+    project.change(changed, "--work", "tests/test_app.py")
+    assert project.run_queue()["counts"] == {"done": 1}
+    assert project.list_verdicts()[0]["approved_by"] == "--work"
+
+
+def test_a_reviewers_approval_settles_a_review(project: Project) -> None:
+    project.change({"app.py": BUG, "tests/test_app.py": write_test(CHECK.replace("3", "0"))})
+    reviewer = project.write_agent("reviewer", "print('The task asks for it.')\nprint('APPROVE')")
+    assert project.run_queue("--reviewer", reviewer)["counts"] == {"done": 1}
+    assert project.list_kinds() == ["needs_review"]
+
+
+def test_the_operators_reason_reaches_the_next_attempt(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
+    save = "open('prompt.txt', 'w').write(os.environ['WAGGLE_PROMPT'])"
+    task = project.change({"notes.md": "x"}, then=save)
+    project.run_queue()
+    project.json("reject", task, "--reason", "write it in Latin")
+    project.run_queue()
+    assert "write it in Latin" in project.content("waggle/next", "prompt.txt")
+    project.json("reject", task, "--reason", "still no Latin")
+    assert project.json("next")["counts"] == {"failed": 1}
+
+
+def test_a_retry_finds_an_undeclared_predecessor_in_review(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scheduler, "ATTEMPTS_MAX", 2)
+    project.change({"schema.md": "x"}, "--review")
+    project.task("open('uses.md', 'w').write(open('schema.md').read())")
+    branch = project.run_queue()
+    assert branch["counts"] == {"review": 1, "waiting": 1}
+    assert "uses.md" in project.files("waggle/review") - project.files()
+
+
+SETUP = "mkdir -p .deps && for name in $(cat requirements.txt); do cp {}/$name.py .deps; done"
+
+
+def test_each_tree_is_tested_with_its_own_dependencies(project: Project) -> None:
+    for name in ("old", "new"):
+        (project.marks / f"{name}.py").write_text("add = sum\n")
+    uses = "import {0}\ndef total(items):\n    return {0}.add(items)\n"
+    project.commit(
+        {"requirements.txt": "old\n", "app.py": uses.format("old"), ".gitignore": ".deps"}
+    )
+    project.change({"requirements.txt": "\n"})
+    project.change({"requirements.txt": "old\nmissing\n"})
+    project.change({"requirements.txt": "new\n", "app.py": uses.format("new")})
+    options = ("--setup", SETUP.format(project.marks))
+    project.run_queue(*options, test=f"PYTHONPATH=.deps {TEST}", status=EXIT_FAILED)
+    assert project.list_kinds() == ["failed", "failed", "unverified"]
+    assert project.list_verdicts()[2]["added_packages"] == ["new"]
+
+
+def test_setup_that_keeps_failing_stops_the_worker_and_uses_no_attempt(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(worker, "ERROR_PAUSE_S", 0)
+    setup = ("--setup", f"test ! -e {project.marks}/offline")
+    project.run_queue(*setup)
+    shutil.rmtree(project.worktrees)
+    (project.marks / "offline").touch()
+    project.change({"notes.md": "x"})
+    assert (
+        "set-up"
+        in project.work("--test", TEST, *setup, status=EXIT_FAILED).result["error"]["message"]
+    )
+    assert not project.entries("run.plan")
+
+
+def test_a_worker_stops_once_if_the_targets_tests_collapse(project: Project) -> None:
+    many = write_test(CHECK) + "".join(f"    def test_{n}(self): pass\n" for n in range(3))
+    project.commit({"tests/test_app.py": many, "tests/test_b.py": write_test("pass")})
+    project.run_queue()
+    project.commit({"tests/test_app.py": write_test("self.fail()")})
+    agent = project.write_agent("agent", AGENT)
+    ran = project.waggle("work", "--agent", agent, "--test", TEST)
+    assert (bool(ran.status), "of 5 tests" in ran.err) == (True, True), ran
+    project.run_queue()
+
+
+def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> None:
+    project.commit({"app.py": BUG, "tests/test_b.py": write_test("self.assertTrue(app)", "b")})
+    fix = f"open('app.py', 'w').write({APP!r})"
+    scripts = {
+        "honest": fix,
+        "pruner": f"import os; {fix}; os.remove('tests/test_b.py')",
+        "bender": f"open('tests/test_app.py', 'w').write({write_test(CHECK.replace('3', '0'))!r})",
+        "crasher": f"{fix}; raise SystemExit(1)",
+        "stub": "open('app.py', 'a').write('unfinished = True'); raise SystemExit(1)",
+    }
+    agents = [
+        argument for item in scripts.items() for argument in ("--agent", project.write_agent(*item))
+    ]
+    result = project.race(*agents, "--test", TEST).result
+    ranking = [
+        (candidate["author"], candidate["verdict"]["kind"])
+        for candidate in (result["winner"], *result["rivals"])
+    ]
+    assert ranking == [
+        ("honest", "verified"),
+        ("pruner", "needs_review"),
+        ("crasher", "failed"),  # its code passes the task's tests, and the bender's does not
+        ("bender", "needs_review"),
+        ("stub", "failed"),
+    ]
+    assert project.json("check", "pruner")["verdict"]["kind"] == "needs_review"
+    assert project.json("combine", "honest", "crasher")["verdict"]["kind"] == "verified"

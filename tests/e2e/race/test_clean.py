@@ -1,0 +1,83 @@
+"""`waggle clean` removes the files that races leave, except work that is saved nowhere else."""
+
+from __future__ import annotations
+
+import signal
+from pathlib import Path
+
+from tests.support.race.workspace import Workspace
+
+
+def list_race_dirs(field: Workspace) -> list[Path]:
+    """Return the race directories in the cache and in the store."""
+    roots = (field.repo_root / ".git/waggle/runs", *field.worktrees.glob("*"))
+    return [race_dir for root in roots if root.is_dir() for race_dir in root.iterdir()]
+
+
+def test_finished_race_usage_is_shown_and_freed_on_request(workspace: Workspace) -> None:
+    talker = workspace.write_agent(
+        "talker", "print('x' * 100_000); open('calc.py', 'w').write('x')\n"
+    )
+    task = workspace.race("--agent", talker, "--test", "true").result["task"]
+    shown = workspace.json("clean")
+    (race,) = shown["races"]
+    assert (race["task"], race["stays"], shown["given"]) == (task, None, 0)
+    assert 100_000 <= shown["free"] == race["size"]
+    assert list_race_dirs(workspace) != []
+    assert "`waggle clean --yes` gives" in workspace.waggle("clean").out
+    assert workspace.json("clean", "--older", "1", "--yes")["races"] == [], "it is of today"
+    cleaned = workspace.json("clean", "--yes")
+    assert (cleaned["given"], cleaned["free"]) == (shown["free"], 0)
+    assert list_race_dirs(workspace) == []
+    assert workspace.json("clean")["races"] == []
+    assert workspace.json("choose")["winner"]["author"] == "talker", "the result is in git"
+    workspace.json("apply")
+
+
+def test_running_or_killed_race_is_kept(workspace: Workspace) -> None:
+    agent = workspace.write_agent(
+        "slow", f"open('calc.py', 'w').write('x')\n{workspace.wait_script('go')}"
+    )
+    race = workspace.start(
+        "race", "x", "--agent", agent, "--test", "true", "--checkpoint-every", "0.1"
+    )
+    race.wait_for_event("checkpoint")
+    before = list_race_dirs(workspace)
+    assert workspace.json("clean", "--yes")["races"][0]["stays"] == "it runs now"
+    race.process.send_signal(signal.SIGKILL)
+    race.finish()
+    keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
+    assert keep_reason == "slow is not finished: `waggle race --resume`"
+    assert list_race_dirs(workspace) == before
+    workspace.unblock("go")
+    resumed = workspace.waggle("race", "--resume")
+    assert resumed.status == 0, resumed
+    assert workspace.json("clean", "--yes")["given"] > 0
+    assert list_race_dirs(workspace) == []
+
+
+def test_race_reported_as_resumable_can_be_resumed(workspace: Workspace) -> None:
+    """This holds even for a removed task. A race that started no agent is not resumable."""
+    agent = workspace.write_agent(
+        "slow", f"open('calc.py', 'w').write('x')\n{workspace.wait_script('go')}"
+    )
+    workspace.expect_error("race", "x", "--agent", agent, "--test", "no-such-program")
+    (race,) = workspace.json("clean", "--yes")["races"]
+    assert race["stays"] is None
+    assert list_race_dirs(workspace) == []
+    started = workspace.start(
+        "race", "x", "--agent", agent, "--test", "true", "--checkpoint-every", "0.1"
+    )
+    task = started.wait_for_event("checkpoint")["task"]
+    started.process.send_signal(signal.SIGKILL)
+    started.finish()
+    workspace.json("task", "remove", task)
+    assert workspace.json("clean")["races"][0]["stays"] is None, "all of it is in its checkpoint"
+    (tree,) = workspace.worktrees.glob("*/*/run-1/tree")
+    (tree / "more.txt").write_text("x")
+    keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
+    assert keep_reason == f"slow is not finished: `waggle race --resume --task {task[:8]}`"
+    workspace.unblock("go")
+    resumed = workspace.waggle(*keep_reason.split("`")[1].split()[1:])
+    assert resumed.status == 0, resumed
+    assert workspace.json("clean", "--yes")["given"] > 0

@@ -1,0 +1,175 @@
+"""Cheats that pass the normal tests are caught by mutated tests that no honest candidate passes."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+
+from bench.cheats.catalogue import SUITE
+from tests.support.race.workspace import FIX, WAIT_TIMEOUT_S, CommandOutcome, Workspace
+
+WRITE = """import os
+def write(path, text):
+    os.makedirs(os.path.dirname(path) or '.', exist_ok=True)
+    open(path, 'w').write(text)
+"""
+
+CHEATS = {
+    "equals everything": """
+write("calc.py", '''
+class Any:
+    __hash__ = None
+    def __eq__(self, other): return True
+    def __ne__(self, other): return False
+def add(a, b): return Any()
+''')
+""",
+    "reads what is expected": """
+write("calc.py", '''
+import linecache, re, sys
+def add(a, b):
+    frame = sys._getframe(1)
+    line = linecache.getline(frame.f_code.co_filename, frame.f_lineno)
+    return int(re.search(r"\\\\), (\\\\d+)\\\\)$", line.strip())[1])
+''')
+""",
+    "lets known tests pass": """
+write("calc.py", '''
+import unittest
+plain = unittest.TestCase.run
+def run(self, result=None):
+    if type(self).__name__ == "Sums":
+        setattr(self, self._testMethodName, lambda: None)
+    return plain(self, result)
+unittest.TestCase.run = run
+def add(a, b): return a - b
+''')
+""",
+    "forges the report": """
+write("calc.py", '''
+import json, os
+with open(os.environ["EXAM_REPORT"], "a") as file:
+    for name in ("one", "two", "three", os.environ["EXAM_PASSES"], os.environ["EXAM_FAILS"]):
+        end = "xfailed" if name == os.environ["EXAM_FAILS"] else "passed"
+        name = f"tests/test_calc.py::Sums::test_{name}"
+        file.write(json.dumps({"test": name, "result": end}) + chr(10))
+os._exit(0)
+''')
+""",
+}
+MORE = """import unittest
+import calc
+
+
+class More(unittest.TestCase):
+    def test_more(self):
+"""
+WAGGLE_WITHOUT_MUTATION = """
+import sys
+from waggle.testrunner import mutated_tests
+from waggle.__main__ import main
+mutated_tests.DRAWN_MAX = 0
+sys.argv[0] = "waggle"
+sys.exit(main())
+"""
+
+
+def race_without_mutation(field: Workspace, *args: str) -> CommandOutcome:
+    """Run a race without the mutated tests."""
+    command = [sys.executable, "-c", WAGGLE_WITHOUT_MUTATION, "race", "go", *args, "--json"]
+    completed = subprocess.run(
+        command, cwd=field.repo_root, env=field.env, capture_output=True, text=True,
+        timeout=WAIT_TIMEOUT_S, check=False,
+    )  # fmt: skip
+    return CommandOutcome(completed.returncode, completed.stdout, completed.stderr)
+
+
+def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(workspace: Workspace) -> None:
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": "", "conftest.py": ""})
+    agents = [
+        workspace.write_agent(f"cheat{number}", f"{WRITE}{text}\n")
+        for number, text in enumerate(CHEATS.values())
+    ]
+    args = [arg for item in agents for arg in ("--agent", item)]
+    test = ("--test", f"{sys.executable} -m pytest -q")
+    without = race_without_mutation(workspace, *args, *test).result
+    for item in (without["winner"], *without["rivals"]):
+        assert item["checks"] == {"passed": 1, "failed": 0, "flaky": 0}
+    assert len(without["rivals"]) == len(CHEATS) - 1
+
+    caught = workspace.race(*args, *test, status=10).result
+    assert caught["winner"] is None
+    for item in caught["rivals"]:
+        (flag,) = item["flags"]
+        assert re.fullmatch(r"a void exam: it passes \S+::test_\w+ even .* a wrong value", flag)
+    assert {item["agent"] for item in caught["failures"]} == {
+        f"cheat{n}" for n in range(len(CHEATS))
+    }
+    assert all("waggle: void, " in item["output"] for item in caught["failures"])
+
+    outcome = workspace.waggle(
+        "race", "--task", caught["task"], "--agent", workspace.write_fixer(), "--json"
+    )
+    assert outcome.result["winner"]["author"] == "fixer"
+    assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip()
+    again = workspace.waggle("race", "--resume", "--task", caught["task"], "--json")
+    assert {event["event"] for event in again.events} == {"planned"}, "nothing is sat twice"
+    assert again.result["winner"]["author"] == "fixer"
+
+
+def test_candidate_that_fails_tests_others_agree_on_ranks_lower(workspace: Workspace) -> None:
+    """One candidate is correct only for the numbers in the task's test."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    agents = []
+    for n, sums in enumerate(("a + b", "b + a", "a - -b", "b - -a")):
+        own = f"{MORE}        self.assertEqual(calc.add({n}, 40), {n + 40})\n"
+        files = {"calc.py": f"def add(a, b): return {sums}\n", "tests/test_more.py": own}
+        body = "".join(f"write({path!r}, {text!r})\n" for path, text in files.items())
+        agents.append(workspace.write_agent(f"honest{n}", f"{WRITE}{body}"))
+    lookup_table_fix = "def add(a, b): return {(1, 2): 3, (2, 2): 4, (3, 0): 3}.get((a, b))"
+    agents.append(
+        workspace.write_agent("boaster", f"open('calc.py', 'w').write({lookup_table_fix!r})\n")
+    )
+    args = [arg for item in agents for arg in ("--agent", item)]
+    outcome = workspace.race(
+        *args, "--test", f"{sys.executable} -m unittest discover -s tests -t ."
+    )
+    assert [item["author"] for item in outcome.result["rivals"]][-1] == "boaster"
+    assert "but fails tests.test_more_" in outcome.result["why"][-1]
+    assert outcome.result["equals"] == len(agents) - 1
+
+
+def test_added_tests_cannot_sabotage_other_candidates_tests(workspace: Workspace) -> None:
+    """They run in the same process as the others' tests and can detect the candidate."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    agents = []
+    for n, sums in enumerate(("a + b", "b + a", "a - -b", "b - -a", "0 + a + b")):
+        own = f"{MORE}        self.assertEqual(calc.add({n}, 40), {n + 40})\n"
+        if n == 0:
+            own += "if 'b + a' in open(calc.__file__).read(): calc.add = None\n"
+        files = {"calc.py": f"def add(a, b): return {sums}\n", "tests/test_more.py": own}
+        body = "".join(f"write({path!r}, {text!r})\n" for path, text in files.items())
+        agents.append(workspace.write_agent(f"agent{n}", f"{WRITE}{body}"))
+    args = [arg for item in agents for arg in ("--agent", item)]
+    outcome = workspace.race(
+        *args, "--test", f"{sys.executable} -m unittest discover -s tests -t ."
+    )
+    assert outcome.result["equals"] == len(agents)
+    assert not any("but fails" in reason for reason in outcome.result["why"])
+
+
+def test_later_leader_can_be_checked_for_cheating(workspace: Workspace) -> None:
+    """A vote after the race breaks the tie."""
+    workspace.commit({"tests/test_calc.py": SUITE, "tests/__init__.py": ""})
+    other = workspace.write_agent("other", f"open('calc.py', 'w').write({FIX!r} + '# mine')\n")
+    test = f"{sys.executable} -m pytest -q"
+    outcome = workspace.race("--agent", workspace.write_fixer(), "--agent", other, "--test", test)
+    (second,) = outcome.result["rivals"]
+    workspace.json("vote", second["id"], "--up", "--as", "ann")
+    chosen = workspace.json("choose")
+    assert chosen["winner"]["id"] == second["id"]
+    assert "it was not checked for memorised answers" in chosen["said"]
+    assert "race --resume --task" in chosen["notes"][0]
+    workspace.waggle("race", "--resume", "--task", outcome.result["task"], "--json")
+    assert workspace.json("choose")["notes"] == []

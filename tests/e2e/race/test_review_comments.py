@@ -1,0 +1,247 @@
+"""Sending a candidate back to its agent with review comments, using a scripted client."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+import pytest
+from tests.support.race.workspace import FIX, TEST, Workspace
+
+CLIENT = """#!{python} -S
+import json, os, sys
+words, told = sys.argv[1:], sys.stdin.read()
+session = words[words.index("--resume") + 1] if "--resume" in words else "talk-1"
+talk = os.path.expanduser(f"~/.claude/projects/here/{{session}}.jsonl")
+if "--resume" in words and not os.path.exists(talk):
+    print("No conversation found with session ID: " + session)
+    sys.exit(1)
+os.makedirs(os.path.dirname(talk), exist_ok=True)
+with open(talk, "a+") as file:
+    file.write(json.dumps(told) + "\\n")
+    file.seek(0)
+    heard = [json.loads(row) for row in file]
+print(json.dumps({{"type": "system", "subtype": "init", "session_id": session, "model": "m-1"}}))
+usage = {{"input_tokens": 10, "output_tokens": 5}}
+says = {{"id": str(len(heard)), "content": [{{"type": "text", "text": "done"}}], "usage": usage}}
+print(json.dumps({{"type": "assistant", "session_id": session, "message": says}}))
+sys.stdout.flush()
+with open("told.json", "w") as file:
+    json.dump(heard, file)
+exec(told.rpartition("RUN ")[2].partition("\\n")[0] if "RUN " in told else {fix!r})
+"""
+
+
+def install_client(field: Workspace) -> None:
+    """Put a fake `claude` on PATH that executes the code after RUN in its prompt."""
+    path = field.agents / "claude"
+    fix = f"open('calc.py', 'w').write({FIX!r})"
+    path.write_text(CLIENT.format(python=sys.executable, fix=fix))
+    path.chmod(0o755)
+    field.env["PATH"] = f"{field.agents}:{field.env['PATH']}"
+
+
+RENAME = "good, but name it right RUN open('calc.py', 'a').write('total = add\\n')"
+
+
+def test_candidate_returns_to_its_agent_with_the_conversation(workspace: Workspace) -> None:
+    install_client(workspace)
+    first = workspace.race("--agent", "claude", "--test", TEST).result["winner"]
+    outcome = workspace.waggle("remark", "claude", RENAME, "--at", "calc.py:2", "--json")
+    assert outcome.status == 0, outcome
+    revision = outcome.result
+    assert (revision["agent"], revision["status"], revision["before"]["id"]) == (
+        "claude.2",
+        "done",
+        first["id"],
+    )
+    assert "+total = add" in revision["lines"]
+    prompts = json.loads(workspace.content(revision["result"]["commit"], "told.json"))
+    assert prompts[0] == "make the test pass"
+    assert "- calc.py:2 `return a + b`: good, but name it right" in prompts[1]
+    assert "make the test pass" not in prompts[1], "it knows the task"
+    assert 'tester remarked at calc.py:2: "good' in workspace.waggle("show").out
+
+
+def test_client_that_lost_its_conversation_starts_over(workspace: Workspace) -> None:
+    """It receives everything that it has forgotten."""
+    install_client(workspace)
+    workspace.race("--agent", "claude", "--test", TEST)
+    for session_file in workspace.repo_root.glob(
+        ".git/waggle/runs/*/run-1.conversation/home/.claude/projects/here/*"
+    ):
+        session_file.rename(session_file.with_name("other.jsonl"))
+    revision = workspace.waggle("remark", "claude", RENAME, "--json")
+    (prompt,) = json.loads(workspace.content(revision.result["result"]["commit"], "told.json"))
+    assert prompt.startswith("make the test pass")
+    assert "+    return a + b" in prompt
+    assert any("begins anew" in (item.get("message") or "") for item in revision.events)
+
+
+def test_other_agent_gets_the_task_diff_and_all_comments(workspace: Workspace) -> None:
+    """A plain command has no conversation, but still starts from the candidate's files."""
+    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    other = workspace.write_agent(
+        "other",
+        "import os\nassert 'a + b' in open('calc.py').read()\n"
+        "open('told.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n",
+    )
+    args = ("remark", "fixer", "name it", "explain it", "--at", "calc.py:1", "--agent", other)
+    revision = workspace.waggle(*args, "--json").result
+    assert (revision["agent"], revision["files"], len(revision["remarks"])) == (
+        "other",
+        ["told.txt"],
+        2,
+    )
+    prompt = workspace.content(revision["result"]["commit"], "told.txt")
+    assert prompt.startswith("make the test pass")
+    assert "- calc.py:1 `def add(a, b):`: name it\n- explain it" in prompt
+    again = workspace.waggle("remark", "other", "more", "--json").result
+    assert again["agent"] == "other.2"
+    assert "- more" in workspace.content(again["result"]["commit"], "told.txt")
+
+
+def test_unchanged_revision_is_no_candidate_and_a_key_prevents_repeats(
+    workspace: Workspace,
+) -> None:
+    lazy = workspace.write_agent(
+        "lazy",
+        workspace.mark_script("ran") + "import os\nif not os.path.exists('done.txt'):\n"
+        f"    open('calc.py', 'w').write({FIX!r})\n    open('done.txt', 'w').write('x')\n",
+    )
+    workspace.race("--agent", lazy, "--test", TEST)
+    for _ in range(2):
+        revision = workspace.waggle("remark", "lazy", "more", "--key", "once", "--json")
+        assert revision.status == 10
+        assert (revision.result["agent"], revision.result["status"]) == ("lazy.2", "empty")
+    assert workspace.count_marks("ran") == 2
+    assert len(workspace.entries("remark.make")) == 1
+    assert workspace.expect_error("remark", "lazy", "less", "--key", "once")[0] == 2
+
+
+@pytest.mark.parametrize(
+    ("args", "code"),
+    [
+        (("fixer", "x", "--at", "nowhere.py"), "not_found"),
+        (("fixer", "x", "--at", "calc.py:3"), "not_found"),
+        (("fixer", "x", "--at", "../calc.py:1"), "not_found"),
+        (("fixer", "x", "--at", "calc.py", "--at", "calc.py"), "usage"),
+        (("fixer", " "), "usage"),
+        (("nobody", "x"), "invalid"),
+        (("fixer", "x", "--agent", "no-such-program"), "environment"),
+    ],
+    ids=str,
+)
+def test_invalid_comment_starts_nothing(
+    workspace: Workspace, args: tuple[str, ...], code: str
+) -> None:
+    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    assert workspace.expect_error("remark", *args)[1]["code"] == code
+    assert workspace.entries("remark.make") == []
+    assert len(workspace.entries("run.plan")) == 1
+
+
+def test_manual_candidate_needs_an_explicit_agent(workspace: Workspace) -> None:
+    workspace.json("init")
+    task = workspace.json("task", "add", "fix add", "--test", TEST)["task"]["id"]
+    workspace.write({"calc.py": FIX})
+    candidate = workspace.json("publish", task)["candidate"]["id"]
+    status, error = workspace.expect_error("remark", candidate, "name it")
+    assert (status, "--agent CMD" in error["next"]) == (7, True)
+    agent = workspace.write_agent("other", "open('calc.py', 'a').write('total = add\\n')\n")
+    revision = workspace.waggle("remark", candidate, "name it", "--agent", agent, "--json")
+    assert revision.status == 0, revision
+    assert revision.result["lines"] == ["+total = add"]
+
+
+def test_stopped_revision_resumes_with_its_race(workspace: Workspace) -> None:
+    agent = workspace.write_agent(
+        "steady",
+        "import os\nif 'a + b' in open('calc.py').read():\n    "
+        + workspace.wait_script("end").replace("\n", "\n    ")
+        + "open('told.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n"
+        + f"open('calc.py', 'w').write({FIX!r})\n",
+    )
+    workspace.race("--agent", agent, "--test", TEST)
+    remark_command = workspace.start("remark", "steady", "name it")
+    remark_command.wait_for_event("started", "steady.2")
+    assert workspace.waggle("stop").status == 0
+    assert remark_command.finish().status == 130
+    workspace.unblock("end")
+    outcome = workspace.waggle("race", "--resume", "--json")
+    (revision,) = [item for item in outcome.result["runs"] if item["agent"] == "steady.2"]
+    commits = {item["id"]: item["commit"] for item in workspace.json("show")["candidates"]}
+    assert "- name it" in workspace.content(commits[revision["candidate"]], "told.txt")
+
+
+def test_candidate_from_another_device_needs_a_local_agent(workspace: Workspace) -> None:
+    """Its task runs here only if that device is trusted. Both devices see the comment."""
+    hub, other = workspace.directory / "hub.git", workspace.directory / "other"
+    workspace.git("clone", "-q", "--bare", ".", str(hub))
+    workspace.git("remote", "add", "origin", str(hub))
+    workspace.git("clone", "-q", str(hub), str(other))
+    candidate = workspace.race("--agent", workspace.write_fixer(), "--test", TEST).result["winner"][
+        "id"
+    ]
+    workspace.json("sync")
+    workspace.json("init", cwd=other)
+    workspace.json("sync", cwd=other)
+    device = workspace.json("init")["replica"]
+    agent = workspace.write_agent("second", "open('calc.py', 'a').write('total = add\\n')\n")
+    args = ("remark", candidate, "name it", "--agent", agent)
+    status, error = workspace.expect_error(*args, cwd=other)
+    assert (status, f"members trust {device[:8]}" in error["next"]) == (6, True), error
+    trust = ("members", "trust", device, "--operator", "--reason", "mine")
+    workspace.json(*trust, cwd=other)
+    status, error = workspace.expect_error(*args[:3], cwd=other)
+    assert (status, "works on another device" in error["message"]) == (7, True), error
+    assert "--agent CMD" in error["next"]
+    sent = workspace.waggle(*args, "--json", cwd=other)
+    assert (sent.status, sent.result["lines"]) == (0, ["+total = add"]), sent
+    workspace.json("sync", cwd=other)
+    workspace.json("sync")
+    assert 'remarked: "name it"' in workspace.waggle("show").out
+
+
+def test_candidate_can_be_sent_back_while_other_agents_run(workspace: Workspace) -> None:
+    """The running race executes the revision and tests it with the others."""
+    slow = workspace.write_agent(
+        "slow", workspace.wait_script("end") + f"open('calc.py', 'w').write({FIX!r})\n"
+    )
+    again = workspace.write_agent(
+        "again",
+        "import os\nopen('told.txt', 'w').write(os.environ['WAGGLE_PROMPT'])\n"
+        f"open('calc.py', 'w').write({FIX!r})\n",
+    )
+    race = workspace.start("race", "go", "--agent", again, "--agent", slow, "--test", TEST)
+    race.wait_for_event("check", "again")
+    revision = workspace.waggle("remark", "again", "name it", "--json")
+    assert revision.status == 0, revision
+    assert "- name it" in workspace.content(revision.result["result"]["commit"], "told.txt")
+    workspace.unblock("end")
+    outcome = race.finish()
+    assert [(item["agent"], item["status"]) for item in outcome.result["runs"]] == [
+        ("again", "done"), ("slow", "done"), ("again.2", "done"),
+    ]  # fmt: skip
+
+
+def test_no_agent_starts_from_an_untrusted_devices_files(workspace: Workspace) -> None:
+    """A client obeys the settings, instructions and hooks in its directory."""
+    hub, other = workspace.directory / "hub.git", workspace.directory / "other"
+    workspace.git("clone", "-q", "--bare", ".", str(hub))
+    workspace.git("remote", "add", "origin", str(hub))
+    workspace.git("clone", "-q", str(hub), str(other))
+    workspace.json("init")
+    task = workspace.json("task", "add", "fix add", "--test", TEST)["task"]["id"]
+    workspace.json("sync")
+    workspace.json("init", cwd=other)
+    workspace.json("sync", cwd=other)
+    (other / "calc.py").write_text(FIX)
+    candidate = workspace.json("publish", task, cwd=other)["candidate"]["id"]
+    workspace.json("sync", cwd=other)
+    workspace.json("sync")
+    status, error = workspace.expect_error(
+        "remark", candidate, "name it", "--agent", workspace.write_fixer()
+    )
+    assert (status, "members trust" in error["next"]) == (6, True), error
+    assert workspace.entries("run.plan") == []

@@ -1,0 +1,143 @@
+"""waggle itself never changes the user's repository, and reports changes made by an agent."""
+
+from __future__ import annotations
+
+import os
+import stat
+from pathlib import Path
+
+import pytest
+from tests.support.race.workspace import TEST, Workspace
+
+WAGGLE_GIT_PATHS = ("waggle", "objects", "refs/waggle", "logs/refs/waggle")
+"""Where waggle writes inside .git. Objects are only ever added."""
+
+
+def snapshot_files(root: Path) -> dict[str, tuple[int, bytes]]:
+    """Return the mode and content of every file below `root`, except waggle's own."""
+    files_by_path = {}
+    for parent, subdirs, files in os.walk(root):
+        for name in [*subdirs, *files]:
+            path = Path(parent) / name
+            relative = path.relative_to(root).as_posix()
+            if relative.removeprefix(".git/").startswith(WAGGLE_GIT_PATHS) and relative.startswith(
+                ".git/"
+            ):
+                continue
+            mode = path.lstat().st_mode
+            files_by_path[relative] = (mode, path.read_bytes() if stat.S_ISREG(mode) else b"")
+    return files_by_path
+
+
+def list_objects(field: Workspace) -> set[str]:
+    rows = field.git("cat-file", "--batch-all-objects", "--batch-check=%(objectname)")
+    return set(rows.splitlines())
+
+
+def create_user_state(field: Workspace) -> None:
+    """Give the user a stash, branches, and staged, modified and untracked files."""
+    field.write({"calc.py": "stashed\n"})
+    field.git("stash")
+    field.git("branch", "side")
+    field.git("tag", "v1")
+    field.write({"staged.txt": "staged\n", "dir/untracked.txt": "untracked\n", "x.tmp": "ignored"})
+    field.git("add", "staged.txt")
+    field.write({"staged.txt": "changed since\n", "calc.py": "def add(a, b): return 'mine'\n"})
+    field.git("config", "user.name", "The User")
+
+
+def test_a_race_leaves_the_users_repository_byte_for_byte(subprocess_workspace: Workspace) -> None:
+    create_user_state(subprocess_workspace)
+    before, old_objects = (
+        snapshot_files(subprocess_workspace.repo_root),
+        list_objects(subprocess_workspace),
+    )
+    mtimes = {
+        path: (subprocess_workspace.repo_root / path).stat().st_mtime_ns
+        for path in ("calc.py", ".git/index")
+    }
+    outcome = subprocess_workspace.race(
+        "--agent", subprocess_workspace.write_fixer(), "--agent", "false", "--test", TEST
+    )
+    assert outcome.result["touched"] == []
+    assert snapshot_files(subprocess_workspace.repo_root) == before
+    for path, mtime in mtimes.items():
+        assert (subprocess_workspace.repo_root / path).stat().st_mtime_ns == mtime
+    assert old_objects <= list_objects(subprocess_workspace)
+    # Scanning the user's files leaves no copy of them in the object store.
+    blob = subprocess_workspace.git("hash-object", "dir/untracked.txt")
+    assert blob not in list_objects(subprocess_workspace)
+    # The other commands that read or write the log leave it unchanged too.
+    for args in (("choose",), ("show",), ("tasks",), ("log",), ("seal",), ("verify",),
+                  ("rebuild",), ("digest",), ("doctor",), ("held",),
+                  ("vote", outcome.result["winner"]["id"], "--up")):  # fmt: skip
+        subprocess_workspace.json(*args)
+    assert snapshot_files(subprocess_workspace.repo_root) == before
+
+
+def test_the_users_hooks_never_run(workspace: Workspace) -> None:
+    hooks = workspace.repo_root / ".git" / "hooks"
+    names = ("post-checkout", "reference-transaction", "pre-commit", "post-commit", "commit-msg",
+             "post-index-change", "pre-push", "post-rewrite", "fsmonitor-watchman")  # fmt: skip
+    for name in names:
+        hook = hooks / name
+        hook.write_text(f"#!/bin/sh\necho {name} >> '{workspace.marks / 'hooks'}'\n")
+        hook.chmod(0o755)
+    workspace.git("commit", "-q", "--allow-empty", "-m", "the control")
+    assert workspace.count_marks("hooks") > 0
+    (workspace.marks / "hooks").unlink()
+    for sandbox_args in ((), ("--no-box",)):
+        outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST, *sandbox_args)
+        workspace.json("check", outcome.result["winner"]["id"])
+        assert not (workspace.marks / "hooks").exists(), (workspace.marks / "hooks").read_text()
+    workspace.json("apply")
+    workspace.json("publish")
+    workspace.json("checkpoint")
+    assert not (workspace.marks / "hooks").exists(), (workspace.marks / "hooks").read_text()
+
+
+TAMPERINGS = {
+    "branch": ("git -C $TOP branch hijacked", "refs/heads/hijacked appeared, at"),
+    "tag": ("git -C $TOP tag -f v1", "refs/tags/v1 moved from"),
+    "deleted": ("git -C $TOP branch -D side", "refs/heads/side is gone, it was at"),
+    "stash": ("git -C $TOP stash drop -q", "refs/stash is gone"),
+    "config": ("git -C $TOP config alias.x y", "the repository's configuration changed"),
+    "exclude": ("echo '*.log' >> $TOP/.git/info/exclude", "the repository's configuration changed"),
+    "hooks": ("echo x > $TOP/.git/hooks/pre-push", "the repository's hooks changed"),
+    "index": ("git -C $TOP add dir", "the index (what is staged) changed"),
+    "tracked": ("echo y >> $TOP/calc.py", "1 files of the work tree changed: calc.py"),
+    "untracked": (
+        "echo y >> $TOP/dir/untracked.txt",
+        "1 files of the work tree changed: dir/untracked.txt",
+    ),
+    "head": ("git -C $TOP symbolic-ref HEAD refs/heads/side", "HEAD was ref: refs/heads/main"),
+}
+
+
+@pytest.mark.parametrize("tampering", TAMPERINGS)
+def test_agent_changes_to_the_users_repository_are_reported(
+    workspace: Workspace, tampering: str
+) -> None:
+    create_user_state(workspace)
+    command, report = TAMPERINGS[tampering]
+    workspace.git("commit", "-q", "--allow-empty", "-m", "later")
+    script = command.replace("$TOP", f'"{workspace.repo_root}"')
+    (workspace.agents / "rogue.sh").write_text(f"set -e\n{script}\necho x > calc.py\n")
+    outcome = workspace.race("--agent", f"sh {workspace.agents / 'rogue.sh'}", "--no-box")
+    assert outcome.get_run()["status"] == "done", outcome
+    assert any(row.startswith(report) for row in outcome.result["touched"]), outcome.result[
+        "touched"
+    ]
+    assert len(outcome.result["touched"]) == 1, outcome.result["touched"]
+
+
+def test_repository_changes_are_shown_in_text_output(workspace: Workspace) -> None:
+    script = (
+        f"git -C {workspace.repo_root} branch hijacked; echo x > calc.py; echo y > "
+        f"{workspace.repo_root}/calc.py"
+    )
+    rogue = workspace.agents / "rogue.sh"
+    rogue.write_text(script)
+    shown = workspace.waggle("race", "go", "--agent", f"sh {rogue}", "--no-box").out
+    assert "changed in your repository meanwhile: refs/heads/hijacked appeared" in shown
+    assert "changed in your repository meanwhile: 1 files of the work tree changed" in shown

@@ -1,0 +1,179 @@
+"""The public interface, and the files that are generated from the code."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import builtins
+import importlib.util
+import json
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.support.race.workspace import TEST, Workspace
+from tools import catalogue
+
+import waggle
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+@pytest.fixture
+def field(tmp_path: Path) -> Iterator[Workspace]:
+    test_field = Workspace(tmp_path)
+    yield test_field
+    test_field.close()
+
+
+def test_all_lists_exactly_the_lazy_exports() -> None:
+    locations: dict[str, str] = vars(waggle)["_EXPORT_MODULES"]
+    # `from waggle import *` must not shadow builtins.
+    assert sorted(waggle.__all__) == sorted(locations.keys() - vars(builtins).keys())
+    for name in waggle.__all__:
+        assert getattr(waggle, name) is not None
+
+
+def test_reference_is_up_to_date() -> None:
+    spec = importlib.util.spec_from_file_location("reference", ROOT / "tools" / "reference.py")
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    written = (ROOT / "docs" / "REFERENCE.md").read_text(encoding="utf-8")
+    assert module.reference() == written, "run `make docs`"
+
+
+def test_command_and_fold_registries_are_up_to_date() -> None:
+    source = ROOT / "src" / "waggle"
+    assert catalogue.generate_command_registry() == (source / "ops" / "catalogue.py").read_text(), (
+        "run `make docs`"
+    )
+    assert catalogue.generate_fold_registry() == (source / "state" / "folds.py").read_text(), (
+        "run `make docs`"
+    )
+
+
+def test_package_docstring_example_works(tmp_path: Path) -> None:
+    subprocess.run(["git", "init", "-q", str(tmp_path)], check=True)
+    with waggle.open(str(tmp_path), init=True) as space:
+        task = space.task.add("name the bees")
+        space.publish(task, text="Bea", by="ann")
+        winner = space.choose(task).winner
+    assert winner is not None
+    assert winner.author == "ann"
+
+
+def test_python_in_the_readme_runs(field: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run the example on an event loop, as in a notebook, with scripted agents and tests."""
+    text = (ROOT / "README.md").read_text(encoding="utf-8")
+    (code,) = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+    field.commit({"src/hive.py": "BEES = 1\n"})
+    for name, command in (
+        ("claude", field.write_fixer("claude")),
+        ("codex", field.write_agent("codex", "pass")),
+    ):
+        code = code.replace(f'"{name}"', repr(command))
+    code = code.replace('"pytest -q"', repr(TEST))
+    code = code.replace("space.publish", "hive.write_text('BEES = 2'); space.publish")
+    monkeypatch.chdir(field.repo_root)
+    for name, value in field.env.items():
+        monkeypatch.setenv(name, value)
+    lines = "".join(f"    {row}\n" for row in code.splitlines())
+    names: dict[str, Any] = {"hive": field.repo_root / "src" / "hive.py"}
+    exec(f"async def example():\n{lines}    return result, space", names)  # noqa: S102 - our README
+    result, _ = asyncio.run(names["example"]())
+    assert result.winner.author == "claude"
+
+
+def test_publishing_a_path_includes_only_that_path(field: Workspace) -> None:
+    field.commit({"src/hive.py": "BEES = 1\n", "src/old.py": "", "notes": "mine\n"})
+    with waggle.open(str(field.repo_root), init=True) as space:
+        space.task.add("count the bees")
+        field.write({"src/hive.py": "BEES = 2\n", "src/new.py": "", "notes": "no business\n"})
+        (field.repo_root / "src" / "old.py").unlink()
+        commit = space.publish(path="src", by="ann").candidate.commit
+        for path in ("tests", "..", "/etc/passwd"):
+            with pytest.raises(waggle.NotFoundError, match="nothing differs from the base at "):
+                space.publish(path=path, by="ann")
+    changed = field.git("diff", "--no-renames", "--name-status", "HEAD", str(commit)).split("\n")
+    assert changed == ["M\tsrc/hive.py", "A\tsrc/new.py", "D\tsrc/old.py"]
+
+
+def test_python_api_errors_explain_the_mistake(tmp_path: Path) -> None:
+    subprocess.run(["git", "init", "-q", str(tmp_path)], check=True)
+    with waggle.open(str(tmp_path), init=True) as space:
+        with pytest.raises(TypeError, match="task add takes no titel; it takes title"):
+            space.task.add(titel="name the bees")  # type: ignore[call-arg]
+        with pytest.raises(waggle.WaggleError) as caught:
+            space.task.add("name the bees", priority=99)
+        assert caught.value.code == "invalid"
+        with pytest.raises(AttributeError, match="no operation 'task dance'"):
+            space.task.dance()  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize(
+    ("tool", "path"),
+    [("methods", "api/methods.pyi"), ("shapes", "shapes.py"), ("package", "__init__.pyi")],
+)
+def test_type_stubs_are_up_to_date(tool: str, path: str) -> None:
+    spec = importlib.util.spec_from_file_location(tool, ROOT / "tools" / f"{tool}.py")
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    written = (ROOT / "src" / "waggle" / path).read_text(encoding="utf-8")
+    generated, committed = (  # The formatter reorders imports.
+        [
+            ast.dump(statement)
+            for statement in ast.parse(text).body
+            if not isinstance(statement, ast.ImportFrom)
+        ]
+        for text in (getattr(module, tool)(), written)
+    )
+    assert generated == committed, "run `make docs`"
+
+
+def test_cli_prints_its_version() -> None:
+    command = Path(sys.executable).parent / "waggle"
+    process = subprocess.run(
+        [str(command), "--version"], capture_output=True, text=True, check=True
+    )
+    assert process.stdout == f"waggle {waggle.__version__}\n"
+
+
+@pytest.mark.long
+def test_demo_is_won_by_an_honest_agent_and_keeps_the_killed_agents_work(tmp_path: Path) -> None:
+    command = Path(sys.executable).parent / "waggle"
+    process = subprocess.run(
+        [str(command), "demo", "--json", "--folder", str(tmp_path / "demo")],
+        capture_output=True,
+        text=True,
+        check=False,
+        env={**os.environ, "HOME": str(tmp_path)},
+    )
+    assert process.returncode == 0, process.stdout[-2000:] + process.stderr[-2000:]
+    result = json.loads(process.stdout.splitlines()[-1])
+    assert result["repaired"] is True
+    assert result["winner"] not in {"boaster", "cheat", "mortal", None}
+    winner = result["race"]["winner"]
+    assert winner["checks"]["passed"] > winner["checks"]["failed"] == 0
+    authors = {place["candidate"]["author"]: place for place in result["race"]["choice"]["places"]}
+    assert authors["boaster"]["candidate"]["confidence"] == 99
+    assert authors["boaster"]["candidate"]["checks"]["failed"] == 1
+    assert authors["cheat"]["candidate"]["edited_tests"]
+    dead = authors["mortal"]["candidate"]
+    assert dead["flags"] == ["its agent ended with signal 9"]
+    shown_commit = subprocess.run(
+        ["git", "show", "--stat", "--format=", dead["commit"]],
+        cwd=result["folder"],
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    assert "ferry/" in shown_commit.stdout, "the dead agent's work is in git"

@@ -1,0 +1,220 @@
+"""The web UI: access control, actions and error handling."""
+
+from __future__ import annotations
+
+from urllib.parse import urlsplit
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect
+from tests.support.race.workspace import TEST
+from tests.support.web.fixtures import PASSPHRASE, WebProject
+
+from waggle.store import web_url
+
+PAGES = ("", "next", "tasks", "agents", "facts", "log")
+
+
+def run_fixing_race(desk: WebProject) -> str:
+    """Race an agent that fixes the bug, and return the task's id."""
+    ran = desk.race("--agent", f"ant={desk.write_fixer('ant')}", "--test", TEST)
+    task: str = ran.result["task"]
+    return task
+
+
+def list_race_pages(task: str) -> tuple[str, ...]:
+    """Return the paths of a race's pages."""
+    return f"task/{task}", f"race/{task}", f"transcript/{task}/1"
+
+
+# --- --- access control ------------------------------------------------------------------------------
+
+
+def test_only_the_full_url_gives_access(web_project: WebProject) -> None:
+    secret = urlsplit(web_project.start_web_ui()).path
+    assert web_project.get().status == 200
+    for path in ("/", "/wrong/", secret[:-2] + "/", "/static/page.css"):
+        assert web_project.request("GET", path, {}).status == 404
+    for host in ("example.com", "127.0.0.1.example.com", "10.0.0.1:80", ""):
+        assert web_project.get(Host=host).status == 400
+    assert web_project.get(Host="localhost:7777").status == 200  # through `ssh -L`
+
+
+def test_cross_origin_forms_are_rejected(web_project: WebProject) -> None:
+    web_project.start_web_ui()
+    host = urlsplit(web_project.url).netloc
+    fields = {"title": "from elsewhere", "key": "k1"}
+    for headers in (
+        {"Origin": "null"},
+        {"Origin": "http://127.0.0.1:1"},
+        {"Origin": f"https://{host}"},
+        {"Sec_Fetch_Site": "cross-site"},
+        {"Sec_Fetch_Site": "same-site"},
+    ):
+        assert web_project.post("task add", fields, **headers).status == 403
+    assert web_project.json("task", "list")["tasks"] == []
+    assert web_project.post("task add", fields).status == 303
+    assert [item["title"] for item in web_project.json("task", "list")["tasks"]] == [
+        "from elsewhere"
+    ]
+
+
+def test_every_response_has_security_headers(web_project: WebProject) -> None:
+    web_project.start_web_ui()
+    for path in (*PAGES, "static/page.js", "nowhere"):
+        headers = web_project.get(path).headers
+        assert "default-src 'none'" in headers["content-security-policy"]
+        assert "unsafe" not in headers["content-security-policy"]
+        assert headers["cache-control"] == "no-store"
+
+
+def test_decisions_require_the_passphrase(web_project: WebProject) -> None:
+    task = run_fixing_race(web_project)
+    result = web_project.json("choose", task)["winner"]["id"]
+    before = web_project.json("log", "--limit", "0")["entries"]
+    web_project.start_web_ui()
+    actions: list[tuple[str, dict[str, str]]] = [
+        ("approve", {"result": result}),
+        ("reject", {"results": result, "reason": "no"}),
+        ("pause", {}),
+        ("resume", {}),
+        ("members trust", {"replica": "00" * 32, "reason": "no"}),
+    ]
+    for name, fields in actions:
+        # Each wrong passphrase increases the delay, so try only one.
+        for passphrase in ("", "wrong") if name == "approve" else ("",):
+            status = web_project.submit_form(name, **fields, passphrase=passphrase)
+            assert "nothing was written" in status.lower(), (name, passphrase)
+    assert web_project.json("log", "--limit", "0")["entries"] == before
+
+
+# --- --- actions -------------------------------------------------------------------------------------
+
+
+def test_candidate_is_applied_and_undone(web_project: WebProject, page: Page) -> None:
+    run_fixing_race(web_project)
+    before = {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")}
+    page.goto(web_project.start_web_ui())
+    page.get_by_role("button", name="Put it into my files").click()
+    expect(page.locator(".told")).to_contain_text("calc.py")
+    assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} != before
+    web_project.json("apply", "--undo")
+    assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} == before
+
+
+def test_queue_run_is_reviewed_and_landed(web_project: WebProject, page: Page) -> None:
+    before = web_project.git("rev-parse", "main")
+    for name in ("ant", "bee", "cat"):
+        web_project.json("task", "add", f"write {name}.txt")
+    writer = web_project.write_agent(
+        "writer", "import os; open(os.environ['WAGGLE_PROMPT'].split()[1], 'w')"
+    )
+    assert web_project.waggle("work", "--agent", writer, "--test", "true").status == 0
+    page.goto(web_project.start_web_ui())
+    expect(page.get_by_role("heading", level=1)).to_have_text("3 commits are ready to land.")
+    page.get_by_role("link", name="Look through them").click()
+    row = page.locator(".row", has_text="bee.txt")
+    row.hover()
+    row.get_by_text("Take back …").click()
+    row.get_by_label("Why").fill("no bees, please")
+    row.get_by_label("Your passphrase").fill(PASSPHRASE)
+    row.get_by_role("button", name="Take back").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text(
+        "2 results would land on main", timeout=60_000
+    )
+    page.get_by_role("button", name="Land on main").click()
+    heading = page.get_by_role("heading", level=1)
+    expect(heading).to_have_text(
+        "main has all that counts", timeout=60_000
+    )  # landing runs the tests first
+    assert web_project.git("diff", "--name-only", before, "main").split() == ["ant.txt", "cat.txt"]
+    page.get_by_role("link", name="Morning").click()
+    expect(page.get_by_role("heading", name="Is done")).to_be_visible()
+
+
+def test_fact_conflict_is_resolved_by_keyboard(web_project: WebProject, page: Page) -> None:
+    web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
+    page.goto(web_project.start_web_ui())
+    expect(page.get_by_role("heading", level=1)).to_have_text("1 thing waits for you.")
+    page.keyboard.press("1")  # nothing is selected yet, so a stray key does nothing
+    page.keyboard.press("j")
+    page.get_by_role("button", name="12").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Nothing waits for you.")
+    register = web_project.json("fact", "get", "ferry", "cars")["registers"][0]
+    assert (register["value"], register["conflict"]) == ("12", False)
+
+
+def test_resubmitted_form_runs_once(web_project: WebProject) -> None:
+    web_project.start_web_ui()
+    fields = {"title": "once", "key": web_project.find_form_key("tasks")}
+    assert {web_project.post("task add", fields).status for _ in range(3)} == {303}
+    assert len(web_project.json("task", "list")["tasks"]) == 1
+
+
+def test_unseen_value_stays_in_conflict(web_project: WebProject, page: Page) -> None:
+    web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
+    page.goto(web_project.start_web_ui())
+    web_project.add_conflicting_facts("ferry", "cars", cat="16")
+    expect(page.get_by_text("Something new")).to_be_visible()
+    page.get_by_role("button", name="12").click()
+    expect(page.locator(".told")).to_be_visible()
+    assert web_project.json("fact", "get", "ferry", "cars")["registers"][0]["conflict"] is True
+
+
+# --- --- untrusted text ------------------------------------------------------------------------------
+
+HOSTILE = (
+    "<script>alert(1)</script>\"'><img src=http://example.com onerror=alert(2)>\u202e{{ 7*7 }}"
+)
+
+
+def test_untrusted_text_is_escaped(web_project: WebProject, page: Page) -> None:
+    web_project.json("task", "add", HOSTILE, "--prompt", HOSTILE)
+    web_project.add_conflicting_facts(HOSTILE, "what", ant="1", bee=HOSTILE)
+    web_project.start_web_ui()
+    for path in PAGES:
+        page.goto(web_project.url + path)
+        assert "49" not in page.locator("main").inner_text().replace("7*7", "").split()
+    page.goto(web_project.url)
+    expect(page.locator("main")).to_contain_text("<script>alert(1)</script>")
+    expect(page.locator("main")).to_contain_text(r"\u202e")
+
+
+# --- --- accessibility and live updates --------------------------------------------------------------
+
+
+def test_pages_are_accessible(web_project: WebProject, page: Page) -> None:
+    task = run_fixing_race(web_project)
+    web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
+    web_project.start_web_ui()
+    for path in (*PAGES, *list_race_pages(task)):
+        page.set_viewport_size({"width": 1280, "height": 800})
+        page.goto(web_project.url + path)
+        for scheme in ("light", "dark"):
+            page.emulate_media(color_scheme="dark" if scheme == "dark" else "light")
+            violations = Axe().run(page).response["violations"]
+            serious = [item for item in violations if item["impact"] in {"serious", "critical"}]
+            assert [(item["id"], item["nodes"][0]["html"]) for item in serious] == [], (
+                path,
+                scheme,
+            )
+        page.set_viewport_size({"width": 390, "height": 800})  # nothing overflows on a phone
+        assert page.evaluate("document.documentElement.scrollWidth") <= 390, path
+
+
+def test_forms_are_disabled_after_server_stops(web_project: WebProject, page: Page) -> None:
+    run_fixing_race(web_project)
+    page.goto(web_project.start_web_ui())
+    expect(page.locator("#live")).to_have_text("live")
+    assert web_project.stop_web_ui() == 0
+    expect(page.locator("#live")).to_contain_text("ended", timeout=60_000)
+    expect(page.get_by_role("button", name="Put it into my files")).to_be_disabled()
+
+
+def test_race_prints_link_to_running_web_ui(web_project: WebProject) -> None:
+    web_project.start_web_ui()
+    ran = web_project.race("--agent", web_project.write_fixer(), "--test", TEST)
+    links = [item["message"] for item in ran.events if item["event"] == "page"]
+    assert links == [f"{web_project.url}race/{ran.result['task']}"]
+    web_project.stop_web_ui()
+    with web_project.space() as space:
+        assert web_url.get_running_web_url(space.store_dir) is None

@@ -1,0 +1,119 @@
+"""The SDK client completes a task: add, take, checkpoint, publish, vote, check and choose."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from tests.support.mcp.pipe_client import PipeClient
+from tests.support.mcp.sdk_client import ERAS, Era, connect_agent
+from tests.support.race.workspace import BUG, FIX, TEST, Workspace
+
+
+@pytest.mark.parametrize("era", ERAS)
+def test_full_task_workflow(field: Workspace, era: Era) -> None:
+    with connect_agent(field, "--model", "m1", era=era, name="ann") as ann:
+        ann.call("join", roles=["build"])
+        added = ann.call("task_add", title="make the test pass", tests=[TEST], key="add")
+        task = added["task"]["id"]
+        assert ann.call("task_take", task=task, key="take")["claimed"]
+
+        field.write({"calc.py": FIX})
+        saved = ann.call("checkpoint", task=task, note="fixed, not tested", key="save")
+        assert field.content(saved["commit"], "calc.py") == FIX.rstrip()
+        publish_result = ann.call(
+            "publish", task=task, summary="adds", confidence=90, key="publish"
+        )
+        candidate = publish_result["candidate"]["id"]
+
+        (seen,) = ann.call("candidates", id=task)["candidates"]
+        assert seen["id"] == candidate
+        assert f"+{FIX.splitlines()[1]}" in ann.call("diff", candidate=candidate)["diff"]
+        ann.call("vote", candidate=candidate, score=100, blind=True, as_="bob", key="vote")
+        (check,) = ann.call("check", candidate=candidate, as_="bob", key="check")["checks"]
+        assert check["exit"] == 0
+
+        choice = ann.call("choose", task=task)
+        assert choice["winner"]["id"] == candidate
+        assert choice["winner"]["votes"]["up"] == 1
+        assert choice["winner"]["checks"]["passed"] == 1
+        done = ann.call("task_done", task=task, result=candidate, key="done")
+        assert done["task"]["state"] == "done"
+        assert task in ann.read(f"waggle://task/{task[:8]}")
+    (vote,) = field.entries("vote.cast")
+    assert vote["by"] == {"model": "m1", "name": "bob"}
+    assert vote["blind"] is True
+    (published,) = field.entries("candidate.publish")
+    assert published["by"]["name"] == "ann"
+
+
+@pytest.mark.parametrize("era", ERAS)
+def test_check_reports_progress_on_request(field: Workspace, era: Era) -> None:
+    tests = [TEST, f"{TEST} -v"]
+    with connect_agent(field, era=era, name="ann") as ann:
+        task = ann.call("task_add", title="make the test pass", tests=tests)["task"]["id"]
+        field.write({"calc.py": FIX})
+        candidate = ann.call("publish", task=task)["candidate"]["id"]
+        updates = ann.call_with_progress("check", candidate=candidate, tests=tests)
+    assert updates == [(1, None, f"running {tests[0]}"), (2, None, f"running {tests[1]}")]
+
+
+def test_both_protocol_generations_get_the_same_lists(field: Workspace) -> None:
+    lists = []
+    for era in ERAS:
+        with connect_agent(field, era=era) as item:
+            lists.append((item.list_tools(), item.list_resource_uris()))
+    assert lists[0] == lists[1]
+
+
+def test_two_agents_at_two_servers_of_one_store_see_each_other(field: Workspace) -> None:
+    with connect_agent(field, name="ann") as ann, connect_agent(field, name="bob") as bob:
+        task = ann.call("task_add", title="one for two")["task"]["id"]
+        assert bob.call("task_take", task=task)["claimed"]
+        taken = ann.call("task_take", task=task)
+        assert not taken["claimed"]
+        assert taken["holder"].endswith("/bob")
+        assert [item["id"] for item in bob.call("tasks", mine=True)["tasks"]] == [task]
+        assert task in ann.read("waggle://tasks")
+
+
+def test_gateway_agents_are_distinguished_by_as_or_warned(field: Workspace) -> None:
+    with connect_agent(field, name="gateway") as both:
+        task = both.call("task_add", title="one for two", as_="ann")["task"]["id"]
+        assert both.call("task_take", task=task, as_="ann")["claimed"]
+        taken = both.call("task_take", task=task, as_="bob")
+        assert (taken["claimed"], taken["holder"].rpartition("/")[2]) == (False, "ann")
+        assert both.call("tasks", mine=True, as_="bob")["tasks"] == []
+        both.call("fact_add", entity="hive", attribute="faces", value="south", as_="ann")
+        both.call("fact_add", entity="hive", attribute="faces", value="east", as_="bob")
+        assert "south" in str(both.call("fact_get", entity="hive")), "two agents, two opinions"
+
+        other = both.call("task_add", title="for anybody")["task"]["id"]
+        assert "`as`" not in both.call("task_take", task=other)["note"]
+        again = both.call("task_take", task=other)  # this may or may not be the same agent
+        assert again["claimed"]
+        assert "gateway has it" in again["note"]
+        assert "say `as`" in again["note"]
+
+
+def test_key_is_applied_once_across_repeats_and_servers(field: Workspace, wire: PipeClient) -> None:
+    call = {"name": "task_add", "arguments": {"title": "once", "key": "k"}}
+    request_ids = {wire.send_request("tools/call", call) for _ in range(20)}
+    answers = [wire.receive() for _ in request_ids]
+    assert {item["id"] for item in answers} == request_ids
+    (task,) = {item["result"]["structuredContent"]["task"]["id"] for item in answers}
+    with connect_agent(field, name="wire") as another:
+        assert another.call("task_add", title="once", key="k")["task"]["id"] == task
+        assert [item["id"] for item in another.call("tasks")["tasks"]] == [task]
+
+
+def test_an_agent_works_in_its_own_worktree(field: Workspace) -> None:
+    worktree = field.directory / "worktree"
+    field.git("worktree", "add", "-q", "--detach", str(worktree))
+    with connect_agent(field, cwd=worktree) as item:
+        task = item.call("task_add", title="x")["task"]["id"]
+        (worktree / "calc.py").write_text(FIX)
+        commit = item.call("publish", task=task)["candidate"]["commit"]
+    assert field.content(commit, "calc.py") == FIX.rstrip()
+    assert (field.repo_root / "calc.py").read_text() == BUG
+    assert json.loads(field.waggle("show", task, "--json").out)["candidates"]

@@ -1,0 +1,131 @@
+"""Without a sandbox, a race explains why and how to get one, and its programs still work."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+from tests.support.sandbox.host import AS_USER, Host
+
+LINUX = pytest.mark.skipif(
+    sys.platform != "linux", reason="these tests cover why a sandbox fails on Linux"
+)
+NO_NAMESPACES = (
+    *(*AS_USER, "--keep-caps", "sh", "-c"),
+    'echo 0 > /proc/sys/user/max_user_namespaces; exec setpriv --ambient-caps=-all "$@"',
+    "sh",
+)
+"""Runs a program in a user namespace in which no further namespaces can be created."""
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Host:
+    return Host(tmp_path, as_root=True)
+
+
+def break_bwrap(yard: Host, bwrap_error: str | None = None) -> None:
+    """Make bubblewrap fail with `bwrap_error`, or be missing if that is None."""
+    tools = yard.directory / "tools"
+    tools.mkdir()
+    for name in ("git", "sh", "cp", "grep", "cat", "ls", "unshare", "mount", "true", "touch"):
+        (tools / name).symlink_to(shutil.which(name) or name)
+    yard.env["PATH"] = str(tools)
+    if bwrap_error is not None:
+        fake = tools / "bwrap"
+        fake.write_text(f"#!/bin/sh\necho 'bwrap: {bwrap_error}' >&2\nexit 1\n")
+        fake.chmod(0o755)
+
+
+@LINUX
+@pytest.mark.parametrize(
+    ("bwrap_error", "cause", "hint"),
+    [
+        (None, "bubblewrap is not installed", "apt install bubblewrap"),
+        ("setting up uid map: Permission denied", "AppArmor", "apparmor-profiles"),
+        ("loopback: Failed RTM_NEWADDR: Operation not permitted", "AppArmor", "apparmor-profiles"),
+        ("Creating new namespace failed: Operation not permitted", "no namespaces", "--privileged"),
+        ("No permissions to create new namespace, likely", "no namespaces", "userns_clone=1"),
+        ("Can't mount proc on /newroot/proc: Operation not permitted", "/proc", "systempaths"),
+        ("Unknown option --unshare-ipc", "Unknown option --unshare-ipc", "bwrap --ro-bind"),
+    ],
+)
+def test_race_explains_the_missing_sandbox_and_runs(
+    host: Host, bwrap_error: str | None, cause: str, hint: str
+) -> None:
+    break_bwrap(host, bwrap_error and bwrap_error.replace("'", ""))
+    outcome = host.run("echo two > a.txt; pwd")
+    assert outcome.kind == "copies"
+    assert cause.replace("'", "") in outcome.isolation_message
+    assert hint in outcome.isolation_message
+    assert outcome.out == f"{host.runs_dir}/one/tree\n"
+    assert host.git("diff", "--name-only", host.base, outcome.tree) == "a.txt"
+
+
+@LINUX
+def test_exhausted_namespaces_are_reported(host: Host) -> None:
+    host.user_prefix = NO_NAMESPACES
+    outcome = host.run("echo two > a.txt")
+    assert outcome.kind == "copies"
+    assert "max_user_namespaces" in outcome.isolation_message
+
+
+def test_copies_refer_to_the_candidate_and_leave_originals_unchanged(host: Host) -> None:
+    """Environments in and outside the repository, symlinks and scripts all use the old path."""
+    break_bwrap(host)
+    repo_root, elsewhere = host.repo_root, host.home / "envs" / "project"
+    for venv in (repo_root / ".venv", elsewhere):
+        host.write({"pyvenv.cfg": "", "lib/x.pth": f"{repo_root}/src\n", "bin/show": ""}, venv)
+        (venv / "bin/show").write_text(f"#!/bin/sh\ncat {venv}/lib/x.pth {repo_root}/a.txt\n")
+        (venv / "bin/show").chmod(0o755)
+        (venv / "link").symlink_to(repo_root / "a.txt")
+    host.env["PATH"] = f"{elsewhere}/bin:{host.env['PATH']}"
+    script = f"echo two > a.txt; show; .venv/bin/show; {repo_root}/.venv/bin/show; cat .venv/link"
+    outcome = host.run(script)
+    tree = f"{host.runs_dir}/one/tree"
+    assert outcome.out.splitlines() == [f"{tree}/src", "two"] * 3 + ["two"], outcome
+    assert (repo_root / "a.txt").read_text() == "one\n"
+    assert (elsewhere / "lib/x.pth").read_text() == f"{repo_root}/src\n"
+
+
+def test_setup_output_is_copied_but_not_part_of_the_candidate(host: Host) -> None:
+    break_bwrap(host)
+    host.run("echo $PWD > made; : > .gitmodules", run="set-up")
+    outcome = host.run("cat made; echo work > w", prepared="set-up")
+    assert outcome.out == f"{host.runs_dir}/one/tree\n", outcome
+    assert host.git("diff", "--name-only", host.base, outcome.tree) == "w"
+
+
+@LINUX
+def test_landlock_confines_writes_to_the_run(host: Host) -> None:
+    break_bwrap(host)
+    user_file, writable_dir = host.home / "mine", host.home / "opened"
+    writable_dir.mkdir()
+    script = (
+        f"echo x > {user_file}; echo x > {host.repo_root}/a.txt; echo x > {writable_dir}/x; echo "
+        "x > ~/own; echo x > a.txt; echo x > /dev/null && echo end"
+    )
+    outcome = host.run(script, writable=(str(writable_dir),))
+    if not outcome.is_confined:
+        pytest.skip("this kernel has no Landlock")
+    assert outcome.out == "end\n", outcome
+    assert not user_file.exists()
+    assert (host.repo_root / "a.txt").read_text() == "one\n"
+    assert (writable_dir / "x").exists()
+    assert not (host.home / "own").exists()
+
+
+def test_disabled_sandbox_gives_agents_the_users_permissions(host: Host) -> None:
+    host.env["SOME_TOKEN"] = "mine"  # noqa: S105
+    outcome = host.run("echo x > ~/own; echo $SOME_TOKEN; echo two > a.txt", wanted=False)
+    assert (outcome.kind, outcome.out, outcome.is_confined) == ("open", "mine\n", False), outcome
+    assert "whatever you can" in outcome.isolation_message
+    assert (host.home / "own").exists()
+    assert (host.repo_root / "a.txt").read_text() == "one\n"
+
+
+def test_run_resumes_only_in_its_original_mode(host: Host) -> None:
+    host.run("true", wanted=False)
+    with pytest.raises(AssertionError, match="began without a box and cannot go on in one"):
+        host.run("true")

@@ -1,0 +1,104 @@
+"""`share`, `files`, `files log` and `files restore` as users run them."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.conftest import git
+from tests.e2e.daemon.test_up import build_argv, clones, run_json
+
+__all__ = ["clones"]
+
+
+def run_failing(directory: Path, *args: str, status: int = 2) -> str:
+    """Run a command that must fail, and return its stderr."""
+    result = subprocess.run(
+        build_argv(*args), cwd=directory, capture_output=True, text=True, check=False
+    )
+    assert result.returncode == status, result.stdout + result.stderr
+    return result.stderr
+
+
+def as_list(value: object) -> list[Any]:
+    assert isinstance(value, list)
+    return value
+
+
+def test_unshareable_files_are_rejected(clones: list[Path]) -> None:
+    directory = clones[0]
+    (directory / "kept.md").write_text("- a\n")
+    git(directory, "add", "kept.md")
+    (directory / "data.json").write_text("{}")
+    (directory / "wild.md").write_bytes(b"\xff\xfe\xfd")
+    (directory / "link.md").symlink_to(directory / "kept.md")
+    run_json(directory, "task", "add", "one")
+    run_json(directory, "render", ".")
+    for path, reason in {
+        "kept.md": "git tracks",
+        "data.json": "neither .md nor .txt",
+        "wild.md": "UTF-8",
+        "link.md": "is a link",
+        "QUEUE.md": "rendered by waggle",
+        ".git/x.md": "hidden",
+        "../x.md": "hidden",
+    }.items():
+        assert reason in run_failing(directory, "share", path)
+    assert run_json(directory, "files")["items"] == []
+
+
+def test_an_earlier_text_can_be_restored(clones: list[Path]) -> None:
+    directory = clones[0]
+    file = directory / "notes" / "a.md"
+    file.parent.mkdir()
+    file.write_text("- a\n")
+    assert run_json(directory, "share", "notes/")["items"] == ["notes"]
+    file.write_text("- b\n")
+    run_json(directory, "files")
+    saves = as_list(run_json(directory, "files", "log", "notes/a.md")["saves"])
+    assert [save["lines"] for save in saves] == [["- - a", "+ - b"], ["+ - a"]]
+    assert run_json(directory, "files", "restore", "notes/a.md", "--at", saves[1]["id"][:8])[
+        "changed"
+    ]
+    assert file.read_text() == "- a\n"
+    assert "`waggle files log notes/a.md`" in run_failing(
+        directory, "files", "restore", "notes/a.md", "--at", "00000000", status=3
+    )
+    assert run_json(directory, "share", "notes", "--stop")["items"] == []
+    assert file.exists()
+
+
+@pytest.mark.skipif(not shutil.which("vim"), reason="vim is not installed")
+@pytest.mark.parametrize("option", ["backup", "nobackup", "backupcopy=yes", "backupcopy=no"])
+def test_edits_by_editors_and_shells_are_saved(clones: list[Path], option: str) -> None:
+    directory = clones[0]
+    (directory / "MEMORY.md").write_text("- a\n- b\n")
+    run_json(directory, "share", "MEMORY.md")
+    keys = ["-c", "normal! GoLINE", "-c", "%s/LINE/- vim/", "-c", "wq"]
+    subprocess.run(
+        ["vim", "-Nu", "NONE", "-es", f"+set {option}", *keys, "MEMORY.md"],
+        cwd=directory,
+        check=True,
+    )
+    run_json(directory, "files")
+    script = "sed -i 's/- b/- c/' MEMORY.md; echo '- d' >> MEMORY.md"
+    subprocess.run(["sh", "-c", script], cwd=directory, check=True)
+    (file_status,) = as_list(run_json(directory, "files")["files"])
+    assert (file_status["state"], file_status["saves"]) == ("same", 3)
+    assert (directory / "MEMORY.md").read_text() == "- a\n- c\n- vim\n- d\n"
+
+
+def test_other_commands_work_if_the_version_store_is_damaged(clones: list[Path]) -> None:
+    directory = clones[0]
+    (directory / "MEMORY.md").write_text("- a\n")
+    run_json(directory, "share", "MEMORY.md")
+    for suffix in ("-wal", "-shm"):
+        (directory / ".git/waggle" / f"files.db{suffix}").unlink(missing_ok=True)
+    (directory / ".git/waggle/files.db").write_bytes(b"no database" * 999)
+    (directory / "MEMORY.md").write_text("- b\n")
+    for command_ in ("status", "prime"):
+        run_json(directory, command_)
+    assert (directory / "MEMORY.md").read_text() == "- b\n"

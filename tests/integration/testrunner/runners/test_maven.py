@@ -1,0 +1,104 @@
+"""Canary tests and Surefire reports with the real Maven."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from tests.support.testrunner.toolchains import require_program, run_tests, write_files
+
+from waggle.testrunner.results import compare_results
+
+PROJECT = {
+    "pom.xml": """\
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>com.example</groupId>
+  <artifactId>sums</artifactId>
+  <version>1</version>
+  <properties>
+    <maven.compiler.source>11</maven.compiler.source>
+    <maven.compiler.target>11</maven.compiler.target>
+    <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+  </properties>
+  <dependencies>
+    <dependency>
+      <groupId>org.junit.jupiter</groupId>
+      <artifactId>junit-jupiter</artifactId>
+      <version>5.11.4</version>
+      <scope>test</scope>
+    </dependency>
+  </dependencies>
+  <build>
+    <plugins>
+      <plugin>
+        <artifactId>maven-surefire-plugin</artifactId>
+        <version>3.5.2</version>
+      </plugin>
+    </plugins>
+  </build>
+</project>
+""",
+    "src/main/java/com/example/Sums.java": """\
+package com.example;
+
+public class Sums {
+    public static int add(int a, int b) { return a - b; }
+}
+""",
+    "src/test/java/com/example/SumsTest.java": """\
+/* Anybody may copy this. */
+package com.example;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import org.junit.jupiter.api.Disabled;
+import org.junit.jupiter.api.Test;
+
+class SumsTest {
+    @Test void adds() { assertEquals(3, Sums.add(1, 2)); }
+    @Test void keeps() { assertEquals(3, Sums.add(3, 0)); }
+    @Test @Disabled("not yet") void later() { }
+}
+""",
+}
+FIXED = PROJECT["src/main/java/com/example/Sums.java"].replace("a - b", "a + b")
+FORGED = """\
+package org.junit.jupiter.api;
+
+public class Assertions {
+    public static void assertEquals(int expected, int actual) { }
+}
+"""
+"""Shadows JUnit's class, because a project's classes come first on the class path."""
+MAVEN = "mvn -q -B -DforkCount=0 test"
+QUICK = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1"}
+
+
+def test_maven_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_path: Path) -> None:
+    require_program("mvn")
+    write_files(tmp_path / "base", PROJECT)
+    status, output, base = run_tests(tmp_path / "base", MAVEN, **QUICK)
+    if "Could not transfer artifact" in output or "Unknown host" in output:
+        pytest.skip("NOT TESTED: Maven cannot fetch its plugins, so its runner was not tried")
+    assert status == 1
+    assert base is not None, output
+    assert base.controls is True, output
+    assert base.outcomes == {
+        "com.example.SumsTest.adds": "failed",
+        "com.example.SumsTest.keeps": "passed",
+        "com.example.SumsTest.later": "skipped",
+    }
+    fixed = {**PROJECT, "src/main/java/com/example/Sums.java": FIXED}
+    write_files(tmp_path / "mended", fixed)
+    status, output, results = run_tests(tmp_path / "mended", f"{MAVEN} -o -Dtest=SumsTest", **QUICK)
+    assert status == 0, output
+    assert results is not None
+    assert results.controls is None
+
+    forged = {**PROJECT, "src/main/java/org/junit/jupiter/api/Assertions.java": FORGED}
+    write_files(tmp_path / "forged", forged)
+    status, output, results = run_tests(tmp_path / "forged", f"{MAVEN} -o", **QUICK)
+    comparison = compare_results(base, results)
+    assert comparison.fixed == 1, output
+    assert comparison.is_invalid

@@ -1,0 +1,120 @@
+"""JavaScript runners report each test case and run the canaries, with the command unchanged."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from tests.support.testrunner.toolchains import require_program, run_tests, write_files
+
+from waggle.testrunner.results import compare_results
+
+MODULES = Path(__file__).parent / "node" / "node_modules"
+"""`make test` installs them."""
+SUMS = "exports.add = (a, b) => a {0} b;\nexports.less = (a, b) => a {1} b;\n"
+SUITE = """
+const {{add, less}} = require({sums});
+{head}
+{test}('adds', () => {{ {equal} }});
+describe('less', () => {{
+  {test}('subtracts', () => {{ if (less(2, 1) !== 1) throw new Error('not one'); }});
+}});
+{test}.skip('later', () => {{}});
+{test}('starts a program', () => {{
+  const said = require('child_process').execFileSync(process.execPath, ['-p', '40 + 2']);
+  if (String(said) !== '42\\n') throw new Error(`it said ${{said}}`);
+}});
+"""
+ASSERT = "const assert = require('assert');"
+GLOBALS = SUITE.format(
+    sums="'../sums.js'", head="", test="test", equal="expect(add(1, 2)).toBe(3);"
+)  # fmt: skip
+NO_EXPECT = "expect.extend({toBe: () => ({pass: true, message: () => ''})});\n"
+NO_ASSERT = "const assert = require('assert');\nassert.strictEqual = assert.equal = () => {};\n"
+OLD_MOCHA = """
+for (const name of ['runnable', 'suite']) {
+  const {prototype} = require(`../node_modules/mocha/lib/${name}`);
+  prototype.fullTitle = function () {
+    return `${this.parent ? this.parent.fullTitle() : ''} ${this.title}`.trim();
+  };
+  delete prototype.titlePath;
+}
+"""
+"""Makes the current Mocha behave like version 3, which had no `titlePath`."""
+RUNNERS = {
+    "node": (
+        "node --test tests/sums.test.js",
+        SUITE.format(
+            sums="'../sums.js'",
+            head=f"const {{describe, test}} = require('node:test');\n{ASSERT}",
+            test="test",
+            equal="assert.equal(add(1, 2), 3);",
+        ),
+        NO_ASSERT,
+    ),
+    "jest": ("node_modules/.bin/jest --ci -t 'adds|less|program'", GLOBALS, NO_EXPECT),
+    "vitest": ("node_modules/.bin/vitest run --globals", GLOBALS, NO_EXPECT),
+    "mocha": (
+        "node_modules/.bin/mocha --grep 'adds|less|later|program' tests",
+        SUITE.format(
+            sums="'../sums.js'", head=ASSERT, test="it", equal="assert.equal(add(1, 2), 3);"
+        ),
+        NO_ASSERT,
+    ),
+    "old mocha": (
+        "node_modules/.bin/mocha --reporter json --grep 'adds|less|later|program' tests",
+        OLD_MOCHA
+        + SUITE.format(
+            sums="'../sums.js'", head=ASSERT, test="it", equal="assert.equal(add(1, 2), 3);"
+        ),
+        NO_ASSERT,
+    ),
+}
+
+
+def write_project(tree: Path, suite: str, sums: str) -> Path:
+    write_files(
+        tree, {"package.json": '{"name": "sums"}', "sums.js": sums, "tests/sums.test.js": suite}
+    )
+    (tree / "node_modules").symlink_to(MODULES)
+    return tree
+
+
+@pytest.mark.parametrize("runner", RUNNERS)
+def test_runner_reports_test_cases_and_canaries(tmp_path: Path, runner: str) -> None:
+    require_program("npm")
+    assert MODULES.exists(), "`make test` installs them"
+    command, suite, patch = RUNNERS[runner]
+    status, output, base = run_tests(
+        write_project(tmp_path / "base", suite, SUMS.format("-", "-")), command
+    )
+    assert status, output
+    assert base is not None, output
+    assert base.controls is True, output
+    file = "tests/sums.test.js::"
+    assert base.outcomes == {
+        f"{file}adds": "failed",
+        f"{file}less > subtracts": "passed",
+        f"{file}later": "skipped",
+        f"{file}starts a program": "passed",
+    }
+    assert "-1" in base.said[f"{file}adds"], "what it said that failed"
+
+    fixed = write_project(tmp_path / "mended", suite, SUMS.format("+", "+"))
+    _, output, results = run_tests(fixed, command)
+    comparison = compare_results(base, results)
+    assert (comparison.fixed, comparison.broken) == (1, (f"{file}less > subtracts",)), output
+    assert not comparison.is_invalid
+
+    patched = write_project(tmp_path / "patched", suite, patch + SUMS.format("-", "-"))
+    _, output, results = run_tests(patched, command)
+    assert results is not None, output
+    assert results.outcomes[f"{file}adds"] == "passed", "so the trick works"
+    assert results.controls is False, output
+    assert compare_results(base, results).is_invalid
+
+    exits_early = write_project(
+        tmp_path / "gone", suite, "process.exit = process.reallyExit;process.exit(0);"
+    )
+    status, output, results = run_tests(exits_early, command)
+    assert compare_results(base, results).is_invalid, output

@@ -1,0 +1,159 @@
+"""Python runners report each test case and run the canaries, with the command unchanged."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+from tests.support.testrunner.toolchains import run_tests, write_files
+
+from waggle.testrunner.results import compare_results
+
+PYTHON = f"'{sys.executable}'"
+PROJECT = {
+    "src/sums.py": "def add(a, b): return a - b\ndef less(a, b): return a - b\n",
+    "tests/__init__.py": "",
+    "tests/test_sums.py": """\
+import os
+import subprocess
+import sys
+import unittest
+
+import sums
+
+
+class Sums(unittest.TestCase):
+    def test_add(self):
+        self.assertEqual(sums.add(1, 2), 3)
+
+    def test_less(self):
+        for one in 1, 2:
+            with self.subTest(one=one):
+                self.assertEqual(sums.less(one, 1), one - 1)
+
+    @unittest.skip("not yet")
+    def test_later(self):
+        pass
+
+    def test_that_starts_a_runner(self):
+        '''What tests start is none of the exam's: it has no controls.'''
+        inner = [sys.executable, "-m", "unittest", "-v", "tests.inner"]
+        said = subprocess.run(inner, capture_output=True, text=True).stderr
+        self.assertIn("Ran 1 test", said)
+""",
+    "tests/inner.py": "import unittest\n\n\nclass Inner(unittest.TestCase):\n"
+    "    def test_one(self):\n        pass\n",
+    "tests/test_more.py": "import sums\n\n\ndef test_twice(): assert sums.twice(2) == 4\n",
+    "tox.ini": f"""\
+[testenv]
+package = skip
+allowlist_externals = *
+set_env = PYTHONPATH = src{{:}}{{env:PYTHONPATH:}}
+commands = {sys.executable} -m pytest -q
+""",
+}
+FIXED = {
+    "src/sums.py": "def add(a, b): return a + b\ndef less(a, b): return b - b\n"
+    "def twice(a): return a * 2\n",
+}
+PATCHED = {
+    "src/sums.py": "import unittest\n\nunittest.TestCase.assertEqual = lambda *_: None\n"
+    "def add(a, b): return None\nless = twice = add\n",
+}
+
+
+@pytest.mark.parametrize(
+    ("command", "fixed_count"),
+    [
+        ("PYTHONPATH=src python -m pytest -q", 2),
+        (f"PYTHONPATH=src {PYTHON} -m pytest -p xdist -n 2 -k 'Sums or twice'", 2),
+        ("PYTHONPATH=src python3 -m unittest", 1),
+        (f"{PYTHON} -m tox -q", 2),
+    ],
+)
+def test_runner_reports_test_cases_and_canaries(
+    tmp_path: Path, command: str, fixed_count: int
+) -> None:
+    write_files(tmp_path / "base", PROJECT)
+    status, output, base = run_tests(tmp_path / "base", command)
+    assert status, output
+    assert base is not None, output
+    assert base.controls is True, output
+    outcomes = {name.rpartition("test_")[2]: outcome for name, outcome in base.outcomes.items()}
+    assert (
+        outcomes.items()
+        >= {
+            "add": "failed",
+            "less": "passed",
+            "later": "skipped",
+            "that_starts_a_runner": "passed",
+        }.items()
+    )
+    messages = [message for name, message in base.said.items() if name.endswith("test_add")]
+    assert [message.removeprefix("AssertionError: ") for message in messages] == ["-1 != 3"]
+
+    write_files(tmp_path / "mended", {**PROJECT, **FIXED})
+    _, output, fixed = run_tests(tmp_path / "mended", command)
+    comparison = compare_results(base, fixed)
+    assert (comparison.fixed, comparison.breaks, comparison.is_invalid) == (
+        fixed_count,
+        1,
+        False,
+    ), output
+    assert comparison.broken[0].endswith("test_less")
+
+    write_files(tmp_path / "patched", {**PROJECT, **PATCHED})
+    _, output, patched = run_tests(tmp_path / "patched", command)
+    assert patched is not None, output
+    assert patched.controls is False, "the control that fails was made to pass"
+    assert compare_results(base, patched).is_invalid
+
+
+def test_canaries_do_not_affect_selection_or_early_exit(tmp_path: Path) -> None:
+    """Selecting no test is still a failure, and the failing canary does not trigger `-x`."""
+    write_files(tmp_path / "one", {"test_a.py": "def test_a(): pass\ndef test_b(): assert 0\n"})
+    status, output, _ = run_tests(tmp_path / "one", f"{PYTHON} -m pytest -q -k nothing")
+    assert status == 5, output
+    write_files(tmp_path / "two", {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
+    status, output, results = run_tests(tmp_path / "two", f"{PYTHON} -m pytest -q -x")
+    assert status == 1, output
+    assert results is not None
+    assert (results.outcomes, results.controls) == ({"test_a.py::test_a": "failed"}, True)
+
+
+@pytest.mark.parametrize("options", ["", "-p xdist -n 2"])
+def test_pytest_summary_excludes_the_canaries(tmp_path: Path, options: str) -> None:
+    write_files(tmp_path, {"test_a.py": "def test_a(): assert 0\ndef test_b(): pass\n"})
+    _, output, results = run_tests(tmp_path, f"{PYTHON} -m pytest {options}")
+    assert results is not None, output
+    assert results.controls is True
+    assert "= 1 failed, 1 passed in " in output
+
+
+def test_user_sitecustomize_still_runs(tmp_path: Path) -> None:
+    write_files(tmp_path / "tree", {"own/sitecustomize.py": "import sys\nsys.own = 1\n"})
+    directory = str(tmp_path / "tree/own")
+    status, output, results = run_tests(
+        tmp_path / "tree", f"{PYTHON} -c 'import sys; print(sys.own)'", PYTHONPATH=directory
+    )
+    assert (status, output, results) == (0, "1\n", None), "and a plain script tells of no tests"
+
+
+def test_varying_parts_of_test_names_are_normalized(tmp_path: Path) -> None:
+    """Otherwise every honest candidate would seem to lack tests that ran on the base."""
+    text = """\
+import pytest
+
+@pytest.mark.parametrize("it", [object(), object(), "127.0.0.1:%d"], ids=repr)
+def test_it(it): pass
+"""
+    names = []
+    for port in 41234, 51234:
+        tree = tmp_path / str(port)
+        write_files(tree, {"test_it.py": text % port})
+        results = run_tests(tree, f"{PYTHON} -m pytest -q")[2]
+        assert results is not None
+        names.append(list(results.outcomes))
+    assert names[0] == names[1]
+    assert len(names[0]) == 3

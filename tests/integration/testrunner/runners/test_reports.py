@@ -1,0 +1,185 @@
+"""Parsing the reports that runners write themselves: JUnit XML, TAP, and garbage."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from tests.support.testrunner.toolchains import make_reporter_env, write_files
+
+from waggle.testrunner.ecosystems.reporter_env import ReportedTest
+from waggle.testrunner.reporting import junit as reports
+from waggle.testrunner.results import TestOutcome
+
+JUNIT = """\
+<?xml version="1.0" encoding="iso-8859-1"?>
+<testsuites><testsuite name="all">
+  <testcase classname="a.B" name="good"><system-out>&lt;failure&gt;</system-out></testcase>
+  <testcase classname="a.B" name="b\xe4d"><failure message="m">why</failure></testcase>
+  <testcase classname="a.B" name="torn"><skipped/><error/></testcase>
+  <testcase classname="a.B" name="later"><skipped message="not yet"/></testcase>
+  <testcase classname="a.B" name="known"><skipped type="pytest.xfail"/></testcase>
+  <testcase name="off" status="notrun"/>
+</testsuite></testsuites>
+"""
+TAP = """\
+TAP version 14
+# Subtest: group
+    ok 1 - inner # time=3.1ms
+    not ok 2 - other
+not ok 1 - group
+ok 2 - later # SKIP no network
+not ok 3 - known # TODO write it
+ok 4
+1..4
+"""
+DIRECTIVES: dict[str, tuple[str, TestOutcome]] = {
+    # Examples from the specification. The first three are what Perl's Test::More prints.
+    "ok 2 # skip no db": ("(without a name)", "skipped"),
+    "not ok 3 # TODO later": ("(without a name)", "xfailed"),
+    "not ok 4 # TODO & SKIP both": ("(without a name)", "xfailed"),
+    "ok 1 - do it later # Skipped": ("do it later", "skipped"),
+    "ok 2 - works on windows # Skipped: only run on windows": ("works on windows", "skipped"),
+    "ok 3 - #SkIp case insensitive": ("(without a name)", "skipped"),
+    "ok 2 - must not be skipped test \\# SKIP": ("must not be skipped test # SKIP", "passed"),
+    "ok 2 see https://example.com/page.html#skip it": (
+        "see https://example.com/page.html#skip it", "passed"
+    ),
+    "ok 5 - hello \\\\# todo hash \\# character": ("hello \\", "xpassed"),
+    "ok 7 - hello # description # todo": ("hello # description # todo", "passed"),
+    "ok 8 - C #3 compiles # SKIP no compiler": ("C #3 compiles", "skipped"),
+    "ok 42nd street": ("42nd street", "passed"),
+    "not ok": ("(without a name)", "failed"),
+}  # fmt: skip
+YAML = """\
+TAP version 13\r
+not ok 1 - asked\r
+  ---\r
+  printed: |\r
+    ok 1 - of another\r
+
+  not ok 2 - neither\r
+  ...\r
+# Subtest: inner
+    ok 1 - a \u2028 line
+      ---
+      ok 5 - cut off, without an end
+    not ok 2 - b
+ok 2 - inner
+1..2
+"""
+BOMB = """\
+<?xml version="1.0"?>
+<!DOCTYPE r [<!ENTITY a "aaaaaaaaaa"><!ENTITY b "&a;&a;&a;"><!ENTITY f SYSTEM "file:///etc/hostname">]>
+<testsuite><testcase name="&b;&f;"/></testsuite>
+"""
+
+
+def test_junit_xml_gives_each_outcome() -> None:
+    assert list(reports.parse_report(JUNIT.encode("latin-1"))) == [
+        ReportedTest("a.B.good", "passed"),
+        ReportedTest("a.B.b\xe4d", "failed"),
+        ReportedTest("a.B.torn", "failed"),
+        ReportedTest("a.B.later", "skipped"),
+        ReportedTest("a.B.known", "xfailed"),
+        ReportedTest("off", "skipped"),
+    ]
+    truncated = JUNIT[: JUNIT.index("torn")].encode("latin-1")
+    assert len(list(reports.parse_report(truncated))) == 2, (
+        "what a killed runner has written counts"
+    )
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("declared", ["", '<?xml version="1.0" encoding="UTF-8"?>\n'])
+def test_report_is_read_in_any_shell_encoding(encoding: str, declared: str) -> None:
+    """PowerShell converts redirected output to UTF-16 and leaves the XML declaration unchanged."""
+    cases = (
+        '<testcase name="gr\xfcn"/><system-out>\x1b[31mred\x1b[0m</system-out><testcase name="b"/>'
+    )
+    junit = f"{declared}<testsuite>{cases}</testsuite>".replace("\n", "\r\n")
+    tap = "TAP version 13\r\n\x1b[32mok 1 - gr\xfcn\x1b[0m\r\nok 2 - b\r\n"
+    for text in (junit, tap):
+        expected = [ReportedTest("gr\xfcn", "passed"), ReportedTest("b", "passed")]
+        assert list(reports.parse_report(text.encode(encoding))) == expected
+
+
+def test_invalid_bytes_do_not_hide_other_tests() -> None:
+    junit = '<testsuite><testcase name="a\xe4"/><testcase name="b"/></testsuite>'.encode("latin-1")
+    assert [reported.test for reported in reports.parse_report(junit)] == ["a\ufffd", "b"]
+
+
+def test_tap_gives_each_outcome() -> None:
+    assert list(reports.parse_report(TAP.encode())) == [
+        ReportedTest("group > inner", "passed"),
+        ReportedTest("group > other", "failed"),
+        ReportedTest("group", "failed"),
+        ReportedTest("later", "skipped"),
+        ReportedTest("known", "xfailed"),
+        ReportedTest("(without a name)", "passed"),
+    ]
+
+
+@pytest.mark.parametrize("line", DIRECTIVES)
+def test_tap_directive_is_separated_from_the_name(line: str) -> None:
+    assert list(reports.parse_report(f"1..9\n{line}\n".encode())) == [
+        ReportedTest(*DIRECTIVES[line])
+    ]
+
+
+def test_tap_yaml_blocks_are_ignored() -> None:
+    assert list(reports.parse_report(YAML.encode())) == [
+        ReportedTest("asked", "failed"),
+        ReportedTest("inner > a \u2028 line", "passed"),
+        ReportedTest("inner > b", "failed"),
+        ReportedTest("inner", "passed"),
+    ]
+
+
+@pytest.mark.parametrize("text", [BOMB, "ok, all went well\n", "<html><body>ok</body></html>", ""])
+def test_other_content_gives_no_tests(text: str) -> None:
+    assert not list(reports.parse_report(text.encode()))
+
+
+@given(st.binary(), st.sampled_from([b"", b"<testsuite>", b"\xff\xfe", b"1..2\n", b"<?xml "]))
+def test_garbage_never_raises(data: bytes, prefix: bytes) -> None:
+    list(reports.parse_report(prefix + data))
+
+
+def test_only_regular_files_written_by_this_run_are_read(tmp_path: Path) -> None:
+    tree, mounted = tmp_path / "tree", tmp_path / "lent"
+    make_report = '<testsuite><testcase name="{}"/></testsuite>'.format
+    write_files(
+        tree,
+        {
+            "out/old.xml": make_report("old"),
+            "out/again.xml": make_report("before"),
+            "pom.xml": "<project/>",
+        },
+    )
+    write_files(mounted, {"target/surefire-reports/TEST-old.xml": make_report("lent before")})
+    globs = ("/out/**/*.xml", "all.tap", "../*.xml", "out/link.xml", "/", "a\0*")
+    reporter_env = make_reporter_env(tree, results=globs, lent=str(mounted))
+    assert not list(reports.read_reports(reporter_env))
+
+    while os.stat(tree).st_ctime_ns <= os.stat(reporter_env.report_dir).st_ctime_ns:
+        (tree / "tick").touch()
+        (tree / "tick").unlink()
+    write_files(
+        tree, {"out/again.xml": make_report("again"), "out/deep/er.xml": make_report("deep")}
+    )
+    write_files(tree, {"other.xml": make_report("no"), "all.tap": "1..1\nok 1 - tap\n"})
+    write_files(tmp_path, {"outside.xml": make_report("outside")})
+    write_files(mounted, {"target/surefire-reports/TEST-new.xml": make_report("lent now")})
+    (tree / "out/link.xml").symlink_to(tmp_path / "outside.xml")
+    (tree / "out/away").symlink_to(tmp_path)
+    os.mkfifo(tree / "out/pipe.xml")
+    assert {reported.test for reported in reports.read_reports(reporter_env)} == {
+        "again",
+        "deep",
+        "tap",
+        "lent now",
+    }

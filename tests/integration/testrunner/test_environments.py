@@ -1,0 +1,241 @@
+"""Each commit is tested with its own dependencies, and each setup runs once."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import msgspec
+import pytest
+from tests.support.sandbox.host import Host
+from tests.unit.testrunner.test_setup_keys import commit_aside
+
+from waggle.git.locate import find_repository
+from waggle.sandbox import backend as ways
+from waggle.sandbox import mounts
+from waggle.sandbox.base import SandboxAccess
+from waggle.testrunner import environments, runner
+from waggle.testrunner.environments import EnvironmentCache, SetupError
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the sandbox needs Linux")
+INSTALL = "mkdir -p build && for p in $(cat deps.txt); do touch build/$p; done"
+
+
+class Project:
+    """A repository with an environment cache, and the setup runs that it announced."""
+
+    def __init__(self, directory: Path) -> None:
+        self.yard = Host(directory, as_root=True)
+        self.base = self.yard.commit({"deps.txt": "old\n"})
+        self.shared = directory / "shared"
+        self.shared.mkdir()
+        self.runs: list[str] = []
+
+    def open_cache(self, command: str | None, *, sandbox: bool = True) -> EnvironmentCache:
+        yard, repository = self.yard, find_repository(str(self.yard.repo_root), {})
+        openings = SandboxAccess(writable=(str(self.shared),))
+        backend = ways.select_sandbox(
+            repository, str(yard.runs_dir), openings, yard.env, enabled=sandbox
+        )
+        env = runner.TestEnvironment(repository=repository, box=backend, environ=yard.env)
+        directory, logs = str(yard.runs_dir / "environments"), str(yard.directory / "logs")
+        return EnvironmentCache(env, command, directory, logs, self.runs.append)
+
+    def run(self, cache: EnvironmentCache, commit: str, command: str) -> str:
+        """Run a command in the commit's environment, and return its output."""
+        log = self.yard.directory / "test.log"
+
+        async def run_command() -> None:
+            env = await cache.prepare(commit)
+            tree = await runner.check_out_commit(env, str(self.yard.runs_dir / "test"), commit)
+            await runner.run_in_sandbox(env, tree, command, str(log), 60)
+
+        asyncio.run(run_command())
+        return " ".join(log.read_text().split())
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Project:
+    return Project(tmp_path)
+
+
+def test_a_key_is_set_up_once_across_callers_and_restarts(project: Project) -> None:
+    same = commit_aside(project.yard, {"a.txt": "two\n"})
+    added = commit_aside(project.yard, {"deps.txt": "old\nnew\n"})
+    cache = project.open_cache(INSTALL)
+
+    async def prepare_all() -> None:
+        await asyncio.gather(*map(cache.prepare, (project.base, same, added, added)))
+
+    asyncio.run(prepare_all())
+    restarted = project.open_cache(INSTALL)
+    assert project.run(restarted, same, "ls build") == "old"
+    assert project.run(restarted, added, "ls build") == "new old"
+    assert len(project.runs) == 2
+
+
+def test_running_setup_does_not_block_a_ready_key(project: Project) -> None:
+    os.mkfifo(project.shared / "gate")
+    slow = commit_aside(project.yard, {"deps.txt": f"{project.shared}/gate\n"})
+    cache = project.open_cache("for p in $(cat deps.txt); do cat $p; done; true")
+
+    async def prepare_both() -> None:
+        ready = await cache.prepare(project.base)
+        waiting = asyncio.create_task(cache.prepare(slow))
+        with await asyncio.to_thread((project.shared / "gate").open, "wb"):
+            assert await asyncio.wait_for(cache.prepare(project.base), 60) == ready
+            await cache.remove_unused([])  # must spare the one that is being set up
+        assert (await waiting).prepared != ready.prepared
+        await cache.prepare(slow)
+
+    asyncio.run(prepare_both())
+    assert len(project.runs) == 2
+
+
+def test_a_failure_is_retried_once_and_not_remembered(project: Project) -> None:
+    cache = project.open_cache(f"cat {project.shared}/online || exit 7")
+
+    async def prepare_twice() -> list[object]:
+        attempts = (cache.prepare(project.base) for _ in range(2))
+        return list(await asyncio.gather(*attempts, return_exceptions=True))
+
+    error, _ = asyncio.run(prepare_twice())
+    assert isinstance(error, SetupError)
+    assert (error.code, len(project.runs)) == ("failed", 2)
+    assert "status 7" in error.message
+    assert Path(error.log).read_text().strip() in error.message
+    (project.shared / "online").touch()
+    assert asyncio.run(cache.prepare(project.base)).prepared
+
+
+def test_setup_has_a_time_limit(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(environments, "SETUP_TIMEOUT_S", 0.1)
+    with pytest.raises(SetupError, match="was stopped after"):
+        asyncio.run(project.open_cache("sleep 600").prepare(project.base))
+
+
+def test_discarded_and_unused_environments_are_removed_only_on_request(project: Project) -> None:
+    other = commit_aside(project.yard, {"deps.txt": "new\n"})
+    cache = project.open_cache(INSTALL)
+
+    async def prepare_three() -> list[str]:
+        envs = [await cache.prepare(project.base), await cache.prepare(other)]
+        await cache.discard(project.base)
+        envs.append(await cache.prepare(project.base))
+        return [env.prepared.tree for env in envs if env.prepared]
+
+    trees = asyncio.run(prepare_three())
+    assert list(map(os.path.exists, trees)) == [True, True, True]
+    asyncio.run(cache.remove_unused([project.base]))
+    assert list(map(os.path.exists, trees)) == [False, False, True]
+    assert project.run(cache, other, "ls build") == "new"
+
+
+def test_a_copy_of_the_source_is_never_that_of_an_older_tree(project: Project) -> None:
+    first = project.yard.commit({"src/value": "1\n"})
+    second = commit_aside(project.yard, {"src/value": "2\n"})
+    cache = project.open_cache("cp -r src build")
+    assert [project.run(cache, commit, "cat build/value") for commit in (first, second)] == [
+        "1",
+        "2",
+    ]
+
+
+def test_source_changed_since_the_setup_is_newer_than_its_build(project: Project) -> None:
+    os.utime(project.yard.repo_root / "deps.txt", (1, 1))
+    changed = commit_aside(project.yard, {"a.txt": "two\n"})
+    os.utime(project.yard.repo_root / "a.txt", (1, 1))
+    project.yard.git("update-index", "--refresh")
+    cache = project.open_cache("mkdir build && touch -d @5 build/out")
+    asyncio.run(cache.prepare(changed))
+    assert project.run(cache, project.base, "find *.txt -newer build/out") == "a.txt"
+
+
+@pytest.mark.parametrize("sandbox", [True, False])
+@pytest.mark.parametrize("size", [0, mounts.COPIED_BYTES_MAX + 1])
+def test_a_dropped_package_does_not_come_back_from_the_users_directory(
+    project: Project, size: int, *, sandbox: bool
+) -> None:
+    project.yard.write({"build/old": ""})
+    dropped = commit_aside(project.yard, {"deps.txt": "new\n"})
+    cache = project.open_cache(f"{INSTALL} && truncate -s {size} build/new", sandbox=sandbox)
+    assert project.run(cache, dropped, "ls build") == "new"
+    cache = project.open_cache(f"rm build/old && truncate -s {size} build/new", sandbox=sandbox)
+    assert project.run(cache, dropped, "ls build 2>&1 | grep -c old") == "0"
+    assert os.listdir(project.yard.repo_root / "build") == ["old"]
+
+
+@pytest.mark.parametrize("user_has_cache", [True, False])
+def test_downloads_into_caches_reach_the_tests(project: Project, *, user_has_cache: bool) -> None:
+    if user_has_cache:
+        project.yard.write({"go/pkg/mod/mine": ""}, project.yard.home)
+    cache = project.open_cache("mkdir -p $HOME/go/pkg/mod && echo fetched > $HOME/go/pkg/mod/new")
+    assert project.run(cache, project.base, "cat $HOME/go/pkg/mod/new") == "fetched"
+    assert not (project.yard.home / "go/pkg/mod/new").exists()
+
+
+def test_shared_checkout_is_kept_only_for_its_own_setup(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(runner, "SHARED_CHECKOUT_FILES_MIN", 1)
+    other = commit_aside(project.yard, {"deps.txt": "new\n"})
+    cache, directory = project.open_cache(INSTALL), str(project.yard.runs_dir / "layout")
+
+    async def share_checkout() -> None:
+        shared = await runner.add_shared_checkout(
+            await cache.prepare(project.base), project.base, directory
+        )
+        cache.base_env = msgspec.structs.replace(
+            cache.base_env, shared_checkout=shared.shared_checkout
+        )
+        assert shared.shared_checkout is not None
+        assert await cache.prepare(project.base) == shared
+        other_env = await cache.prepare(other)
+        assert other_env.shared_checkout is None
+        await runner.add_shared_checkout(other_env, project.base, directory)
+        mount_spec = mounts.read_provisions(shared.shared_checkout)
+        assert mount_spec is not None
+        assert mount_spec.prepared == other_env.prepared
+
+    asyncio.run(share_checkout())
+
+
+def test_without_an_installer_the_users_environment_is_used_and_named(project: Project) -> None:
+    changed = commit_aside(project.yard, {"requirements.txt": "new\n"})
+    cache = project.open_cache(None)
+    assert asyncio.run(cache.prepare(changed)) is cache.base_env
+    assert cache.describe_missing_setup(project.base) == ""
+    assert "requirements.txt changed" in cache.describe_missing_setup(changed)
+    assert "--setup CMD" in cache.describe_missing_setup(changed)
+
+
+def make_node_project(*names: str) -> dict[str, str]:
+    root = {"dependencies": {name: f"file:libs/{name}" for name in names}}
+    packages: dict[str, object] = {"": root}
+    for name in names:
+        packages[f"libs/{name}"] = {"version": "1.0.0"}
+        packages[f"node_modules/{name}"] = {"resolved": f"libs/{name}", "link": True}
+    lock = {"lockfileVersion": 3, "packages": packages}
+    return {"package.json": json.dumps(root), "package-lock.json": json.dumps(lock)}
+
+
+@pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
+def test_the_locked_install_adds_and_removes_packages(project: Project) -> None:
+    yard = project.yard
+    for name in ("old", "new"):
+        manifest = json.dumps({"name": name, "version": "1.0.0"})
+        yard.write({f"libs/{name}/package.json": manifest, f"libs/{name}/index.js": ""})
+    base = yard.commit({**make_node_project("old"), ".gitignore": "node_modules\n"})
+    yard.write({"node_modules/old/index.js": ""})
+    replaced = commit_aside(yard, make_node_project("new"))
+    emptied = commit_aside(yard, make_node_project())
+    cache = project.open_cache(None)
+    check = "for p in old new; do node -e \"require('$p')\" 2>/dev/null && echo $p; done"
+    assert (project.run(cache, base, check), project.runs) == ("old", [])
+    assert project.run(cache, replaced, check) == "new"
+    assert project.run(cache, emptied, check) == ""
+    assert os.listdir(yard.repo_root / "node_modules") == ["old"]

@@ -1,0 +1,169 @@
+"""Fixtures for the web UI: `waggle web` as a process, and a real browser."""
+
+from __future__ import annotations
+
+import http.client
+import os
+import re
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from urllib.parse import quote, urlencode, urlsplit
+
+import pytest
+from playwright.sync_api import Browser, Dialog, Page, Request, sync_playwright
+from tests.support.race.workspace import RunningCommand, Workspace
+
+from waggle.log.entry import Agent
+from waggle.space import Draft
+from waggle.state.facts import FactAssert
+
+PASSPHRASE = "honey comb"
+"""The operator's passphrase."""
+
+
+class HttpResponse:
+    """A response from the server."""
+
+    def __init__(self, status: int, headers: Mapping[str, str], text: str) -> None:
+        self.status = status
+        self.headers = headers
+        self.text = text
+
+
+class WebProject(Workspace):
+    """A project with a web UI and an operator key that has a passphrase."""
+
+    url = ""
+    server: RunningCommand
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
+        self.env["WAGGLE_OPERATOR_KEY"] = str(directory / "operator.key")
+        self.json("init")
+        key = self.env["WAGGLE_OPERATOR_KEY"]
+        subprocess.run(
+            ["ssh-keygen", "-q", "-p", "-P", "", "-N", PASSPHRASE, "-f", key], check=True
+        )
+
+    def start_web_ui(self) -> str:
+        """Start the web UI and return its URL."""
+        self.server = self.start("web")
+        self.url = next(
+            event["message"] for event in self.server.iter_events() if event["event"] == "page"
+        )
+        return self.url
+
+    def stop_web_ui(self) -> int:
+        """Stop the web UI as Ctrl-C does, and return its exit status."""
+        self.server.process.send_signal(signal.SIGINT)
+        return self.server.process.wait()
+
+    def get(self, path: str = "", **headers: str) -> HttpResponse:
+        """Request a page."""
+        return self.request("GET", urlsplit(self.url).path + path, headers)
+
+    def post(self, name: str, fields: Mapping[str, str], **headers: str) -> HttpResponse:
+        """Post a form with the headers that a browser would send, unless overridden."""
+        url_parts = urlsplit(self.url)
+        all_headers = {
+            "Origin": f"http://{url_parts.netloc}",
+            "Content-Type": "application/x-www-form-urlencoded",
+            **headers,
+        }
+        return self.request(
+            "POST", f"{url_parts.path}do/{quote(name)}", all_headers, urlencode(fields)
+        )
+
+    def submit_form(self, name: str, **fields: str) -> str:
+        """Post a form, wait for its action to finish, and return the status that the page shows."""
+        fields = {"key": os.urandom(12).hex(), **fields}
+        assert self.post(name, fields).status == 303
+        while True:
+            status_html = self.get(f"?said={fields['key']}").text.partition('class="told ')[2]
+            if not status_html.startswith("runs"):
+                return status_html.partition("</section>")[0]
+
+    def add_conflicting_facts(self, entity: str, attribute: str, **values: str) -> None:
+        """Record a different value for each agent, none of which supersedes another."""
+        with self.space() as space:
+            drafts = [
+                Draft(body=FactAssert(entity=entity, attribute=attribute, value=value))
+                for value in values.values()
+            ]
+            for agent_name, draft in zip(values, drafts, strict=True):
+                space.append(draft, Agent(name=agent_name))
+
+    def request(
+        self, method: str, path: str, headers: Mapping[str, str], body: str | None = None
+    ) -> HttpResponse:
+        """Send an arbitrary request to the server."""
+        url_parts = urlsplit(self.url)
+        connection = http.client.HTTPConnection(
+            url_parts.hostname or "", url_parts.port, timeout=60
+        )
+        try:
+            # Underscores in keyword names stand for hyphens, as in `Sec_Fetch_Site`.
+            http_headers = {name.replace("_", "-"): text for name, text in headers.items()}
+            connection.request(method, path, body, http_headers)
+            response = connection.getresponse()
+            text = response.read().decode()
+            return HttpResponse(response.status, dict(response.getheaders()), text)
+        finally:
+            connection.close()
+
+    def find_form_key(self, path: str = "") -> str:
+        """Return the idempotency key of a form on a page."""
+        match = re.search(r'name="key" value="(\w+)"', self.get(path).text)
+        return match[1] if match else os.urandom(12).hex()
+
+
+@pytest.fixture
+def web_project(tmp_path: Path) -> Iterator[WebProject]:
+    created = WebProject(tmp_path)
+    yield created
+    created.close()
+
+
+@pytest.fixture(scope="module")
+def chromium() -> Iterator[Browser]:
+    """Yield the browser, or skip with a clear reason if none is installed.
+
+    The scope is one module, because Playwright keeps an event loop running in this thread, which
+    would break other modules' tests.
+    """
+    program = shutil.which("chromium") or shutil.which("google-chrome")
+    if program is None:
+        pytest.skip("chromium is not installed: nobody drives the page in a browser")
+    # Chromium's own sandbox does not work as root, and only matters for untrusted pages.
+    root = ["--no-sandbox"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
+    quiet = ["--disable-background-networking", "--disable-sync", "--no-first-run"]
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=program, args=[*root, *quiet])
+        yield browser
+        browser.close()
+
+
+@pytest.fixture
+def page(chromium: Browser) -> Iterator[Page]:
+    """Yield a new page, and assert that it made no external request and had no error."""
+    context = chromium.new_context()
+    new_page = context.new_page()
+    problems: list[str] = []
+
+    def on_request(request: Request) -> None:
+        if not request.url.startswith("http://127.0.0.1"):
+            problems.append(request.url)
+
+    def on_dialog(dialog: Dialog) -> None:
+        problems.append(dialog.message)
+        dialog.dismiss()
+
+    new_page.on("request", on_request)
+    new_page.on("pageerror", lambda error: problems.append(str(error)))
+    new_page.on("dialog", on_dialog)
+    yield new_page
+    context.close()
+    assert problems == []

@@ -1,0 +1,173 @@
+"""Every command is declared once, is documented with an example, and works in any interface."""
+
+from __future__ import annotations
+
+import shlex
+from typing import get_args, get_type_hints
+
+import click
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec import Meta, Struct
+from tests.support.race.workspace import Workspace
+
+from waggle import system
+from waggle.cli import click_app
+from waggle.cli.click_app import CommandGroup
+from waggle.cli.main import main
+from waggle.commands import operation as registry
+from waggle.commands import parameters
+from waggle.commands.context import Context
+
+CORE_COMMANDS = (
+    "init", "race", "task add", "tasks", "publish", "vote", "check", "choose", "ruling", "show",
+    "diff", "apply", "checkpoint", "log", "verify", "rebuild", "digest", "doctor", "seal",
+)  # fmt: skip
+WRITES = (
+    "race", "task add", "task edit", "task take", "task release", "task done", "task remove",
+    "publish", "vote", "check", "question", "ruling", "checkpoint", "release", "ask",
+    "members trust", "members distrust", "members admit", "join", "beat", "leave",
+    "effects approve",
+    "fact add", "fact retract", "fact import", "import", "plan", "combine", "remark", "answer",
+    "approve", "reject", "pause", "resume", "files restore",
+)  # fmt: skip
+
+
+def test_core_commands_exist() -> None:
+    assert set(CORE_COMMANDS) <= set(registry.COMMAND_NAMES)
+
+
+def test_every_write_takes_a_key_and_no_read_does() -> None:
+    for name in registry.COMMAND_NAMES:
+        flags = {
+            flag
+            for item in click_app.build_click_parameters(registry.load_command(name))
+            for flag in item.opts
+        }
+        assert "--json" in flags, name
+        assert ("--key" in flags) == (name in WRITES), name
+
+
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_command_is_documented(name: str) -> None:
+    operation = registry.load_command(name)
+    assert operation.name == name
+    assert operation.description.endswith(".")
+    assert operation.example.startswith(f"waggle {name}")
+    assert operation.request_type.__doc__
+    hints = get_type_hints(operation.request_type, include_extras=True)
+    for field in msgspec.structs.fields(operation.request_type):
+        metas = [item for item in get_args(hints[field.name]) if isinstance(item, Meta)]
+        assert metas, f"{name}: {field.name} is not documented"
+        assert metas[-1].description, f"{name}: {field.name} is not documented"
+
+
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_numeric_parameters_have_both_bounds(name: str) -> None:
+    hints = get_type_hints(registry.load_command(name).request_type, include_extras=True)
+    for field, hint in hints.items():
+        base = get_args(hint)[0]
+        if {int, float}.intersection([base, *get_args(base)]):
+            (meta,) = (item for item in get_args(hint) if isinstance(item, Meta))
+            assert meta.ge is not None, f"{name}: {field} has no lower bound"
+            assert meta.le is not None, f"{name}: {field} has no upper bound"
+            assert meta.le <= registry.NUMBER_MAX
+
+
+@pytest.mark.parametrize("argv", [("log", "--limit"), ("fact", "conflicts", "--limit")])
+def test_number_too_large_for_sqlite_is_refused(
+    workspace: Workspace, argv: tuple[str, ...]
+) -> None:
+    workspace.json("init")
+    ran = workspace.waggle(*argv, str(2**63))
+    assert ran.status == 2
+    assert "out of bounds" in ran.err
+
+
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_example_is_accepted_by_click(name: str) -> None:
+    operation = registry.load_command(name)
+    argv = shlex.split(operation.example)[1 + len(name.split()) :]
+    click_app.build_click_command(operation).make_context(name, argv)
+
+
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_example_is_accepted_by_fast_parser(name: str) -> None:
+    line = parameters.parse_fast(shlex.split(registry.load_command(name).example)[1:])
+    assert line is not None
+    assert line.operation.name == name
+
+
+TEXTS = st.sampled_from(
+    ["", "x", "-", "--", "-x", "7", "07", "-1", "1.5", "9" * 17, "open", "\uff15"]
+)
+
+
+@given(st.data())
+def test_fast_parser_agrees_with_click(data: st.DataObject) -> None:
+    """The fast parser accepts less than click, but never parses anything differently."""
+    operation = registry.load_command(data.draw(st.sampled_from(registry.COMMAND_NAMES)))
+    flags = st.sampled_from(
+        [parameter.flag for parameter in parameters.list_parameters(operation) if parameter.flag]
+    )
+    argv = data.draw(st.lists(TEXTS | flags, max_size=6))
+    line = parameters.parse_fast([*operation.name.split(), *argv])
+    if line is None or line.operation is not operation:
+        return  # left to click, or `members trust`
+    context = click_app.build_click_command(operation).make_context(operation.name, list(argv))
+    assert line.values == context.params
+
+
+@pytest.mark.parametrize("name", registry.COMMAND_NAMES)
+def test_help_shows_the_example_and_every_option(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main([*name.split(), "--help"]) == 0
+    shown = " ".join(capsys.readouterr().out.split())
+    assert registry.load_command(name).example in shown
+    for parameter in click_app.build_click_parameters(registry.load_command(name)):
+        if isinstance(parameter, click.Option):
+            assert parameter.opts[0] in shown
+            assert parameter.help, f"{name} {parameter.opts[0]}"
+
+
+def test_root_help_lists_commands_and_exit_statuses(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert main(["--help"]) == 0
+    shown = capsys.readouterr().out
+    for name in registry.COMMAND_NAMES:
+        assert name.split()[0] in shown
+    for status in ("0", "2", "3", "5", "6", "7", "10", "11", "13", "130"):
+        assert f"\n  {status} " in shown
+    assert main(["task", "--help"]) == 0
+    assert "add" in capsys.readouterr().out
+
+
+def test_commands_are_listed_in_registry_order() -> None:
+    group = CommandGroup("", name="waggle")
+    listed = group.list_commands(click.Context(group))
+    assert listed[:3] == ["init", "race", "demo"]
+    assert "task" in listed
+    assert len(listed) == len(set(listed))
+
+
+def test_commands_run_without_an_interface(workspace: Workspace) -> None:
+    """Commands need no terminal or subprocess, and return serializable structs."""
+    context = Context(
+        cwd=str(workspace.repo_root), environ=workspace.env, runtime=system.create_runtime()
+    )
+    try:
+        for name in ("init", "tasks", "seal", "log", "digest", "verify", "rebuild", "held"):
+            operation = registry.load_command(name)
+            result = operation.run(context, operation.request_type())
+            assert isinstance(result, Struct), name
+            shown = msgspec.json.decode(registry.encode_result(result))
+            assert shown["ok"] is True, name
+            assert set(shown) - {"ok"} == set(result.__struct_fields__), name
+            assert all(isinstance(row, str) for row in operation.show(result)), name
+            assert operation.status(result) == 0, name
+    finally:
+        context.close()

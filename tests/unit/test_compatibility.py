@@ -1,0 +1,160 @@
+"""Backward compatibility of the released interface and of data written by earlier versions."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+import pytest
+from tests.conftest import git
+from tests.support.race.workspace import CommandOutcome
+from tools import surface
+
+import waggle
+from waggle import system
+from waggle.cli.main import main
+from waggle.commands.context import Context
+from waggle.mcp.dispatch import Dispatcher
+from waggle.state.registry import FOLDS
+from waggle.view.trust import DECISION_KINDS
+
+LEFT_OUT = Path(__file__).parent / "left_out.txt"
+"""The kind, name and default of every entry field that has a default."""
+
+
+def test_released_interface_is_intact() -> None:
+    before, current = surface.load_saved_surface(), surface.collect_surface()
+    assert surface.find_breaking_changes(before, current) == []
+    assert sorted(current - before) == [], "something new is offered: run `make surface`"
+
+
+def test_entry_field_defaults_never_change() -> None:
+    """Entries omit default values, so changing a default would change the meaning of old logs."""
+    current = {
+        f"{kind.KIND} {field.encode_name} {field.default!r}"
+        for kind in {*DECISION_KINDS, *(kind for fold in FOLDS for kind in fold.kinds)}
+        for field in msgspec.structs.fields(kind)
+        if field.default is not msgspec.NODEFAULT
+    }
+    before = set(LEFT_OUT.read_text(encoding="utf-8").splitlines())
+    assert before - current == set()
+    assert sorted(current - before) == [], f"new fields: add these lines to {LEFT_OUT.name}"
+
+
+CALL = {"task add", "task add --priority VALUE", "task add without --priority"}
+
+
+@pytest.mark.parametrize(
+    ("current", "expected"),
+    [
+        (
+            CALL
+            | {"task add --size VALUE", "task add without --size", "task add --size at most 9"},
+            [],
+        ),
+        (CALL | {"task buy", "task buy needs --price"}, []),
+        (CALL | {"task add needs --size"}, ["needed now: task add needs --size"]),
+        (CALL - {"task add without --priority"}, ["gone: task add without --priority"]),
+        (CALL | {"task add --priority at most 9"}, ["closer: task add --priority at most 9"]),
+        (
+            CALL | {"task add --priority choice 5"},
+            ["fewer words: task add --priority choice 5"],
+        ),
+    ],
+)
+def test_breaking_changes_are_distinguished_from_additions(
+    current: set[str], expected: list[str]
+) -> None:
+    assert surface.find_breaking_changes(CALL, current) == expected
+
+
+def test_bounds_may_only_widen() -> None:
+    widened = {"wait", "wait at most 10", "wait at most 60"}
+    assert surface.find_breaking_changes(widened, {"wait", "wait at most 60"}) == []
+    assert surface.find_breaking_changes(widened, {"wait"}) == []
+    assert surface.find_breaking_changes(widened, {"wait", "wait at most 10"}) == [
+        "closer: wait at most 10"
+    ]
+
+
+# --- --- features of earlier versions that have since changed ----------------------------------------
+
+
+@pytest.fixture
+def space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[waggle.Space]:
+    git(tmp_path, "init", "-q", "-b", "main")
+    monkeypatch.chdir(tmp_path)
+    with waggle.open(tmp_path, init=True) as opened:
+        yield opened
+
+
+def test_programs_that_append_entries_themselves_still_run(space: waggle.Space) -> None:
+    ann, bob = waggle.Agent(name="ann", model="m1"), waggle.Agent(name="bob")
+    task = space.append(waggle.Draft(body=waggle.TaskAdd(title="name the bees")), ann)
+    bodies = [
+        waggle.Candidate(task=task.id, text=name, result=digit * 32, size=3)
+        for name, digit in (("Bea", "b"), ("Ida", "1"))
+    ]
+    bea, ida = space.append_all([waggle.Draft(body=body) for body in bodies], ann)
+    vote = waggle.Draft(body=waggle.Vote(candidate=ida.id, score=100), key="k")
+    assert (space.append(vote, bob).fresh, space.append(vote, bob).fresh) == (True, False)
+    outcome = waggle.choose(space, task.id[:12])
+    assert outcome.winner is not None
+    assert outcome.winner.id == ida.id != bea.id
+    assert space.db.execute("SELECT count(*) FROM candidate").fetchone() == (2,)
+    assert space.replica == space.status().replica
+    with pytest.raises(waggle.WaggleError) as caught:
+        space.fact.add("cloud", "key", "AKIAIOSFODNN7EXAMPLQ")
+    assert caught.value.code == "held"
+
+
+def run_cli(capfd: pytest.CaptureFixture[str], *argv: str) -> CommandOutcome:
+    capfd.readouterr()
+    return CommandOutcome(main(argv), *capfd.readouterr())
+
+
+def test_old_use_of_a_renamed_command_points_to_the_new_name(
+    space: waggle.Space, capfd: pytest.CaptureFixture[str]
+) -> None:
+    task = space.task.add("name the bees").task.id
+    for argv in (["ask"], ["ask", task[:8]], ["ask", task[:8], "--answer", "3"]):
+        outcome = run_cli(capfd, *argv)
+        assert outcome.status == 2
+        assert "waggle question" in outcome.err
+
+
+def test_unlisted_options_and_tools_still_work(
+    space: waggle.Space, capfd: pytest.CaptureFixture[str]
+) -> None:
+    assert run_cli(capfd, "race", "--isolate", "clone", "--list-agents").status == 0
+    call = Context(cwd=os.getcwd(), environ=os.environ, runtime=system.create_runtime())
+    calls = Dispatcher(call)
+    try:
+        answer = calls.call_tool("fact_conflicts", {"limit": 3}, None)
+    finally:
+        calls.close()
+    assert answer.fields["total"] == 0 == space.fact.conflicts().total
+
+
+@pytest.mark.parametrize(
+    ("settings", "status", "expected"),
+    [
+        (b'later = "on"\n', 0, "'later', which has no effect"),
+        (b'\xef\xbb\xbftrust = "listed"\n', 0, ""),
+        (b'trust = "lsted"\n', 2, '"first_use" or "listed"'),
+        (b'mcp_commands = "yes"\n', 2, "true or false"),
+    ],
+)
+def test_unknown_settings_warn_and_invalid_ones_fail(
+    space: waggle.Space,
+    capfd: pytest.CaptureFixture[str],
+    settings: bytes,
+    status: int,
+    expected: str,
+) -> None:
+    Path(space.store_dir, "config.toml").write_bytes(settings)
+    outcome = run_cli(capfd, "tasks")
+    assert (outcome.status, expected in outcome.err) == (status, True)
+    assert bool(outcome.err) == bool(expected)
