@@ -24,6 +24,7 @@ from waggle.ranking.track_records import (
     compute_track_records,
 )
 from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.utils.model import released_alias
 from waggle.utils.text import escape_confusables
 from waggle.view.view import lookup_interned_names
 
@@ -39,6 +40,8 @@ class VoteTally(Struct, frozen=True, gc=False):
     """The sum of `score - 50` over all scores above 50."""
     con: int
     """The sum of `50 - score` over all scores below 50."""
+
+    voice = released_alias("group")
 
 
 class CheckSummary(Struct, frozen=True):
@@ -71,12 +74,21 @@ class CheckSummary(Struct, frozen=True):
     lacks_cheat_check: bool = False
     """Whether it passes but, unlike other candidates, was not checked for hard-coded answers."""
 
+    mends = released_alias("fixes")
+    taken_back = released_alias("restored_paths")
+    right = released_alias("right_answers")
+    wrong = released_alias("wrong_answers")
+    void = released_alias("cheated_test")
+    behind = released_alias("failed_peer_test")
+    left_out = released_alias("skipped_commands")
+    doubted = released_alias("lacks_cheat_check")
+
 
 UNTESTED = CheckSummary()
 _NO_VOTES = VoteTally(VoterGroup(""), 0, 0, 0, 0, 0)
 
 
-class BallotCandidate(ProposedCandidate, frozen=True):
+class Standing(ProposedCandidate, frozen=True):
     """A candidate with all the data that the ranking rules use."""
 
     group: VoterGroup
@@ -104,20 +116,25 @@ class BallotCandidate(ProposedCandidate, frozen=True):
     def vote_count(self) -> int:
         return sum(tally.n for tally in self.votes)
 
+    voice = released_alias("group")
+    exams = released_alias("checks")
+    here = released_alias("local_replica")
+    n_votes = released_alias("vote_count")
+
 
 class Ballot(Struct, frozen=True):
     """All candidates of a task, and its rulings with the newest first."""
 
     task: str
-    candidates: tuple[BallotCandidate, ...]
+    candidates: tuple[Standing, ...]
     rulings: tuple[RulingInForce, ...] = ()
     track_records: TrackRecords = EMPTY_TRACK_RECORDS
 
-    def get_candidate(self, candidate_id: str) -> BallotCandidate:
+    def get_candidate(self, candidate_id: str) -> Standing:
         return next(entry for entry in self.candidates if entry.id == candidate_id)
 
     @property
-    def current(self) -> tuple[BallotCandidate, ...]:
+    def current(self) -> tuple[Standing, ...]:
         """The candidates that their authors have not superseded, plus the one a ruling selects."""
         by_id = {candidate.id: candidate for candidate in self.candidates}
         ruled_for = {ruling.candidate for ruling in self.rulings[:1]}
@@ -244,7 +261,7 @@ def _read_ballot_without_votes(
             else (),
             _summarize_checks(test_runs, expected_checks) if test_runs else UNTESTED,
         )
-        item = BallotCandidate(*row.fields, *extra_fields)
+        item = Standing(*row.fields, *extra_fields)
         if item.id in verdicts:
             item = replace(item, verdict=verdicts[item.id])
         rejection = rejections.get(item.id)

@@ -27,7 +27,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.errors import WaggleError
-from waggle.ranking.ballot import UNTESTED, Ballot, BallotCandidate
+from waggle.ranking.ballot import UNTESTED, Ballot, Standing
 from waggle.ranking.rules import (
     ALIASES,
     DEFAULT_RULE,
@@ -41,7 +41,7 @@ from waggle.ranking.rules import (
 )
 from waggle.ranking.verdicts import format_verdict
 from waggle.utils.ids import blake2b
-from waggle.utils.model import Model
+from waggle.utils.model import Model, released_alias
 
 Status = Literal["open", "leading", "failing", "decided", "contested"]
 RULED_OUT = "ruled out"
@@ -63,11 +63,11 @@ class Stage(Struct, frozen=True):
         return f"{self.rule.name}({self.number})" if self.rule.takes else self.rule.name
 
 
-class RankedCandidate(Struct, frozen=True, kw_only=True):
+class Place(Struct, frozen=True, kw_only=True):
     """A candidate's rank, and the reason that it ranks above the next candidate."""
 
     rank: int
-    candidate: BallotCandidate
+    candidate: Standing
     by: str
     """The stage that separates it from the next candidate, or `ruling`, `ruled out`, `only`,
     `last`, `lot` (a complete tie), `rejected` or `left` (the next candidate is rejected).
@@ -80,6 +80,9 @@ class RankedCandidate(Struct, frozen=True, kw_only=True):
         """Why it ranks above the next candidate, or "" for the last rank."""
         return self.explain()
 
+    tell = released_alias("explain")
+    why = released_alias("reason")
+
 
 class Outcome(Model, frozen=True, kw_only=True):
     """The ranking of a task's candidates under a rule, with its status and explanation."""
@@ -87,13 +90,13 @@ class Outcome(Model, frozen=True, kw_only=True):
     task: str
     rule: str
     status: Status
-    places: tuple[RankedCandidate, ...]
+    places: tuple[Place, ...]
     said: str = ""
     """A sentence that explains why the first candidate ranks first."""
-    superseded: tuple[BallotCandidate, ...] = ()
+    superseded: tuple[Standing, ...] = ()
 
     @property
-    def equals(self) -> tuple[BallotCandidate, ...]:
+    def equals(self) -> tuple[Standing, ...]:
         """The distinct candidates that pass their tests as well as the first one does."""
         first = self.places[0].candidate if self.places else None
         if first is None or not first.checks.passed or self.status != "leading":
@@ -101,13 +104,13 @@ class Outcome(Model, frozen=True, kw_only=True):
         tier = get_check_sort_key(first)
         not_rejected = (item.candidate for item in self.places if item.candidate.rejected is None)
         tied = (item for item in not_rejected if get_check_sort_key(item) == tier)
-        by_digest: dict[str, BallotCandidate] = {}
+        by_digest: dict[str, Standing] = {}
         for item in tied:
             by_digest.setdefault(item.result, item)
         return tuple(by_digest.values()) if len(by_digest) > 1 else ()
 
     @property
-    def winner(self) -> BallotCandidate | None:
+    def winner(self) -> Standing | None:
         """The first candidate, or None if there is none, all fail, or it is ruled out."""
         if not self.places or self.places[0].by == RULED_OUT or self.status == "failing":
             return None
@@ -158,7 +161,7 @@ def rank_candidates(
     contenders = [on_branch for on_branch in ballot.candidates if on_branch.id in contender_ids]
     scores = [stage.rule.score(contenders, stage.number, ballot.track_records) for stage in stages]
 
-    def sort_key(candidate: BallotCandidate) -> tuple[object, ...]:
+    def sort_key(candidate: Standing) -> tuple[object, ...]:
         # Order: the ruled winner, identical candidates, those newer than the ruling, the rest.
         not_rejected = candidate.rejected is None
         settled = (
@@ -200,7 +203,7 @@ def rank_candidates(
     return replace(outcome, said=_describe_tie(outcome.equals, reason)) if reason else outcome
 
 
-def _explain_tie_break(places: Sequence[RankedCandidate]) -> str:
+def _explain_tie_break(places: Sequence[Place]) -> str:
     """Return why the first of several tied candidates ranks first, if a default stage decided."""
     pairs = pairwise(places)
     last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
@@ -216,7 +219,7 @@ _TIE_BREAK_REASONS = {
 }
 
 
-def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
+def _describe_tie(tied: Sequence[Standing], reason: str) -> str:
     """Describe a tie in the tests, and then which candidate ranks first and why."""
     names = [candidate.name for candidate in tied]
     listed = ", ".join(names[:LISTED_NAMES_MAX]) + (" ..." if len(names) > LISTED_NAMES_MAX else "")
@@ -224,7 +227,7 @@ def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
     return f"{prefix}: {listed}; {names[0]} {reason}"
 
 
-def _random_tie_break_key(task: str, candidate: BallotCandidate) -> tuple[bytes, str]:
+def _random_tie_break_key(task: str, candidate: Standing) -> tuple[bytes, str]:
     """Return a pseudo-random sort key derived from the task and the author's name.
 
     The candidate's id is not hashed, because an author could republish until it gets a low one.
@@ -246,34 +249,26 @@ def _find_decided_candidates(
     )
 
 
-def _get_ruled_first_rank(ballot: Ballot, candidate: BallotCandidate) -> RankedCandidate | None:
+def _get_ruled_first_rank(ballot: Ballot, candidate: Standing) -> Place | None:
     """Return the first rank as set by an operator, or None if the rules determine it."""
     if candidate.rejected is not None:
         explanation = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
-        return RankedCandidate(
-            rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation
-        )
+        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
     if not ballot.rulings:
         return None
     ruling = ballot.rulings[0]
     reason = ruling.reason or "no reason given"
     if ruling.candidate == candidate.id:
         explanation = f"the operator chose it: {reason}"
-        return RankedCandidate(
-            rank=1, candidate=candidate, by="ruling", explain=lambda: explanation
-        )
+        return Place(rank=1, candidate=candidate, by="ruling", explain=lambda: explanation)
     if ruling.candidate is not None:
         explanation = (
             f"the operator chose {ruling.candidate[:12]}, which is not on this device: {reason}"
         )
-        return RankedCandidate(
-            rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation
-        )
+        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
     if candidate.ruled == -1:
         explanation = f"the operator ruled that no candidate is good enough: {reason}"
-        return RankedCandidate(
-            rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation
-        )
+        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
     return None
 
 
@@ -282,14 +277,14 @@ def _build_ranked_candidate(
     scores: Sequence[Scores],
     decided: frozenset[str],
     rank: int,
-    pair: Sequence[BallotCandidate],
-) -> RankedCandidate:
+    pair: Sequence[Standing],
+) -> Place:
     candidate = pair[0]
     if candidate.rejected is not None:
         reason = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
-        return RankedCandidate(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
+        return Place(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
     if len(pair) == 1:
-        return RankedCandidate(
+        return Place(
             rank=rank, candidate=candidate, by="only" if rank == 1 else "last", explain=str
         )
     other = pair[1]
@@ -300,31 +295,27 @@ def _build_ranked_candidate(
         )
         if other.rejected is not None:
             by, reason = NEXT_REJECTED, "the next candidate is rejected"
-        return RankedCandidate(rank=rank, candidate=candidate, by=by, explain=lambda: reason)
+        return Place(rank=rank, candidate=candidate, by=by, explain=lambda: reason)
     if candidate.id in decided and other.id not in decided:
         reason = "the electorate's first votes selected it"
-        return RankedCandidate(
-            rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason
-        )
+        return Place(rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason)
     for stage, score in zip(stages, scores, strict=True):
         if score.keys[candidate.id] != score.keys[other.id]:
             explain = partial(_format_score_comparison, score, candidate, other)
-            return RankedCandidate(rank=rank, candidate=candidate, by=str(stage), explain=explain)
+            return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
     same = candidate.result == other.result
     reason = "the changes are identical" if same else "tied on every rule, so the order is random"
-    return RankedCandidate(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
+    return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
 
 
-def _format_score_comparison(
-    score: Scores, candidate: BallotCandidate, other: BallotCandidate
-) -> str:
+def _format_score_comparison(score: Scores, candidate: Standing, other: Standing) -> str:
     return f"{score.describe(candidate)}, compared with {score.describe(other)}"
 
 
 def _explain_first_rank(
-    contenders: Sequence[BallotCandidate],
+    contenders: Sequence[Standing],
     status: Status,
-    places: Sequence[RankedCandidate],
+    places: Sequence[Place],
     vote_scores: Scores,
 ) -> str:
     """Return a sentence that explains why the first candidate ranks first."""
@@ -346,7 +337,7 @@ def _explain_first_rank(
     return f"Leads on {last.by}: {last.reason}"
 
 
-def _describe_failure(places: Sequence[RankedCandidate]) -> str:
+def _describe_failure(places: Sequence[Place]) -> str:
     first = places[0].candidate
     verdict = first.verdict
     if verdict and (verdict.awaits_review or not first.checks.failed):
@@ -365,9 +356,9 @@ _UNCONTESTED_LABELS = {
 
 
 def _describe_lead(
-    contenders: Sequence[BallotCandidate],
-    places: Sequence[RankedCandidate],
-    last: RankedCandidate,
+    contenders: Sequence[Standing],
+    places: Sequence[Place],
+    last: Place,
     vote_scores: Scores,
 ) -> str:
     """Describe the leader's test results and votes, and the deciding rule if those are tied.
@@ -407,7 +398,7 @@ _RUNNER_UP_REASONS = {
 
 
 def _compute_status(
-    ballot: Ballot, contenders: Sequence[BallotCandidate], decided: frozenset[str], *, forked: bool
+    ballot: Ballot, contenders: Sequence[Standing], decided: frozenset[str], *, forked: bool
 ) -> Status:
     contenders = [item for item in contenders if item.rejected is None]
     if not contenders:

@@ -10,12 +10,12 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from waggle.ranking.ballot import UNTESTED, BallotCandidate
+from waggle.ranking.ballot import UNTESTED, Standing
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, get_effective_family_size
 
 SortKey = int | tuple[int, ...]
-DescribeScore = Callable[[BallotCandidate], str]
+DescribeScore = Callable[[Standing], str]
 LISTED_GROUPS_MAX = 3
 """The number of voter groups that are named for a candidate. The rest are only counted."""
 
@@ -27,7 +27,7 @@ class Scores(Struct, frozen=True):
     describe: DescribeScore
 
 
-ScoreFunction = Callable[[Sequence[BallotCandidate], int, TrackRecords], Scores]
+ScoreFunction = Callable[[Sequence[Standing], int, TrackRecords], Scores]
 
 
 class Rule(Struct, frozen=True, kw_only=True):
@@ -40,20 +40,18 @@ class Rule(Struct, frozen=True, kw_only=True):
     monotone: bool = False
 
 
-def _make_scorer(
-    key: Callable[[BallotCandidate], SortKey], describe: DescribeScore
-) -> ScoreFunction:
+def _make_scorer(key: Callable[[Standing], SortKey], describe: DescribeScore) -> ScoreFunction:
     return lambda contenders, _, __: Scores(
         {candidate.id: key(candidate) for candidate in contenders}, describe
     )
 
 
-def count_approvals(candidate: BallotCandidate) -> int:
+def count_approvals(candidate: Standing) -> int:
     """Count the voters who approve (score above 50)."""
     return sum(tally.ups for tally in candidate.votes)
 
 
-def count_rejections(candidate: BallotCandidate) -> int:
+def count_rejections(candidate: Standing) -> int:
     """Count the voters who reject (score below 50)."""
     return sum(tally.downs for tally in candidate.votes)
 
@@ -61,14 +59,14 @@ def count_rejections(candidate: BallotCandidate) -> int:
 # --- tests -------------------------------------------------------------------------------------
 
 
-def is_untrusted(candidate: BallotCandidate) -> bool:
+def is_untrusted(candidate: Standing) -> bool:
     """Return whether no trusted device has authored, tested or approved a candidate."""
     if candidate.group.key != UNTRUSTED_GROUP or candidate.checks != UNTESTED:
         return False
     return not any(tally.ups and tally.group.key != UNTRUSTED_GROUP for tally in candidate.votes)
 
 
-def has_failed(candidate: BallotCandidate) -> bool:
+def has_failed(candidate: Standing) -> bool:
     """Return whether a candidate fails the task's tests or is ruled out by its verdict."""
     checks, verdict = candidate.checks, candidate.verdict
     if verdict is None:
@@ -84,22 +82,22 @@ def has_failed(candidate: BallotCandidate) -> bool:
     return is_ruled_out or bool(checks.failed and not is_excused)
 
 
-def _fixed_tests_before_cutoff(candidate: BallotCandidate) -> bool:
+def _fixed_tests_before_cutoff(candidate: Standing) -> bool:
     verdict = candidate.verdict
     if verdict is None or verdict.kind != "failed":
         return False
     return bool(verdict.proving_tests) and verdict.test_count_change is None
 
 
-def _is_verified(candidate: BallotCandidate) -> bool:
+def _is_verified(candidate: Standing) -> bool:
     return candidate.verdict is not None and candidate.verdict.kind == "verified"
 
 
-def _describe_warnings(candidate: BallotCandidate) -> str:
+def _describe_warnings(candidate: Standing) -> str:
     return f"{len(candidate.flags) or 'no'} warnings" + ", verified" * _is_verified(candidate)
 
 
-def _find_tier(candidate: BallotCandidate) -> int:
+def _find_tier(candidate: Standing) -> int:
     checks, verdict = candidate.checks, candidate.verdict
     if checks.cheated_test:
         return -1
@@ -112,7 +110,7 @@ def _find_tier(candidate: BallotCandidate) -> int:
     return 0 if is_untrusted(candidate) else 5
 
 
-def get_check_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
+def get_check_sort_key(candidate: Standing) -> tuple[int, ...]:
     """Return a key that ranks passed above untested above failed, then by fewest broken tests.
 
     Untested does not mean failed. A candidate with some or all tests not run ranks above one that
@@ -126,7 +124,7 @@ def get_check_sort_key(candidate: BallotCandidate) -> tuple[int, ...]:
     return *order, -bool(checks.failed_peer_test)
 
 
-def format_test_summary(candidate: BallotCandidate) -> str:
+def format_test_summary(candidate: Standing) -> str:
     """Describe a candidate's results in the task's own tests."""
     checks = candidate.checks
     if checks.cheated_test:
@@ -167,7 +165,7 @@ def format_answer_summary(right: int, wrong: int) -> str:
     return f", matches {right} answer{'s' * (right > 1)}" if right else ""
 
 
-def _get_first_pass_key(candidate: BallotCandidate) -> int:
+def _get_first_pass_key(candidate: Standing) -> int:
     checks = candidate.checks
     return -checks.passed_at if checks.passed and not has_failed(candidate) else -(2**63)
 
@@ -176,15 +174,15 @@ def _get_first_pass_key(candidate: BallotCandidate) -> int:
 
 
 def _group_identical_candidates(
-    contenders: Sequence[BallotCandidate],
-) -> list[list[BallotCandidate]]:
-    groups: dict[str, list[BallotCandidate]] = {}
+    contenders: Sequence[Standing],
+) -> list[list[Standing]]:
+    groups: dict[str, list[Standing]] = {}
     for candidate in contenders:
         groups.setdefault(candidate.result, []).append(candidate)
     return list(groups.values())
 
 
-def _count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple[VoterGroup, int]]:
+def _count_authors_by_group(group: Sequence[Standing]) -> dict[str, tuple[VoterGroup, int]]:
     """Count the distinct authors that each voter group has among identical candidates."""
     if len(group) == 1:
         return {group[0].group.key: (group[0].group, 1)}
@@ -198,12 +196,12 @@ def _count_authors_by_group(group: Sequence[BallotCandidate]) -> dict[str, tuple
     }
 
 
-def count_effective_authors(group: Sequence[BallotCandidate]) -> int:
+def count_effective_authors(group: Sequence[Standing]) -> int:
     """Return the effective number of independent authors of identical candidates, times 2**16."""
     return sum(get_effective_family_size(n) for _, n in _count_authors_by_group(group).values())
 
 
-def _score_by_agreement(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
+def _score_by_agreement(contenders: Sequence[Standing], _: int, __: TrackRecords) -> Scores:
     keys: dict[str, SortKey] = {}
     counts: dict[str, int] = {}
     for group in _group_identical_candidates(contenders):
@@ -220,7 +218,7 @@ GroupSupport = dict[str, tuple[VoterGroup, int, int]]
 
 
 def _collect_support(
-    group: Sequence[BallotCandidate], competing_groups: frozenset[str]
+    group: Sequence[Standing], competing_groups: frozenset[str]
 ) -> tuple[GroupSupport, GroupSupport]:
     """Return the voter groups for and against a set of identical candidates.
 
@@ -278,11 +276,11 @@ def _combine_group_strength(voter_group: VoterGroup, n: int, strength: int) -> i
 
 
 def _score_by_weighted_votes(
-    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
+    contenders: Sequence[Standing], _: int, track_records: TrackRecords
 ) -> Scores:
     keys: dict[str, SortKey] = {}
     competing_groups = frozenset([candidate.group.key for candidate in contenders])
-    support_by_digest: dict[str, tuple[Sequence[BallotCandidate], GroupSupport, GroupSupport]] = {}
+    support_by_digest: dict[str, tuple[Sequence[Standing], GroupSupport, GroupSupport]] = {}
     for group in _group_identical_candidates(contenders):
         pro, con = _collect_support(group, competing_groups)
         support_by_digest[group[0].result] = group, pro, con
@@ -298,7 +296,7 @@ def _score_by_weighted_votes(
     group_count = len(set[str]().union(*[pro for _, pro, _ in support_by_digest.values()]))
     descriptions: dict[str, str] = {}
 
-    def describe(candidate: BallotCandidate) -> str:
+    def describe(candidate: Standing) -> str:
         if candidate.result not in descriptions:
             descriptions[candidate.result] = _describe_support(
                 *support_by_digest[candidate.result], group_count, track_records
@@ -309,7 +307,7 @@ def _score_by_weighted_votes(
 
 
 def _describe_support(
-    group: Sequence[BallotCandidate],
+    group: Sequence[Standing],
     pro: GroupSupport,
     con: GroupSupport,
     group_count: int,
@@ -347,7 +345,7 @@ def _format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int =
 
 
 def _score_by_track_record(
-    contenders: Sequence[BallotCandidate], _: int, track_records: TrackRecords
+    contenders: Sequence[Standing], _: int, track_records: TrackRecords
 ) -> Scores:
     weights = track_records.weights.approvals
     return Scores(
@@ -360,7 +358,7 @@ def _score_by_track_record(
 
 
 def _score_by_threshold(
-    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
+    contenders: Sequence[Standing], k: int, track_records: TrackRecords
 ) -> Scores:
     return _make_scorer(
         lambda candidate: int(count_approvals(candidate) >= k),
@@ -368,12 +366,10 @@ def _score_by_threshold(
     )(contenders, k, track_records)
 
 
-def _score_by_lead(
-    contenders: Sequence[BallotCandidate], k: int, track_records: TrackRecords
-) -> Scores:
+def _score_by_lead(contenders: Sequence[Standing], k: int, track_records: TrackRecords) -> Scores:
     counts = sorted((count_approvals(candidate) for candidate in contenders), reverse=True)
 
-    def get_lead(candidate: BallotCandidate) -> int:
+    def get_lead(candidate: Standing) -> int:
         own = count_approvals(candidate)
         best_other = counts[1] if len(counts) > 1 and own == counts[0] else counts[0]
         return own - (best_other if len(counts) > 1 else 0)
@@ -384,7 +380,7 @@ def _score_by_lead(
     )(contenders, k, track_records)
 
 
-def _count_net_votes(candidate: BallotCandidate) -> int:
+def _count_net_votes(candidate: Standing) -> int:
     return count_approvals(candidate) - count_rejections(candidate)
 
 
@@ -488,7 +484,7 @@ DEFAULT_RULE = "checks > voices > record > unflagged > agreement"
 """The rule for tasks that name none. docs/benchmarks/ranking.md compares it with the others."""
 
 
-def count_effective_voters(candidate: BallotCandidate) -> int:
+def count_effective_voters(candidate: Standing) -> int:
     """Return the effective number of independent voters on a candidate, times 2**16."""
     return sum(get_effective_family_size(tally.ups + tally.downs) for tally in candidate.votes)
 

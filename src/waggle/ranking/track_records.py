@@ -20,6 +20,7 @@ from waggle.ranking.voter_weights import (
     Weights,
     compute_weights,
 )
+from waggle.utils.model import released_alias
 from waggle.view.view import lookup_interned_names
 
 CANDIDATES_MAX = 4096
@@ -44,6 +45,8 @@ class VoterGroup(Struct, frozen=True):
     judged: int = 0
     unverified: bool = False
     """Whether it stands for names that anyone could have invented."""
+
+    made_up = released_alias("unverified")
 
 
 class TrackRecords(Struct, frozen=True):

@@ -21,7 +21,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.ranking import ballot, checks, outcome
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import FAILING_MAX, MUTATED_TESTS, PEER_TESTS, Check
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
@@ -108,7 +108,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         )
         return outcome.rank_candidates(task_ballot, stages)
 
-    def _needs_check(self, ranked: BallotCandidate, environment: str) -> bool:
+    def _needs_check(self, ranked: Standing, environment: str) -> bool:
         """Return whether a candidate is from this device and has not had this check yet."""
         checker = f"{self.space.replica}/{CHECKER.name}"
         is_checked = environment in checks.list_environments(
@@ -161,7 +161,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
     def _record_check(
         self,
-        ranked: BallotCandidate,
+        ranked: Standing,
         environment: str,
         test_run: TestRun,
         failing_tests: Sequence[str],
@@ -219,7 +219,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
                 break
         return caught
 
-    def _find_unchecked_leader(self) -> BallotCandidate | None:
+    def _find_unchecked_leader(self) -> Standing | None:
         """Return the leading candidate if it has not run the mutated tests yet, otherwise None."""
         winner = self._compute_outcome().winner
         if winner is None or not winner.checks.passed or winner.checks.failed:
@@ -238,7 +238,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
     def _record_mutation_check(
         self,
-        leader: BallotCandidate,
+        leader: Standing,
         mutated: MutatedTests,
         base: Sequence[TestRun],
         test_runs: Sequence[TestRun],
@@ -264,9 +264,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
                     record_verdict(self.space, ranked.id, reject_for_fooling(fooled_tests))
         return cheating_runs
 
-    def _list_unchecked_duplicates(
-        self, ranked: BallotCandidate, environment: str
-    ) -> list[BallotCandidate]:
+    def _list_unchecked_duplicates(self, ranked: Standing, environment: str) -> list[Standing]:
         """Return the candidates with the same change as `ranked` that still need this check."""
         all_ranked = (place.candidate for place in self._compute_outcome().places)
         return [
@@ -300,7 +298,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
         has_run = partial(_has_marked_test, any_marker.pattern)
 
-        async def run_cross_tests(entry: BallotCandidate) -> list[TestRun]:
+        async def run_cross_tests(entry: Standing) -> list[TestRun]:
             async with slots:
                 label = f"rivals-{entry.id[:12]}"
                 return await self._run_selected_files(
@@ -357,7 +355,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
     async def _rerun_failures_in_isolation(
         self,
-        ranked: BallotCandidate,
+        ranked: Standing,
         failed: Sequence[str],
         files: Mapping[str, bytes],
         markers: Iterable[str],
@@ -380,7 +378,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
                 )
         return passed
 
-    def _collect_new_test_files(self, markers: Mapping[str, BallotCandidate]) -> dict[str, bytes]:
+    def _collect_new_test_files(self, markers: Mapping[str, Standing]) -> dict[str, bytes]:
         """Return all candidates' new test files, renamed to include their author's marker."""
         files = {}
         repository, base = self.space.repository, self.test_plan.base

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -15,3 +16,8 @@ class Model(Struct, frozen=True):
         """Return the fields as JSON-serializable values, as `--json` prints them."""
         fields: dict[str, Any] = msgspec.to_builtins(self, str_keys=True)
         return fields
+
+
+def released_alias(name: str) -> property:
+    """Return a property that reads the attribute `name`, to keep an earlier name of it working."""
+    return property(attrgetter(name), doc=f"The earlier name of `{name}`.")

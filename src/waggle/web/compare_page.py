@@ -20,9 +20,9 @@ from waggle.commands.tasks.listing import task_show
 from waggle.errors import WaggleError
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, checks, votes
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import MUTATED_TESTS, PEER_TESTS, CheckResult
-from waggle.ranking.outcome import Outcome, RankedCandidate
+from waggle.ranking.outcome import Outcome, Place
 from waggle.ranking.verdicts import Verdict
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, list_tasks_by_id
@@ -162,9 +162,9 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
 # --- --- candidate table -----------------------------------------------------------------------------
 
 
-def _group_identical_candidates(outcome: Outcome) -> list[list[RankedCandidate]]:
+def _group_identical_candidates(outcome: Outcome) -> list[list[Place]]:
     """Group the ranked candidates by content, so that identical ones share a row."""
-    groups: dict[str, list[RankedCandidate]] = {}
+    groups: dict[str, list[Place]] = {}
     for place in outcome.places:
         groups.setdefault(place.candidate.result, []).append(place)
     return list(groups.values())
@@ -173,7 +173,7 @@ def _group_identical_candidates(outcome: Outcome) -> list[list[RankedCandidate]]
 def _build_candidate_rows(
     context: Context,
     task: Task,
-    groups: Sequence[Sequence[RankedCandidate]],
+    groups: Sequence[Sequence[Place]],
     columns: Sequence[Column],
 ) -> list[CandidateRow]:
     db = context.space.refresh_view()
@@ -223,7 +223,7 @@ def _build_candidate_rows(
     return rows
 
 
-def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str | None:
+def _find_candidate_commit(context: Context, candidate: Standing) -> str | None:
     """Return a candidate's commit or tree, or None if it is text or not on this device."""
     try:
         return resolve_candidate_revision(context, candidate)
@@ -231,13 +231,13 @@ def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str 
         return candidate.commit
 
 
-def _decode_candidate_text(candidate: BallotCandidate) -> str:
+def _decode_candidate_text(candidate: Standing) -> str:
     """Return a candidate's text, or the names of its files."""
     content = msgspec.json.decode(candidate.content)
     return content if isinstance(content, str) else "\n".join(content or ())
 
 
-def _iter_candidate_flags(candidate: BallotCandidate, run: Run | None) -> Iterator[str]:
+def _iter_candidate_flags(candidate: Standing, run: Run | None) -> Iterator[str]:
     if candidate.rejected is not None:
         yield "rejected"
     if candidate.checks.cheated_test:
@@ -292,7 +292,7 @@ _LINE_COUNT_CACHE: dict[tuple[str, str | None, str], str] = {}
 _LINE_COUNT_CACHE_MAX = 10_000
 
 
-def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) -> list[str]:
+def _format_change_sizes(context: Context, ranked: Sequence[Standing]) -> list[str]:
     """Return the added and removed line counts of each candidate, or else its size."""
     common_dir = context.repository.common_dir
     if len(_LINE_COUNT_CACHE) > _LINE_COUNT_CACHE_MAX:
@@ -320,7 +320,7 @@ def _format_change_sizes(context: Context, ranked: Sequence[BallotCandidate]) ->
 
 
 def _iter_test_outcomes(
-    context: Context, groups: Sequence[Sequence[RankedCandidate]]
+    context: Context, groups: Sequence[Sequence[Place]]
 ) -> Iterable[CommandOutcomes]:
     """Yield the per-test outcomes of each command from the test runs on this device."""
     results_by_command: dict[tuple[bool, str, str], dict[int, case_store.StoredOutcomes]] = {}
@@ -380,7 +380,7 @@ def _count_baseline_passes(columns: Sequence[Column]) -> tuple[PassCount | None,
 
 
 def _find_best_challenger(
-    groups: Sequence[Sequence[RankedCandidate]], columns: Sequence[Column]
+    groups: Sequence[Sequence[Place]], columns: Sequence[Column]
 ) -> Comparison:
     """Pick the candidate that passes most of the leader's failures, or else the runner-up."""
     eligible = [n for n, group in enumerate(groups) if n and group[0].candidate.rejected is None]
@@ -436,9 +436,7 @@ class OpinionRow(Struct, frozen=True, kw_only=True):
     reason: str
 
 
-def _list_opinions(
-    context: Context, groups: Sequence[Sequence[RankedCandidate]]
-) -> list[OpinionRow]:
+def _list_opinions(context: Context, groups: Sequence[Sequence[Place]]) -> list[OpinionRow]:
     names = {place.candidate.id: place.candidate.name for group in groups for place in group}
     return [
         OpinionRow(

@@ -23,7 +23,7 @@ from waggle.errors import WaggleError
 from waggle.log.entry import Agent
 from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.ranking import ballot, outcome
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.ranking.verdicts import format_verdict
 from waggle.space import Draft, LocalSpace
@@ -252,7 +252,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         return write_commits(self.space.repository, base, [new_commit])[0].commit
 
 
-def _may_be_chosen(candidate: BallotCandidate) -> bool:
+def _may_be_chosen(candidate: Standing) -> bool:
     verdict = candidate.verdict
     if verdict is None or candidate.rejected is not None:
         return False

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from waggle.errors import WaggleError
-from waggle.ranking.ballot import Ballot, BallotCandidate, CheckSummary, VoteTally
+from waggle.ranking.ballot import Ballot, CheckSummary, Standing, VoteTally
 from waggle.ranking.outcome import RULED_OUT, parse_rule_expression, rank_candidates
 from waggle.ranking.rules import (
     DEFAULT_RULE,
@@ -22,8 +22,8 @@ from waggle.ranking.voter_weights import ONE, OutcomeTotals, VoterHistory, compu
 A, B, C = ("aa" * 32, "bb" * 32, "cc" * 32)
 
 
-def make_candidate(candidate_id: str, **changes: object) -> BallotCandidate:
-    plain = BallotCandidate(
+def make_candidate(candidate_id: str, **changes: object) -> Standing:
+    plain = Standing(
         id=candidate_id,
         author=f"r/{candidate_id[:2]}",
         at=1,
@@ -55,7 +55,7 @@ PASSED, FAILED = CheckSummary(passed=1), CheckSummary(failed=1)
 
 def rank_ids(
     rule: str,
-    *candidates: BallotCandidate,
+    *candidates: Standing,
     rulings: tuple[RulingInForce, ...] = (),
     task: str = "t",
 ) -> list[str]:

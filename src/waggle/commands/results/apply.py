@@ -17,7 +17,7 @@ from waggle.commands.tasks.edit import EditRequest, task_done, task_edit
 from waggle.errors import WaggleError
 from waggle.git.subprocess_git import EMPTY_TREE
 from waggle.ranking import candidates
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.shared_files.agent_edits import format_edits_diff
 from waggle.state import tasks
 from waggle.state.runs import list_runs
@@ -51,7 +51,7 @@ class Difference(Model, frozen=True, kw_only=True):
     """The author's edits to shared files, which are applied with the candidate."""
 
 
-def find_leading_candidate(context: Context, task: Task) -> BallotCandidate:
+def find_leading_candidate(context: Context, task: Task) -> Standing:
     """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
     outcome = lookup.rank_candidates(context.space, task.id)
     if outcome.winner is not None:
@@ -165,7 +165,7 @@ def diff(
     )
 
 
-def resolve_candidate_revision(context: Context, candidate: BallotCandidate) -> str | None:
+def resolve_candidate_revision(context: Context, candidate: Standing) -> str | None:
     """Return the commit or tree with a candidate's files, or None for a text candidate.
 
     Raises `not_found` if the files have not been synced yet.
@@ -325,7 +325,7 @@ def apply(
 
 def _select_candidate(
     context: Context, task: str | None, candidate: str | None
-) -> tuple[BallotCandidate, tuple[str, ...]]:
+) -> tuple[Standing, tuple[str, ...]]:
     """Return the candidate to apply, and any warnings for the caller."""
     if candidate:
         chosen = context.resolve_candidate(
@@ -352,9 +352,7 @@ def _select_candidate(
     return leader, (f"{message}: {alternative}",)
 
 
-def _confirm_sensitive_files(
-    context: Context, files: list[Obeyed], candidate: BallotCandidate
-) -> None:
+def _confirm_sensitive_files(context: Context, files: list[Obeyed], candidate: Standing) -> None:
     """Raise `not_allowed` unless the user confirms that `files` may be applied."""
     listing = "\n".join(f"  {file.path}: {file.why}" for file in files)
     if not context.confirm(

@@ -17,7 +17,7 @@ from waggle.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operat
 from waggle.commands.results import lookup
 from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.ranking import candidates
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.state.tasks import Task, find_task, read_work_paths
@@ -234,7 +234,7 @@ def _select_commands(
 
 class _CheckRequest(Struct, frozen=True, kw_only=True):
     task: Task
-    candidate: BallotCandidate
+    candidate: Standing
     plan: TestPlan
     setup: str | None
     checks_answers: bool

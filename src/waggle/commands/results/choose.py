@@ -26,7 +26,7 @@ from waggle.errors import WaggleError
 from waggle.log import statements
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates, rulings, votes
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rulings import Ruling
 from waggle.state.remarks import format_location, list_review_comments
@@ -78,7 +78,7 @@ def build_choice(
     )
 
 
-def find_sensitive_files(context: Context, candidate: BallotCandidate | None) -> list[Obeyed]:
+def find_sensitive_files(context: Context, candidate: Standing | None) -> list[Obeyed]:
     """Return the files that `candidate` changes and that the user's tools would load or run."""
     if candidate is None or candidate.commit is None:
         return []
@@ -137,7 +137,7 @@ def choose(
     return msgspec.structs.replace(choice, notes=notes)
 
 
-def _finalize_winner(context: Context, task: Task, winner: BallotCandidate | None) -> None:
+def _finalize_winner(context: Context, task: Task, winner: Standing | None) -> None:
     """Record a ruling for `winner`, or for the candidate that another device finalized first."""
     from waggle.ledger import factory
     from waggle.ledger.base import WriteConflictError

@@ -12,7 +12,7 @@ import msgspec
 from waggle.commands.context import Context
 from waggle.errors import WaggleError
 from waggle.ranking import ballot, candidates, outcome
-from waggle.ranking.ballot import Ballot, BallotCandidate
+from waggle.ranking.ballot import Ballot, Standing
 from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
@@ -39,7 +39,7 @@ def _read_ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str
     trusted = get_trusted_replicas(db, space.replica)
     stored_ballot = ballot.read_ballot(db, task, trusted, space.replica)
 
-    def correct_base(candidate: BallotCandidate) -> BallotCandidate:
+    def correct_base(candidate: Standing) -> Standing:
         if candidate.base in {base, None}:
             return candidate
         is_base_trusted = (
@@ -55,7 +55,7 @@ def _read_ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str
     )
 
 
-def load_candidate(context: Context, name: str, task: str | None = None) -> BallotCandidate:
+def load_candidate(context: Context, name: str, task: str | None = None) -> Standing:
     """Return a candidate and its evidence, given its id or its agent's name."""
     candidate_id = context.resolve_candidate(name, task, newest=True)
     return load_ballot(
@@ -96,7 +96,7 @@ def rank_candidates(space: LocalSpace, task: str, rule: str | None = None) -> Ou
     return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
 
 
-def require_candidate_files(space: LocalSpace, *candidates: BallotCandidate | None) -> None:
+def require_candidate_files(space: LocalSpace, *candidates: Standing | None) -> None:
     """Raise `not_found` if the files of one of `candidates` exist only on another device."""
     for candidate in candidates:
         if (

@@ -13,7 +13,7 @@ import msgspec
 
 from waggle.commands.context import Context
 from waggle.commands.verdict_text import format_verdict_lines
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import list_failures
 from waggle.ranking.outcome import Status
 from waggle.ranking.rules import (
@@ -74,7 +74,7 @@ class CandidateShape(Model, frozen=True, kw_only=True):
     """The operator's decision on it."""
 
 
-def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) -> CandidateShape:
+def build_candidate_model(candidate: Standing, *, blind: bool = False) -> CandidateShape:
     """Return the result model of a candidate. `blind` hides its author, votes and claims."""
     votes: dict[str, int | str] = {
         "up": count_approvals(candidate),
@@ -121,7 +121,7 @@ def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) ->
     )
 
 
-def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"] | None:
+def find_decision(candidate: Standing) -> Literal["approved", "rejected"] | None:
     """Return the operator's decision on a candidate, if there is one."""
     if candidate.rejected is not None:
         return "rejected"

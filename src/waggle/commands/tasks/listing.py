@@ -26,7 +26,7 @@ from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue import status_cache
 
 if TYPE_CHECKING:
-    from waggle.ranking.ballot import BallotCandidate
+    from waggle.ranking.ballot import Standing
 
 LabelOpt = Annotated[tuple[str, ...], opt("only tasks with this label", "LABEL")]
 
@@ -267,9 +267,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     )
 
 
-def _find_best_candidate(
-    context: Context, task: str, preferred: str | None
-) -> BallotCandidate | None:
+def _find_best_candidate(context: Context, task: str, preferred: str | None) -> Standing | None:
     """Return the `preferred` candidate of `task`, or else the best one that is not rejected."""
     if not candidates.exist_for_task(context.space.refresh_view(), task):
         return None

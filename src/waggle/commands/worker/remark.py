@@ -23,7 +23,7 @@ from waggle.errors import EXIT_FAILED, WaggleError
 from waggle.git.locate import Repository
 from waggle.log.entry import format_writer
 from waggle.ranking import candidates
-from waggle.ranking.ballot import BallotCandidate
+from waggle.ranking.ballot import Standing
 from waggle.ranking.candidates import CandidateOrigin
 from waggle.ranking.rules import has_failed
 from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
@@ -355,7 +355,7 @@ def _describe_revision(context: Context, task: Task, candidate_id: str, slot: in
     )
 
 
-def _has_passed(candidate: BallotCandidate, *, is_from_queue: bool) -> bool:
+def _has_passed(candidate: Standing, *, is_from_queue: bool) -> bool:
     verdict = candidate.verdict
     if is_from_queue and verdict is not None:  # the queue excuses tests that fail on the target
         return verdict.is_accepted or verdict.awaits_review
