@@ -15,6 +15,7 @@ from waggle.state.task_entries import TEXT_CHARS_MAX
 from waggle.state.tasks import read_task_fields
 from waggle.utils.clock import ENTRY_BYTES_MAX
 from waggle.utils.files import write_private_file
+from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 
 if TYPE_CHECKING:
@@ -61,7 +62,7 @@ def load_prompt_with_note(space: LocalSpace, task: Task) -> str:
     """Return the task's full prompt, as far as it is available, plus a trusted note on the task."""
     db = space.refresh_view()
     note = read_task_fields(db, task.id)["note"].latest_head
-    has_trusted_note = note.decoded_value and note.by.partition("/")[0] in get_trusted_replicas(
+    has_trusted_note = note.decoded_value and get_writer_replica(note.by) in get_trusted_replicas(
         db, space.replica
     )
     return _load_full_prompt(space, task) + (
@@ -83,7 +84,7 @@ def _load_full_prompt(space: LocalSpace, task: Task) -> str:
             return cached
     prompt_field = read_task_fields(space.refresh_view(), task.id)["prompt"].latest_head
     directory = space.updater.reader.find_content_tree(
-        prompt_field.by.partition("/")[0], prompt_field.at
+        get_writer_replica(prompt_field.by), prompt_field.at
     )
     if directory is None:
         return task.prompt

@@ -19,6 +19,7 @@ from waggle.state.claims import TaskClaim
 from waggle.state.runs import RunPlan, list_runs
 from waggle.state.tasks import Task, TaskAdd, read_task_fields
 from waggle.utils.clock import NAME_CHARS_MAX
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import shorten_id
 from waggle.view.trust import get_trusted_replicas
 from waggle.worktree import commits
@@ -39,7 +40,7 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
         read_task_fields(space.refresh_view(), task.id),
         get_trusted_replicas(space.refresh_view(), space.replica),
     )
-    device = task.by.partition("/")[0]
+    device = get_writer_replica(task.by)
     if device not in (trusted if allow_trusted else {space.replica}):
         trust_hint = (
             f"If that device is yours, run `waggle members trust {device[:8]} --operator --reason "
@@ -53,7 +54,7 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
             else "Add your own task with `waggle race`, or check this task's candidates manually.",
         )
     for writer in (fields["title"].latest_head.by, fields["prompt"].latest_head.by):
-        if writer.partition("/")[0] not in trusted:
+        if get_writer_replica(writer) not in trusted:
             raise WaggleError(
                 "not_allowed",
                 f"{format_writer(writer)} edited this task's instructions on a device that you do "

@@ -25,6 +25,7 @@ from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, Te
 from waggle.testrunner.suite_run import SuiteRun
 from waggle.testrunner.suite_runner import SuiteRunner
 from waggle.testrunner.verdict import Evidence, RunName
+from waggle.utils.ids import get_writer_replica
 
 HIDDEN_TESTS_FAIL = "hidden tests fail"
 ENVIRONMENTS_DIR = "set-up-environments"
@@ -93,7 +94,7 @@ class TaskJudge:
 
     def read_agent_outcome(self, candidate: str, author: str) -> Evidence:
         """Return what the log records about how the run that produced `candidate` ended."""
-        db, replica = self._space.refresh_view(), author.partition("/")[0]
+        db, replica = self._space.refresh_view(), get_writer_replica(author)
         for run in list_runs(db, self._task, replica):
             if run.candidate == candidate:
                 question = find_question(db, self._task, replica, run.slot)

@@ -24,6 +24,7 @@ from waggle.ranking.track_records import (
     compute_track_records,
 )
 from waggle.ranking.verdicts import Verdict, read_verdicts
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import released_alias
 from waggle.utils.text import escape_confusables
 from waggle.view.view import lookup_interned_names
@@ -108,7 +109,7 @@ class Standing(ProposedCandidate, frozen=True):
     def name(self) -> str:
         """The author's display name on this device."""
         local_replica = (
-            self.author.partition("/")[0] if self.local_replica is None else self.local_replica
+            get_writer_replica(self.author) if self.local_replica is None else self.local_replica
         )
         return format_writer(self.author, local_replica)
 
@@ -236,7 +237,7 @@ def _read_ballot_without_votes(
         number: [
             item
             for item in results
-            if item.is_test_run and item.checker.partition("/")[0] in trusted_replicas
+            if item.is_test_run and get_writer_replica(item.checker) in trusted_replicas
         ]
         for number, results in runs.items()
     }

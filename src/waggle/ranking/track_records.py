@@ -20,6 +20,7 @@ from waggle.ranking.voter_weights import (
     Weights,
     compute_weights,
 )
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import released_alias
 from waggle.view.view import lookup_interned_names
 
@@ -232,7 +233,7 @@ def _determine_outcomes(
     known_since: dict[int, int] = {}
     accepted = {item.number for item in recent if item.worked > 1}
     test_runs = [
-        (number, checker.partition("/")[0], failed and (breaks or number not in accepted), at)
+        (number, get_writer_replica(checker), failed and (breaks or number not in accepted), at)
         for number, checker, failed, breaks, at in checks.read_test_runs(
             db, {item.number: item.author for item in recent}
         )

@@ -22,6 +22,7 @@ from waggle.shared_files.secret_lines import strip_secret_lines
 from waggle.space import Draft
 from waggle.state.file_saves import FileOffer, FileSave, has_offers, list_file_offers
 from waggle.textmerge.merge import Text, merge_text
+from waggle.utils.ids import get_writer_replica
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace
@@ -71,7 +72,7 @@ def _iter_candidate_edits(
     if not has_offers(db, candidate):
         return
     author = candidates.get_origin(db, candidate).author
-    for file_offer in list_file_offers(db, candidate, author.partition("/")[0]):
+    for file_offer in list_file_offers(db, candidate, get_writer_replica(author)):
         with suppress(UnreadableTextError):  # not here yet, or not text
             yield (
                 file_offer.path,

@@ -18,6 +18,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from waggle.log.entry import Body, Count, Entry, Id, Oid
 from waggle.utils.clock import NAME_CHARS_MAX
+from waggle.utils.ids import get_writer_replica
 from waggle.view.view import build_upsert_sql
 
 TITLE_CHARS_MAX = 1024
@@ -227,6 +228,6 @@ _DEFERRABLE_FIELDS = ("base", "tests", "setup", "results", "folder")
 def fill_unset_fields(db: sqlite3.Connection, task: str, by: str, body: TaskAdd) -> TaskAdd:
     """Return a task's add body, with unset fields filled from its device's latest bound."""
     unset_fields = [name for name in _DEFERRABLE_FIELDS if not getattr(body, name)]
-    bound = find_latest_bound(db, task, by.partition("/")[0]) if unset_fields else None
+    bound = find_latest_bound(db, task, get_writer_replica(by)) if unset_fields else None
     values = {name: getattr(bound, name) for name in unset_fields} if bound else {}
     return msgspec.structs.replace(body, **values) if any(values.values()) else body

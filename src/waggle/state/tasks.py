@@ -31,7 +31,7 @@ from waggle.state.task_entries import (
     WorkPaths,
     task_add_decoder,
 )
-from waggle.utils.ids import require_unique_match
+from waggle.utils.ids import get_writer_replica, require_unique_match
 from waggle.view.view import Tables, encode_json_array
 
 __all__ = [
@@ -252,7 +252,7 @@ def read_task_fields(db: sqlite3.Connection, task: str) -> Fields:
 
 def read_work_paths(db: sqlite3.Connection, task: Task) -> WorkPaths:
     """Return the globs that the task's owner opened or closed to candidates."""
-    body = task_entries.find_latest_bound(db, task.id, task.by.partition("/")[0]) or task.body
+    body = task_entries.find_latest_bound(db, task.id, get_writer_replica(task.by)) or task.body
     if isinstance(body, TaskAdd) and body.protect:  # `protect` replaced the default
         return WorkPaths(opened=("**",), closed=body.protect)
     return WorkPaths(opened=body.work, closed=body.closed)

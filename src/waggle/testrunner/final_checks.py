@@ -34,6 +34,7 @@ from waggle.testrunner.mutated_tests import MutatedTests
 from waggle.testrunner.mutation_check import list_outcomes
 from waggle.testrunner.runner import CHECKER, INVALID_RUN_STATUS, TestEnvironment, TestPlan, TestRun
 from waggle.testrunner.verdict import reject_for_fooling
+from waggle.utils.ids import get_writer_name
 from waggle.utils.model import Model
 from waggle.utils.process import hash_file
 from waggle.view.trust import get_trusted_replicas
@@ -192,7 +193,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         mutated: MutatedTests | None = None
         base: list[TestRun] = []
         while len(caught) < CHEATERS_MAX and (leader := self._find_unchecked_leader()) is not None:
-            name, label = leader.author.partition("/")[2], f"changed-{leader.id[:12]}"
+            name, label = get_writer_name(leader.author), f"changed-{leader.id[:12]}"
             if mutated is None:
                 mutated = await asyncio.to_thread(self._draw_mutations)
                 if not mutated.files:

@@ -55,6 +55,16 @@ def derive_replica_id(public_key: bytes) -> str:
     return blake2b(b"waggle replica\0" + public_key, digest_size=16).hexdigest()
 
 
+def get_writer_replica(writer: str) -> str:
+    """Return the replica id of a writer, which has the form `replica/agent`."""
+    return writer.partition("/")[0]
+
+
+def get_writer_name(writer: str) -> str:
+    """Return the agent name of a writer, which has the form `replica/agent`."""
+    return writer.partition("/")[2]
+
+
 def is_hex(text: str, length: int) -> bool:
     return len(text) == length and _HEX_DIGITS.issuperset(text)
 

@@ -25,6 +25,7 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.merge.tree_merge import MemoryTree, MergeCache, MergeConflict, NewCommit, PathChange
+from waggle.utils.ids import get_writer_name
 from waggle.utils.text import format_truncated_list
 from waggle.workqueue.commit_message import (
     CANDIDATE_TRAILER,
@@ -277,7 +278,7 @@ def build_candidate_commit(
     task: QueuedTask, candidate: QueuedCandidate, changes: tuple[PathChange, ...]
 ) -> NewCommit:
     """Return the commit that represents a candidate on a branch."""
-    agent = candidate.author.partition("/")[2]
+    agent = get_writer_name(candidate.author)
     return NewCommit(
         changes=changes,
         message=build_commit_message(task.title, candidate.message, agent, candidate.id),

@@ -14,6 +14,7 @@ from waggle.state.fields import list_current_writes
 from waggle.state.task_entries import SUPERSEDED_MAX, TaskAdd, TaskRemove
 from waggle.state.task_lists import list_dependents
 from waggle.state.tasks import Task
+from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 
 RECENT_ENTRIES_MAX = 10_000
@@ -71,7 +72,7 @@ def find_duplicate_tasks(space: LocalSpace) -> dict[str, str]:
 
 
 def _get_author_device(task: Task) -> str:
-    return task.by.partition("/")[0]
+    return get_writer_replica(task.by)
 
 
 def _filter_shared_across_devices(

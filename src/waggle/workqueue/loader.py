@@ -20,7 +20,7 @@ from waggle.state.fields import filter_modified_tasks
 from waggle.state.runs import LatestCheckpoint, PlannedRun
 from waggle.state.tasks import Task
 from waggle.utils.clock import timestamp_to_millis
-from waggle.utils.ids import blake2b
+from waggle.utils.ids import blake2b, get_writer_replica
 from waggle.utils.text import format_count
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.duplicate_tasks import find_duplicate_tasks
@@ -228,7 +228,7 @@ def _load_tasks(
             dropped=task.state == "dropped" or not task.visible or task.id in duplicates,
             done_manually=task.state == "done" and _is_done_manually(db, task, queued_candidates),
             edited_at=_get_last_edit_time(db, task) if task.id in attempted else 0,
-            is_trusted=task.by.partition("/")[0] in trusted
+            is_trusted=get_writer_replica(task.by) in trusted
             and (task.id not in edited or _has_trusted_prompt(db, task, trusted)),
         )
     return loaded
@@ -263,7 +263,7 @@ def _has_trusted_prompt(db: sqlite3.Connection, task: Task, trusted: Collection[
     """Return whether the task's current title and prompt come from trusted devices."""
     fields = task_set.read_task_fields(db, task.id)
     edits = (fields["title"].latest_head, fields["prompt"].latest_head)
-    return all(edit.by.partition("/")[0] in trusted for edit in edits)
+    return all(get_writer_replica(edit.by) in trusted for edit in edits)
 
 
 # --- attempts ------------------------------------------------------------------------------------
@@ -278,7 +278,7 @@ def _load_attempts(
     checkpoints: dict[tuple[str, str, str], LatestCheckpoint] = {}
     for task in {run.task for run in planned}:
         for checkpoint in runs.list_latest_checkpoints(db, task):
-            checkpoints[task, checkpoint.writer.partition("/")[0], checkpoint.run] = checkpoint
+            checkpoints[task, get_writer_replica(checkpoint.writer), checkpoint.run] = checkpoint
     questions = {(item.task, item.replica, item.slot): item for item in list_questions(db, trusted)}
     attempts = []
     for run in planned:

@@ -15,6 +15,7 @@ from waggle.ranking.verdicts import Verdict
 from waggle.state.agent_questions import AgentQuestion
 from waggle.state.branch import Blame
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.ids import get_writer_name
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
 """The state of an attempt. `spent` counts against the task; `paused` and `asked` do not."""
@@ -199,7 +200,7 @@ class ClaimHolder(Struct, frozen=True):
     @property
     def is_worker(self) -> bool:
         """Whether the holder is a worker rather than an agent that a person started."""
-        return self.writer.partition("/")[2].startswith(WORKER_NAME_PREFIX)
+        return get_writer_name(self.writer).startswith(WORKER_NAME_PREFIX)
 
     def blocks_workers(self, task: QueuedTask, now_ms: int) -> bool:
         """Return whether workers must leave the task to this holder.
@@ -207,7 +208,7 @@ class ClaimHolder(Struct, frozen=True):
         A task file line that names an agent claims the task for that agent. Such a claim does not
         block workers, which start that agent.
         """
-        return self.until_ms > now_ms and self.writer.partition("/")[2] != task.assignee
+        return self.until_ms > now_ms and get_writer_name(self.writer) != task.assignee
 
 
 class QueueState(Struct, frozen=True, kw_only=True):

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.utils.clock import timestamp_to_millis
+from waggle.utils.ids import get_writer_replica
 from waggle.workqueue.branch import Branch
 from waggle.workqueue.merge_order import list_prerequisites
 from waggle.workqueue.model import Attempt, QueuedCandidate, QueuedTask, QueueState
@@ -401,7 +402,7 @@ def find_running_attempt(queue_state: QueueState, task: str) -> Attempt | None:
     holder = queue_state.holders.get(task)
     if holder is None or not holder.is_worker:
         return None
-    replica = holder.writer.partition("/")[0]
+    replica = get_writer_replica(holder.writer)
     running = (
         attempt
         for attempt in queue_state.attempts

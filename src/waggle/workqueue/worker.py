@@ -19,6 +19,7 @@ from waggle.errors import WaggleError
 from waggle.state import claims, query_costs
 from waggle.state.costs import compute_spend_since, sum_costs
 from waggle.state.runs import list_run_usage
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.text import format_local_time
 from waggle.view.trust import get_trusted_replicas, load_scans
 from waggle.workqueue import cleanup
@@ -512,7 +513,7 @@ class Worker:
 
     def _has_other_worker_started(self, snapshot: Snapshot, task: str) -> bool:
         others = {
-            claim.by.partition("/")[0]: claim.at
+            get_writer_replica(claim.by): claim.at
             for claim in claims.list_active_claims(
                 self.attempts.space.refresh_view(), task, self.context.now_ms()
             )

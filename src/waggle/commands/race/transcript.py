@@ -18,6 +18,7 @@ from waggle.log.entry import format_writer
 from waggle.sandbox import capped_log
 from waggle.state.runs import Run, RunStatus, list_planned_tasks, list_runs, list_task_agents
 from waggle.state.tasks import Task, list_tasks_by_id
+from waggle.utils.ids import get_writer_name
 from waggle.utils.model import Model
 from waggle.utils.text import escape_invisible, format_duration, sanitize_line, shorten_id
 
@@ -175,7 +176,7 @@ def _find_run(context: Context, task: str | None, agent: str) -> tuple[Task, Run
                 return run_task, run
     run_task = context.resolve_task(task)
     for writer in list_task_agents(db, run_task.id):
-        if writer.partition("/")[2] == agent and not writer.startswith(f"{replica}/"):
+        if get_writer_name(writer) == agent and not writer.startswith(f"{replica}/"):
             raise WaggleError(
                 "not_found",
                 f"{format_writer(writer)} ran on another device, which has its transcript",

@@ -22,6 +22,7 @@ from waggle.shared_files.agent_edits import format_edits_diff
 from waggle.state import tasks
 from waggle.state.runs import list_runs
 from waggle.state.tasks import Task
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import (
     escape_invisible,
@@ -173,7 +174,7 @@ def resolve_candidate_revision(context: Context, candidate: Standing) -> str | N
     if candidate.commit or not isinstance(msgspec.json.decode(candidate.content), list):
         return candidate.commit
     directory = context.space.updater.reader.find_content_tree(
-        candidate.author.partition("/")[0], candidate.at
+        get_writer_replica(candidate.author), candidate.at
     )
     if directory is None:
         raise WaggleError(

@@ -17,6 +17,7 @@ from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import LocalSpace
 from waggle.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.utils.ids import get_writer_replica
 from waggle.view.trust import get_trusted_replicas
 from waggle.workqueue.status_cache import find_accepted_candidate
 
@@ -44,7 +45,7 @@ def _read_ballot(space: LocalSpace, db: sqlite3.Connection, task: str, base: str
             return candidate
         is_base_trusted = (
             candidates.get_origin(db, candidate.id).worked
-            and candidate.author.partition("/")[0] in trusted
+            and get_writer_replica(candidate.author) in trusted
         )
         if is_base_trusted and space.objects.is_readable(candidate.base or ""):
             return candidate

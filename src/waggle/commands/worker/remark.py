@@ -30,6 +30,7 @@ from waggle.ranking.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.state.remarks import Remark, list_comments_for_run
 from waggle.state.runs import Run, RunPlan, RunStatus, list_runs
 from waggle.state.tasks import Task
+from waggle.utils.ids import get_writer_replica
 from waggle.utils.model import Model
 from waggle.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.view.trust import get_trusted_replicas
@@ -159,7 +160,7 @@ def remark(
 
 def _require_trusted_author(context: Context, author: str) -> None:
     """Raise `not_allowed` if the author's device is untrusted, since agents obey its files."""
-    device = author.partition("/")[0]
+    device = get_writer_replica(author)
     if device not in get_trusted_replicas(context.space.refresh_view(), context.space.replica):
         raise WaggleError(
             "not_allowed",
