@@ -178,7 +178,9 @@ def create_workspace(scratch: Path) -> Workspace:
     if chosen.kind != "box":
         raise SystemExit(f"untrusted programs can only run in a sandbox: {chosen.fallback_reason}")
     return Workspace(
-        TestEnvironment(repository=repository, box=chosen, environ=os.environ), directory, scratch
+        TestEnvironment(repository=repository, sandbox=chosen, environ=os.environ),
+        directory,
+        scratch,
     )
 
 

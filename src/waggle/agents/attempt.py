@@ -145,7 +145,7 @@ class AttemptRunner:
         self.outcome_path = os.path.join(log_dir, f"{run.label}.outcome.json")
         self.command = clients.resolve_logged_spec(run.command)
         self.reader = self._create_reader(TranscriptSummary())
-        sandbox = race_context.test_env.box
+        sandbox = race_context.test_env.sandbox
         self.checkpointer = Checkpointer(
             space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
         )
@@ -195,7 +195,7 @@ class AttemptRunner:
                 content=commit or self.start_commit,
             )
         await asyncio.to_thread(
-            self.race_context.test_env.box.provision_worktree,
+            self.race_context.test_env.sandbox.provision_worktree,
             tree,
             self.race_context.test_env.prepared,
         )
@@ -309,7 +309,7 @@ class AttemptRunner:
         """Return how to start the client in `tree`, and its standard input."""
         prompt = self._prepare_conversation(tree, restart=restart)
         test_env = self.race_context.test_env
-        home = test_env.box.get_home_dir(tree)
+        home = test_env.sandbox.get_home_dir(tree)
         return build_start(
             test_env,
             self.race_context.logins,
@@ -330,7 +330,7 @@ class AttemptRunner:
             self._billed = before
         elif earlier is not None and self._session_id is None:
             self._session_id = earlier.restore_conversation(
-                tree, own_home=self.race_context.test_env.box.is_confined
+                tree, own_home=self.race_context.test_env.sandbox.is_confined
             )
             if self._session_id:
                 before = self._billed = earlier.billed
@@ -443,7 +443,7 @@ class AttemptRunner:
             flags.append(
                 f"omits files that are too large for a candidate: {_format_paths(oversized)}"
             )
-        is_sandboxed = self.race_context.test_env.box.kind == "box"
+        is_sandboxed = self.race_context.test_env.sandbox.kind == "box"
         is_blind = (
             is_sandboxed
             and not self.earlier
@@ -522,7 +522,7 @@ class AttemptRunner:
         artifact_lists = glob.glob(
             os.path.join(glob.escape(os.path.dirname(self.log_path)), "*.made")
         )
-        sandbox, repository = self.race_context.test_env.box, self.space.repository
+        sandbox, repository = self.race_context.test_env.sandbox, self.space.repository
         changes = commits.list_file_changes(repository, self.base, commit) if commit else ()
         self._shared_file_edits = agent_edits.collect_edits(
             self.space, tree, {change.path for change in changes}
@@ -564,7 +564,7 @@ class AttemptRunner:
             flags.append(f"removes {format_count(removed_count, 'test file')}")
         if self.race_context.brokers.has_seen_candidates(self.run):
             flags.append("the agent saw other candidates")
-        if self.race_context.test_env.box.kind != "box":
+        if self.race_context.test_env.sandbox.kind != "box":
             flags.append("the agent ran without a sandbox")
         return flags
 

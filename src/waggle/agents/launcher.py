@@ -38,7 +38,7 @@ def build_start(  # noqa: PLR0913 - the arguments are independent
 ) -> tuple[ProgramStart, bytes]:
     """Return how to start `command` on `task` in `tree`, and its standard input."""
     environ, repo_root = test_env.environ, test_env.repository.work_tree
-    if test_env.box.is_confined:  # otherwise it uses the user's real home directory
+    if test_env.sandbox.is_confined:  # otherwise it uses the user's real home directory
         logins.attach_home(command.client, tree.home)
         environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
     directory, tests = task.body.folder or "", task.body.tests
@@ -47,13 +47,13 @@ def build_start(  # noqa: PLR0913 - the arguments are independent
     launch = clients.build_launch(
         replace(command, argv=relativize_argv(command.argv, tree.tree, directory)),
         prompt,
-        sandboxed=test_env.box.kind == "box",
+        sandboxed=test_env.sandbox.kind == "box",
         tests=tuple(
             dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)])
         ),
         session=session,
     )
-    start = test_env.box.wrap_command(
+    start = test_env.sandbox.wrap_command(
         tree,
         launch.argv,
         {**environ, **launch.env, **variables},

@@ -89,11 +89,11 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
             with contextlib.suppress(FileNotFoundError):  # the project has no such file
                 os.remove(os.path.join(tree.tree, answer_file))
         environ = test_env.environ
-        if test_env.box.is_confined:  # otherwise it uses the user's real home directory
+        if test_env.sandbox.is_confined:  # otherwise it uses the user's real home directory
             logins.attach_home(command.client, tree.home)
             environ = {**drop_location_overrides(environ), **logins.get_token_env(command.client)}
-        launch = clients.build_launch(command, prompt, sandboxed=test_env.box.kind == "box")
-        start = test_env.box.wrap_command(
+        launch = clients.build_launch(command, prompt, sandboxed=test_env.sandbox.kind == "box")
+        start = test_env.sandbox.wrap_command(
             tree,
             launch.argv,
             {**environ, **launch.env, "WAGGLE_RUN": run_label},

@@ -68,7 +68,7 @@ def build_test_environment(context: Context, options: SandboxOptions) -> TestEnv
     sandbox = backend.select_sandbox(
         context.repository, context.worktrees_dir, access, context.environ, enabled=options.enabled
     )
-    return TestEnvironment(repository=context.repository, box=sandbox, environ=context.environ)
+    return TestEnvironment(repository=context.repository, sandbox=sandbox, environ=context.environ)
 
 
 def build_environments(

@@ -60,7 +60,7 @@ class CopyingSandbox:
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
         """Copy into a run what git does not track: environments, submodules and setup output."""
-        if mounts.is_provisioned(tree, sandboxed=False):
+        if mounts.is_provisioned(tree, sandsandboxed=False):
             return
         run_dirs.write_alternates(tree, run_dirs.list_object_dirs(self.repository))
         paths = mounts.list_provisionable_paths(self.repository)
@@ -83,7 +83,7 @@ class CopyingSandbox:
                 _symlink_if_missing(path, os.path.join(tree.home, os.path.relpath(path, self.home)))
             if prepared is not None:
                 mounts.copy_caches(prepared, tree)
-        mounts.write_provisions(tree, structs.replace(provisions, boxed=False))
+        mounts.write_provisions(tree, structs.replace(provisions, sandboxed=False))
 
     def get_home_dir(self, tree: Worktree) -> str:
         return tree.home

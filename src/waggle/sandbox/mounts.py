@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 from typing import Literal
 
 import msgspec
-from msgspec import Struct
+from msgspec import Struct, field
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
@@ -246,7 +246,7 @@ class Provisions(Struct, frozen=True, kw_only=True):
     """The worktree in which setup ran. Its changes are layered below the run's."""
     beneath: Worktree | None = None
     """The checkout that this one is layered over. It shows wherever this one has no file."""
-    boxed: bool = True
+    sandboxed: bool = field(default=True, name="boxed")
     """Whether the run was provisioned for a sandbox. Its directory works only in that mode."""
     replaced: tuple[str, ...] = ()
     """Paths that setup had its own copy of, or did without.
@@ -263,9 +263,11 @@ class Provisions(Struct, frozen=True, kw_only=True):
 def is_provisioned(tree: Worktree, *, sandboxed: bool) -> bool:
     """Return whether `tree` is provisioned. Raise `environment` if that was for the other mode."""
     provisions = read_provisions(tree)
-    if provisions is not None and provisions.boxed != sandboxed:
+    if provisions is not None and provisions.sandboxed != sandboxed:
         original_mode, current_mode = (
-            ("in a sandbox", "without one") if provisions.boxed else ("without a sandbox", "in one")
+            ("in a sandbox", "without one")
+            if provisions.sandboxed
+            else ("without a sandbox", "in one")
         )
         raise WaggleError(
             "environment",

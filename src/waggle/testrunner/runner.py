@@ -113,7 +113,7 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     """Where tests run. Each run gets its own directory, checked out and mounted like an agent's."""
 
     repository: Repository
-    box: Sandbox
+    sandbox: Sandbox
     environ: Mapping[str, str]
     prepared: Worktree | None = None
     """The checkout in which the setup command ran."""
@@ -150,7 +150,7 @@ async def run_setup_command(
 
 async def add_shared_checkout(env: TestEnvironment, base: str, directory: str) -> TestEnvironment:
     """Return `env` with one checkout of the base for all test runs, if that saves time."""
-    if not env.box.supports_overlays or not await asyncio.to_thread(
+    if not env.sandbox.supports_overlays or not await asyncio.to_thread(
         _is_large_checkout, env.repository, base
     ):
         return env
@@ -223,7 +223,7 @@ async def _run_test_command(
     """Run one test command in its checkout, and collect the test cases that its runner reports."""
     mode = plan.reporting_modes.get(test, "controls")
     reporter_env = await asyncio.to_thread(
-        reporting.create_reporter_env, env.box, tree, files, mode, plan.report_globs
+        reporting.create_reporter_env, env.sandbox, tree, files, mode, plan.report_globs
     )
     reporter_variables = await asyncio.to_thread(
         reporting.install_reporters, reporter_env, env.environ, mode
@@ -282,9 +282,9 @@ async def check_out_commit(
         plain=True,
         lower=lower_checkout,
     )
-    mount_over = env.box.provision_layered
+    mount_over = env.sandbox.provision_layered
     if lower_checkout is None or mount_over is None:
-        await asyncio.to_thread(env.box.provision_worktree, tree, env.prepared, withheld)
+        await asyncio.to_thread(env.sandbox.provision_worktree, tree, env.prepared, withheld)
     else:
         await asyncio.to_thread(mount_over, tree, lower_checkout)
     return tree
@@ -308,7 +308,7 @@ async def run_in_sandbox(
     # (store/operator_key.py).
     variables = {**env.environ, **(extra_env or {}), "WAGGLE_RUN": "exam"}
     argv = process.build_shell_argv(command_paths.localize_command(command, env.home))
-    launch = env.box.wrap_command(
+    launch = env.sandbox.wrap_command(
         tree, argv, variables, network=network, exposed_paths=hidden_mounts
     )
     process_file = f"{tree.folder}.process"

@@ -195,7 +195,7 @@ async def _run_hooks(
     staged = await asyncio.to_thread(restore_definitions, repository, hooks, base, commit)
     checkout = await runner.check_out_commit(test_env, dir_path, staged)
     visible_paths = await asyncio.to_thread(_prepare_checkout, test_env, hooks, checkout, message)
-    state = test_env.box.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
+    state = test_env.sandbox.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
     directory = hooks.checkout_path or hooks.directory
     command = shlex.join(["sh", f"{state}/run", state, base, staged, directory, *hooks.names])
     variables = {"PRE_COMMIT_HOME": f"{state}/pre-commit"}

@@ -41,7 +41,7 @@ class Project(Host):
         sandbox = backend.select_sandbox(
             repository, str(self.runs_dir), SandboxAccess(), self.env, enabled=self.sandboxed
         )
-        test_env = runner.TestEnvironment(repository=repository, box=sandbox, environ=self.env)
+        test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=self.env)
         directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
         return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, directory, log))
 

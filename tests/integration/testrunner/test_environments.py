@@ -41,7 +41,7 @@ class Project:
         backend = ways.select_sandbox(
             repository, str(yard.runs_dir), openings, yard.env, enabled=sandbox
         )
-        env = runner.TestEnvironment(repository=repository, box=backend, environ=yard.env)
+        env = runner.TestEnvironment(repository=repository, sandbox=backend, environ=yard.env)
         directory, logs = str(yard.runs_dir / "environments"), str(yard.directory / "logs")
         return EnvironmentCache(env, command, directory, logs, self.runs.append)
 

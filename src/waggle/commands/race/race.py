@@ -231,8 +231,8 @@ def run_race(
         chain_bytes_max=request.max_size,
         session=context.environ.get("WAGGLE_SESSION"),
     )
-    if test_env.box.kind != "box":
-        context.emit("warning", describe_isolation(test_env.box), task.id)
+    if test_env.sandbox.kind != "box":
+        context.emit("warning", describe_isolation(test_env.sandbox), task.id)
     context.emit_web_link(task.id)
     context.on_event = wrap_with_event_log(context.space, context.on_event)
     broker = BrokerLauncher(context, task.id)

@@ -81,8 +81,8 @@ def work(context: Context, request: WorkRequest) -> Worked:
         enabled=not request.no_box,
     )
     test_env = boxes.build_test_environment(context, sandbox_options)
-    if test_env.box.kind != "box":
-        context.emit("warning", describe_isolation(test_env.box))
+    if test_env.sandbox.kind != "box":
+        context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()
     with acquire_worker_name(repository.store_dir) as name:
         try:
