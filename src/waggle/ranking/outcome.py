@@ -50,6 +50,7 @@ NEXT_REJECTED = "left"
 ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
 _ON_BRANCH_REASON = "it is on waggle/next, and other changes are based on it"
+_DECIDED_REASON = "the task's designated voters approved it"
 _STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
 
 
@@ -157,8 +158,8 @@ def rank_candidates(
     ruled_winner = ballot.rulings[0].candidate if ballot.rulings else None
     decided = _find_decided_candidates(ballot, stages, first_approvals or {})
     # Superseding a decided candidate does not undo the decision.
-    contender_ids = {on_branch.id for on_branch in ballot.current} | decided
-    contenders = [on_branch for on_branch in ballot.candidates if on_branch.id in contender_ids]
+    contender_ids = {candidate.id for candidate in ballot.current} | decided
+    contenders = [candidate for candidate in ballot.candidates if candidate.id in contender_ids]
     scores = [stage.rule.score(contenders, stage.number, ballot.track_records) for stage in stages]
 
     def sort_key(candidate: Standing) -> tuple[object, ...]:
@@ -203,6 +204,12 @@ def rank_candidates(
     return replace(outcome, said=_describe_tie(outcome.equals, reason)) if reason else outcome
 
 
+def get_rule_label(by: str) -> str | None:
+    """Return the plain name of the rule that `Place.by` names, or None if it names no rule."""
+    rule = RULES.get(by.partition("(")[0])
+    return None if rule is None else rule.label or rule.name
+
+
 def _explain_tie_break(places: Sequence[Place]) -> str:
     """Return why the first of several tied candidates ranks first, if a default stage decided."""
     pairs = pairwise(places)
@@ -211,7 +218,7 @@ def _explain_tie_break(places: Sequence[Place]) -> str:
 
 
 _TIE_BREAK_REASONS = {
-    "voices": "ranks first because it has more votes",
+    "voices": "ranks first because it has more support from other agents and voters",
     "record": "ranks first because its author has a better track record",
     "unflagged": "ranks first because it has fewer warnings",
     "agreement": "ranks first because more agents produced the same change",
@@ -291,25 +298,30 @@ def _build_ranked_candidate(
     if other.rejected is not None or candidate.ruled != other.ruled:
         by, reason = (
             "ruling",
-            "an operator's ruling favors this change or goes against the next candidate",
+            "the operator chose this change or ruled out the next candidate",
         )
         if other.rejected is not None:
             by, reason = NEXT_REJECTED, "the next candidate is rejected"
         return Place(rank=rank, candidate=candidate, by=by, explain=lambda: reason)
     if candidate.id in decided and other.id not in decided:
-        reason = "the electorate's first votes selected it"
+        reason = _DECIDED_REASON
         return Place(rank=rank, candidate=candidate, by=str(stages[0]), explain=lambda: reason)
     for stage, score in zip(stages, scores, strict=True):
         if score.keys[candidate.id] != score.keys[other.id]:
             explain = partial(_format_score_comparison, score, candidate, other)
             return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
     same = candidate.result == other.result
-    reason = "the changes are identical" if same else "tied on every rule, so the order is random"
+    reason = (
+        "identical to the next candidate"
+        if same
+        else "tied with the next candidate, so the order is random"
+    )
     return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
 
 
 def _format_score_comparison(score: Scores, candidate: Standing, other: Standing) -> str:
-    return f"{score.describe(candidate)}, compared with {score.describe(other)}"
+    first, second = score.describe(candidate), score.describe(other)
+    return first if first == second else f"{first} vs. {second}"
 
 
 def _explain_first_rank(
@@ -326,7 +338,7 @@ def _explain_first_rank(
     if status == "failing":
         return _describe_failure(places)
     if status in {"decided", "contested"}:
-        return f"{status.capitalize()}: {first.reason or 'the first votes were for it'}"
+        return f"{status.capitalize()}: {first.reason or _DECIDED_REASON}"
     if first.by in _UNCONTESTED_LABELS:
         return f"{_UNCONTESTED_LABELS[first.by]}, by {candidate.name}: {tests}"
     # Skip identical candidates. What matters is why the last of them ranks above the others.
@@ -334,7 +346,8 @@ def _explain_first_rank(
     last = next((a for a, b in pairs if a.candidate.result != b.candidate.result), places[-1])
     if last.by in _RUNNER_UP_REASONS:
         return _describe_lead(contenders, places, last, vote_scores)
-    return f"Leads on {last.by}: {last.reason}"
+    label = get_rule_label(last.by)
+    return f"{candidate.name} leads{f' on {label}' if label else ''}: {last.reason}"
 
 
 def _describe_failure(places: Sequence[Place]) -> str:
@@ -372,11 +385,11 @@ def _describe_lead(
         if by == "checks" and other is not None:
             text = f"{text}; next is {other.name} with {format_test_summary(other)}"
         else:
-            text = f"{text}, and {vote_scores.describe(candidate)}"
+            text = f"{text}, and is {vote_scores.describe(candidate)}"
     else:
-        text = f"{candidate.name} leads: {vote_scores.describe(candidate)}"
+        text = f"{candidate.name} leads, {vote_scores.describe(candidate)}"
         if any(contender.checks != UNTESTED for contender in contenders):
-            text = f"{text}, but {format_test_summary(candidate)}"
+            text = f"{text}; tests: {format_test_summary(candidate)}"
     if candidate.checks.lacks_cheat_check:
         text = f"{text}, but unlike the others it was not checked for hard-coded answers"
     if _RUNNER_UP_REASONS[by] and other is not None:

@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.ranking.ballot import UNTESTED, Standing
 from waggle.ranking.track_records import UNTRUSTED_GROUP, TrackRecords, VoterGroup
 from waggle.ranking.voter_weights import ONE, SCALE_BITS, get_effective_family_size
+from waggle.utils.text import format_count
 
 SortKey = int | tuple[int, ...]
 DescribeScore = Callable[[Standing], str]
@@ -38,6 +39,8 @@ class Rule(Struct, frozen=True, kw_only=True):
     score: ScoreFunction
     takes: str = ""
     monotone: bool = False
+    label: str = ""
+    """What explanations call the rule, if its name does not explain itself."""
 
 
 def _make_scorer(key: Callable[[Standing], SortKey], describe: DescribeScore) -> ScoreFunction:
@@ -94,7 +97,8 @@ def _is_verified(candidate: Standing) -> bool:
 
 
 def _describe_warnings(candidate: Standing) -> str:
-    return f"{len(candidate.flags) or 'no'} warnings" + ", verified" * _is_verified(candidate)
+    warnings = format_count(len(candidate.flags), "warning") if candidate.flags else "no warnings"
+    return f"{warnings}, verified" if _is_verified(candidate) else warnings
 
 
 def _find_tier(candidate: Standing) -> int:
@@ -161,8 +165,8 @@ def format_test_summary(candidate: Standing) -> str:
 def format_answer_summary(right: int, wrong: int) -> str:
     """Describe how a candidate matches the tie-break answers, as a suffix to its test summary."""
     if wrong:
-        return f", contradicts {wrong} of {right + wrong} answers"
-    return f", matches {right} answer{'s' * (right > 1)}" if right else ""
+        return f", contradicts {wrong} of {format_count(right + wrong, 'answer')}"
+    return f", matches {format_count(right, 'answer')}" if right else ""
 
 
 def _get_first_pass_key(candidate: Standing) -> int:
@@ -209,7 +213,8 @@ def _score_by_agreement(contenders: Sequence[Standing], _: int, __: TrackRecords
         for candidate in group:
             keys[candidate.id], counts[candidate.id] = author_count, len(group)
     return Scores(
-        keys, lambda candidate: f"{counts[candidate.id]} candidates with this exact change"
+        keys,
+        lambda candidate: f"{format_count(counts[candidate.id], 'candidate')} with this change",
     )
 
 
@@ -325,23 +330,22 @@ def _describe_support(
     ]
     more = f" and {len(order) - LISTED_GROUPS_MAX} more" if len(order) > LISTED_GROUPS_MAX else ""
     against = sum([n for key, (_, n, _) in con.items() if key != UNTRUSTED_GROUP])
-    rejected = f" ({against} reject{'s' * (against == 1)} it)" if against else ""
-    return f"{len(pro)} of {group_count} in favor: {', '.join(named)}{more}{rejected}"
+    rejected = f", with {format_count(against, 'vote')} against" if against else ""
+    participants = format_count(group_count, "participant")
+    return f"backed by {len(pro)} of {participants}: {', '.join(named)}{more}{rejected}"
 
 
 def _format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int = 1) -> str:
     """Return a voter group's name with its track record, or a note that it is unverified."""
     if voter_group.key == UNTRUSTED_GROUP:
-        return "strangers"
+        return "untrusted devices"
     # A family's key ends with its kind and name. A device's key is only its id.
     name = authors[0] if authors else voter_group.key.partition(":")[2] or "a voter"
     if voter_group.unverified and n > 1:
-        return f"{name} and {n - 1} more unverified names"
-    return (
-        f"{name} (right in {voter_group.right} of {voter_group.judged})"
-        if voter_group.judged
-        else f"{name} (new)"
-    )
+        return f"{name} and {format_count(n - 1, 'other unverified name')}"
+    if not voter_group.judged:
+        return f"{name} (no track record)"
+    return f"{name} (right {voter_group.right} of {format_count(voter_group.judged, 'time')})"
 
 
 def _score_by_track_record(
@@ -362,7 +366,7 @@ def _score_by_threshold(
 ) -> Scores:
     return _make_scorer(
         lambda candidate: int(count_approvals(candidate) >= k),
-        lambda candidate: f"{count_approvals(candidate)} of {k} approvals",
+        lambda candidate: f"{count_approvals(candidate)} of {format_count(k, 'required approval')}",
     )(contenders, k, track_records)
 
 
@@ -376,7 +380,7 @@ def _score_by_lead(contenders: Sequence[Standing], k: int, track_records: TrackR
 
     return _make_scorer(
         lambda candidate: int(get_lead(candidate) >= k),
-        lambda candidate: f"ahead by {get_lead(candidate)} of {k} required approvals",
+        lambda candidate: f"an approval lead of {get_lead(candidate)} ({k} required)",
     )(contenders, k, track_records)
 
 
@@ -387,11 +391,13 @@ def _count_net_votes(candidate: Standing) -> int:
 _ALL_RULES = (
     Rule(
         name="newest",
+        label="publication time",
         prefers="the newest; useful for superseding your own, but no evidence of quality",
         score=_make_scorer(lambda candidate: candidate.at, lambda _: "published later"),
     ),
     Rule(
         name="earliest",
+        label="publication time",
         prefers="the earliest; breaks ties without rewarding late submissions",
         score=_make_scorer(lambda candidate: -candidate.at, lambda _: "published earlier"),
     ),
@@ -399,28 +405,31 @@ _ALL_RULES = (
         name="approvals",
         prefers="more approvals (score above 50)",
         score=_make_scorer(
-            count_approvals, lambda candidate: f"{count_approvals(candidate)} approvals"
+            count_approvals, lambda candidate: format_count(count_approvals(candidate), "approval")
         ),
     ),
     Rule(
         name="votes",
         prefers="more approvals minus rejections",
         score=_make_scorer(
-            _count_net_votes, lambda candidate: f"{_count_net_votes(candidate):+d} net votes"
+            _count_net_votes, lambda candidate: f"net votes {_count_net_votes(candidate):+d}"
         ),
     ),
     Rule(
         name="checks",
+        label="tests",
         prefers="passed, then untested, then failed; within each, the fewest broken tests",
         score=_make_scorer(get_check_sort_key, format_test_summary),
     ),
     Rule(
         name="first_pass",
+        label="time to pass",
         prefers="the first to pass all its checks",
         score=_make_scorer(_get_first_pass_key, lambda _: "passed its checks first"),
     ),
     Rule(
         name="threshold",
+        label="approvals",
         prefers="at least k approvals",
         takes="k",
         monotone=True,
@@ -428,6 +437,7 @@ _ALL_RULES = (
     ),
     Rule(
         name="ahead",
+        label="approvals",
         prefers="at least k more approvals than any other candidate",
         takes="k",
         score=_score_by_lead,
@@ -441,7 +451,8 @@ _ALL_RULES = (
         name="size",
         prefers="the smaller change, in bytes",
         score=_make_scorer(
-            lambda candidate: -candidate.size, lambda candidate: f"{candidate.size} bytes"
+            lambda candidate: -candidate.size,
+            lambda candidate: format_count(candidate.size, "byte"),
         ),
     ),
     Rule(
@@ -452,12 +463,13 @@ _ALL_RULES = (
             lambda candidate: (
                 "no confidence stated"
                 if candidate.confidence is None
-                else f"{candidate.confidence} % stated confidence"
+                else f"{candidate.confidence}% stated confidence"
             ),
         ),
     ),
     Rule(
         name="voices",
+        label="support",
         prefers=(
             "more support from votes and identical changes, weighted by track record; correlated "
             "voters count once"
@@ -466,11 +478,13 @@ _ALL_RULES = (
     ),
     Rule(
         name="record",
+        label="track record",
         prefers="the author with the better track record",
         score=_score_by_track_record,
     ),
     Rule(
         name="unflagged",
+        label="warnings",
         prefers="fewer warnings, then a verified change",
         score=_make_scorer(
             lambda candidate: (-len(candidate.flags), _is_verified(candidate)), _describe_warnings

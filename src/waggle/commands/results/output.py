@@ -15,7 +15,7 @@ from waggle.commands.context import Context
 from waggle.commands.verdict_text import format_verdict_lines
 from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import list_failures
-from waggle.ranking.outcome import Status
+from waggle.ranking.outcome import Status, get_rule_label
 from waggle.ranking.rules import (
     DEFAULT_RULE,
     count_approvals,
@@ -219,7 +219,9 @@ def format_choice(choice: Choice) -> Iterator[str]:
         votes = candidate.votes
         details = [candidate.tested]
         if votes.get("voters"):
-            details.append(f"votes +{votes['up']} -{votes['down']} (weight {votes['effective']})")
+            details.append(
+                f"votes +{votes['up']} -{votes['down']} ({votes['effective']} independent)"
+            )
         if candidate.confidence is not None:
             details.append(f"confidence {candidate.confidence}%")
         yield f"{place.rank:3}. {names[candidate.id]:<20} {', '.join(details)}"
@@ -230,9 +232,10 @@ def format_choice(choice: Choice) -> Iterator[str]:
         if place.rank == 1:
             yield from (f"       {line}" for line in format_sensitive_files(choice.obeyed))
         if place.why:
-            yield f"       {'' if place.by == 'lot' else f'{place.by}: '}{place.why}"
+            label = get_rule_label(place.by)
+            yield f"       ahead on {label}: {place.why}" if label else f"       {place.why}"
     for line in choice.disagreed:
-        yield f"disagreed: {line}"
+        yield f"voted against the winner: {line}"
     yield from choice.notes
 
 
