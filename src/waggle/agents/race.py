@@ -30,11 +30,12 @@ from waggle.sandbox import process
 from waggle.space import LocalSpace
 from waggle.state.runs import Run, list_planned_tasks, list_runs
 from waggle.state.tasks import Task, is_removed, list_tasks_by_id, read_work_paths
-from waggle.testrunner import differential, runner
+from waggle.testrunner import baselines, differential, recording, runner
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.final_checks import BroughtTest, FinalChecks
 from waggle.testrunner.gate import record_verdict
-from waggle.testrunner.runner import CHECKER, TestEnvironment, TestPlan
+from waggle.testrunner.recording import CHECKER
+from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.files import hold_lock, write_private_file
 from waggle.utils.model import Model
@@ -212,19 +213,19 @@ class Race:
         Failing tests are expected: fixing them is the point of a race.
         """
         body = self.task.body
-        if self.publish is not None or runner.has_baseline(self.space, self.task.id):
+        if self.publish is not None or baselines.has_baseline(self.space, self.task.id):
             return
         if not body.tests:
-            runner.save_baseline(self.space, self.task.id, [])
+            baselines.save_baseline(self.space, self.task.id, [])
             return
         test_plan = self._build_test_plan(body.base, body.tests)
         directory = os.path.join(self.options.directory, "check-base")
         self._emit("rehearsal", message="Running baseline tests...")
-        test_runs = await runner.run_baseline(
+        test_runs = await baselines.run_baseline(
             self.test_env, test_plan, directory, f"{self.log_dir}/base"
         )
         hidden = await self._run_hidden_tests(
-            self.test_env, test_plan, directory, f"{self.log_dir}/base", runner.run_baseline
+            self.test_env, test_plan, directory, f"{self.log_dir}/base", baselines.run_baseline
         )
         blocked = False
         for test_run in test_runs:
@@ -245,7 +246,7 @@ class Race:
             if test_run.reporting_mode != "controls":
                 warning = (
                     f"{test_run.command!r} "
-                    f"{runner.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"
+                    f"{baselines.REDUCED_REPORTING_WARNINGS[test_run.reporting_mode]}"
                 )
                 self._emit("warning", message=warning)
         if not blocked and all(test_run.ended.exit == 0 for test_run in test_runs):
@@ -254,7 +255,7 @@ class Race:
                 "breaks"
             )
             self._emit("warning", message=warning)
-        runner.save_baseline(self.space, self.task.id, [*test_runs, *hidden])
+        baselines.save_baseline(self.space, self.task.id, [*test_runs, *hidden])
         for part in await asyncio.to_thread(
             describe_untested_parts, self.space, self.task.id, body.base or ""
         ):
@@ -409,7 +410,7 @@ class Race:
         directory = os.path.join(self.options.directory, f"check-{candidate[:12]}")
         self._emit("checking", run, candidate=candidate)
         run_tests = functools.partial(
-            runner.run_against_baseline, runner.load_baseline(self.space, self.task.id)
+            baselines.run_against_baseline, baselines.load_baseline(self.space, self.task.id)
         )
         test_env = await self._judge.find_environment(commit, self.test_env)
         test_runs = await run_tests(test_env, test_plan, directory, log_prefix)
@@ -419,7 +420,7 @@ class Race:
         await self._record_verdict(run, candidate, commit, test_runs, hidden)
         for number, test_run in enumerate([*test_runs, *hidden], 1):
             hidden_number = number - len(test_runs)
-            runner.record_check(
+            recording.record_check(
                 self.space,
                 self.task.id,
                 candidate,

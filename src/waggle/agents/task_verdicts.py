@@ -17,7 +17,7 @@ from waggle.ranking.verdicts import Verdict
 from waggle.space import LocalSpace
 from waggle.state.agent_questions import find_question
 from waggle.state.runs import list_runs
-from waggle.testrunner import runner
+from waggle.testrunner import baselines
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.gate import GateRequest, judge_candidate
 from waggle.testrunner.mixed_trees import TreeMixer
@@ -76,7 +76,7 @@ class TaskJudge:
     ) -> Verdict:
         """Return the verdict on `commit`, given the base's tests on its code."""
         plan, suite_runner = self._plan, self._runner
-        baseline = runner.load_baseline(self._space, self._task)
+        baseline = baselines.load_baseline(self._space, self._task)
         known_runs: dict[RunName, SuiteRun] = {}
         if plan.tests and baseline.keys() >= set(plan.tests):
             known_runs["base"] = suite_runner.adopt_baseline(plan.base, baseline).suite

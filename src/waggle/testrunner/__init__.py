@@ -4,7 +4,9 @@ ecosystems/          everything specific to a language or tool; other modules qu
 detect               finds a project's test command
 environment_errors   explains why the tests cannot run on this machine
 output_parser        parses what a test command printed
-runner               runs the tests on a candidate and records them as checks
+runner               runs test commands in a sandboxed checkout
+baselines            runs the tests on the base, and compares later runs with that
+recording            records test runs in the log as checks
 environments         caches one environment for each set of dependencies
 setup_plans          decides which setup command a commit needs
 setup_inputs         finds the files that a setup command depends on

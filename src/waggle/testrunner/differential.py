@@ -16,7 +16,7 @@ from waggle.ranking import candidates, tiebreak
 from waggle.ranking.tiebreak import Question, Value, find_best_question
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
-from waggle.testrunner import checkout, runner
+from waggle.testrunner import checkout, recording, runner
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems import calls as calls_
 from waggle.testrunner.ecosystems.calls import NO_VALUE, Language, Sources, TestCall
@@ -321,5 +321,5 @@ async def probe_answered_questions(
 
 def record_call_value(space: LocalSpace, candidate: str, call: TestCall, value: str) -> None:
     space.append(
-        Draft(body=Value(candidate=candidate, call=call.serialized, value=value)), runner.CHECKER
+        Draft(body=Value(candidate=candidate, call=call.serialized, value=value)), recording.CHECKER
     )

@@ -27,12 +27,14 @@ from waggle.ranking.outcome import Outcome
 from waggle.ranking.rules import DEFAULT_RULE
 from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import Task
-from waggle.testrunner import mutation_check, runner
+from waggle.testrunner import baselines, mutation_check, runner
+from waggle.testrunner.baselines import INVALID_RUN_STATUS
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.mutated_tests import MutatedTests
 from waggle.testrunner.mutation_check import list_outcomes
-from waggle.testrunner.runner import CHECKER, INVALID_RUN_STATUS, TestEnvironment, TestPlan, TestRun
+from waggle.testrunner.recording import CHECKER
+from waggle.testrunner.runner import TestEnvironment, TestPlan, TestRun
 from waggle.testrunner.verdict import reject_for_fooling
 from waggle.utils.ids import get_writer_name
 from waggle.utils.model import Model
@@ -122,7 +124,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
         self, commit: str | None, label: str, files: Mapping[str, bytes], limit_s: float = math.inf
     ) -> list[TestRun]:
         limit_s = min(limit_s, self.test_plan.timeout_s or limit_s)
-        baseline = runner.load_baseline(self.space, self.task.id)
+        baseline = baselines.load_baseline(self.space, self.task.id)
         test_plan = msgspec.structs.replace(
             self.test_plan,
             commit=commit or "",
@@ -229,7 +231,7 @@ class FinalChecks(Struct, frozen=True, kw_only=True):
 
     def _draw_mutations(self) -> MutatedTests:
         """Mutate some of the base's tests, among those whose outcomes are reported."""
-        baseline = runner.load_baseline(self.space, self.task.id)
+        baseline = baselines.load_baseline(self.space, self.task.id)
         return mutation_check.draw_mutations(
             self.space.repository,
             self.test_plan.base,

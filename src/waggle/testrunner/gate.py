@@ -22,7 +22,8 @@ from waggle.testrunner.dependencies import list_added_packages
 from waggle.testrunner.mixed_trees import TreeMixer
 from waggle.testrunner.mutated_tests import MutatedTests
 from waggle.testrunner.path_classifier import SOURCE_SUFFIXES
-from waggle.testrunner.runner import CHECKER, TestRun
+from waggle.testrunner.recording import CHECKER
+from waggle.testrunner.runner import TestRun
 from waggle.testrunner.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdict import Evidence, RunName, RunRequest, decide_verdict
 from waggle.utils.process import read_last_lines

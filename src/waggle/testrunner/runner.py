@@ -1,4 +1,4 @@
-"""Run a task's tests on a candidate in a clean, sandboxed checkout, and record them as checks.
+"""Run a task's tests on a candidate in a clean, sandboxed checkout.
 
 A candidate must not control its own test run, so only its work is applied to the base
 (checkout.py).
@@ -9,32 +9,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import platform
-import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.log.entry import Agent
-from waggle.ranking.checks import FAILING_MAX, Check
 from waggle.sandbox import ignored_files, mounts, process
 from waggle.sandbox.base import Sandbox
 from waggle.sandbox.process import ProcessEnd
-from waggle.space import Draft, LocalSpace
 from waggle.state.tasks import WorkPaths
-from waggle.store.journal import Written
-from waggle.testrunner import case_store, checkout, command_paths, reporting, results
+from waggle.testrunner import checkout, command_paths, reporting
 from waggle.testrunner.checkout import TestCommit
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.environment_errors import find_blocker
-from waggle.testrunner.output_parser import TestOutput, parse_summary
+from waggle.testrunner.output_parser import parse_summary
 from waggle.testrunner.reporting import ReportingMode
-from waggle.testrunner.results import TestComparison, TestResults
-from waggle.utils.files import read_cache_file, write_private_file
-from waggle.utils.process import hash_file, read_last_lines
+from waggle.testrunner.results import TestResults
+from waggle.utils.process import read_last_lines
 from waggle.worktree import commits, run_dirs
 from waggle.worktree.run_dirs import Worktree
 
@@ -42,23 +35,8 @@ DEFAULT_TEST_TIMEOUT_S = 900.0
 """The default time limit for one run of a test command."""
 SHARED_CHECKOUT_FILES_MIN = 3000
 """In repositories with at least this many files, test runs share one checkout of the base."""
-_BASELINE_NOTE = "rehearsed"
 OUTPUT_LINES_MAX = 20_000
 """Maximum number of output lines that are parsed for test results."""
-INVALID_RUN_STATUS = 125
-"""The exit status of a run that exited with 0 although its test cases or canary tests contradict
-it.
-"""
-REDUCED_REPORTING_WARNINGS: Mapping[ReportingMode, str] = {
-    "witnesses": (
-        "does not tolerate canary tests, so a test runner patched to pass everything would go "
-        "unnoticed"
-    ),
-    "bare": "does not tolerate test reporters, so only its exit status and output are used",
-}
-"""The warning for a command that runs in a reduced reporting mode."""
-CHECKER = Agent(name="waggle-race")
-"""The agent that records a race's checks. It is not an author, so its checks are trusted."""
 
 
 class TestPlan(Struct, frozen=True, kw_only=True):
@@ -97,16 +75,6 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """Whether a runner that reports every test case was started."""
     marked_invalid: bool = False
     """Whether the command exited with 0, and `run_against_baseline` marked it as invalid."""
-
-
-class BaselineRun(Struct, frozen=True, kw_only=True):
-    """The result of a test command on the base."""
-
-    exit: int
-    way: ReportingMode
-    results: TestResults | None
-    idle: bool = False
-    """Whether its runner found no test to run."""
 
 
 class TestEnvironment(Struct, frozen=True, kw_only=True):
@@ -322,90 +290,6 @@ async def run_in_sandbox(
     return process_end
 
 
-async def run_baseline(
-    env: TestEnvironment, plan: TestPlan, directory: str, logs: str
-) -> list[TestRun]:
-    """Run the tests on the base, each command with as much reporting as it tolerates."""
-    test_runs = {
-        run_result.command: run_result for run_result in await run_tests(env, plan, directory, logs)
-    }
-    while reduced_modes := {
-        run_result.command: mode
-        for run_result in test_runs.values()
-        if (mode := _choose_fallback_mode(run_result))
-    }:
-        plan = msgspec.structs.replace(
-            plan, tests=tuple(reduced_modes), reporting_modes=reduced_modes
-        )
-        logs = f"{logs}-again"
-        test_runs.update(
-            {
-                run_result.command: run_result
-                for run_result in await run_tests(env, plan, directory, logs)
-            }
-        )
-    return list(test_runs.values())
-
-
-def _choose_fallback_mode(test_run: TestRun) -> ReportingMode | None:
-    """Return the next reporting mode to try if the command did not tolerate the current one."""
-    if test_run.results and test_run.results.controls is False:
-        return "witnesses" if test_run.reporting_mode == "controls" else None
-    has_outcomes = test_run.results is not None and test_run.results.outcomes
-    if test_run.reporting_mode == "bare" or has_outcomes:
-        return None
-    if not test_run.ended.exit:  # the reporter made the runner exit before its tests
-        return "bare" if test_run.reporter_started else None
-    return (
-        "bare"
-        if reporting.mentions_reporter(read_last_lines(test_run.log, OUTPUT_LINES_MAX))
-        else None
-    )
-
-
-async def run_against_baseline(
-    baseline: Mapping[str, BaselineRun],
-    env: TestEnvironment,
-    plan: TestPlan,
-    directory: str,
-    logs: str,
-    on_command_start: Callable[[str], None] = lambda _command: None,
-) -> list[TestRun]:
-    """Run the tests and compare the outcome with `baseline`.
-
-    Commands with new failures are run a second time. Raise `environment` if the tests cannot run on
-    this machine.
-    """
-    plan = msgspec.structs.replace(
-        plan, reporting_modes={key: run_result.way for key, run_result in baseline.items()}
-    )
-    test_runs = await run_tests(env, plan, directory, logs, on_command_start)
-    await _require_runnable_tests(env, plan, directory, logs, test_runs)
-    suspect_commands = tuple(
-        run_result.command
-        for run_result in test_runs
-        if _may_be_flaky(baseline.get(run_result.command), run_result)
-    )
-    if suspect_commands:
-        plan = msgspec.structs.replace(plan, tests=suspect_commands)
-        for rerun in await run_tests(env, plan, directory, f"{logs}-again", on_command_start):
-            index = next(
-                index
-                for index, run_result in enumerate(test_runs)
-                if run_result.command == rerun.command
-            )
-            test_runs[index] = _drop_flaky_failures(
-                baseline[rerun.command], test_runs[index], rerun
-            )
-    test_runs = [
-        await excuse_canary_failure(env, plan, directory, logs, run_result)
-        for run_result in test_runs
-    ]
-    return [
-        _fail_if_invalid(baseline.get(run_result.command), run_result) for run_result in test_runs
-    ]
-
-
 def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
     """Return what prevented a command from testing the project on this machine, or None."""
     output, root = read_last_lines(test_run.log, OUTPUT_LINES_MAX), env.repository.work_tree or ""
@@ -419,36 +303,6 @@ def find_run_blocker(env: TestEnvironment, test_run: TestRun) -> Blocker | None:
         results=reported,
         reporter_started=test_run.reporter_started,
     )
-
-
-async def _require_runnable_tests(
-    env: TestEnvironment, plan: TestPlan, directory: str, logs: str, test_runs: Iterable[TestRun]
-) -> None:
-    """Raise `environment` if what blocks a candidate's tests also blocks those of the base.
-
-    Otherwise a test run from a shell without the project's tools would fail the candidate
-    permanently.
-    """
-
-    def list_fatal_blockers(runs: Iterable[TestRun]) -> list[tuple[str, Blocker]]:
-        blockers = [
-            (run_result.command, find_run_blocker(env, run_result))
-            for run_result in runs
-            if run_result.ended.exit
-        ]
-        return [(command, blocker) for command, blocker in blockers if blocker and blocker.is_fatal]
-
-    if commands := tuple(command for command, _ in list_fatal_blockers(test_runs)):
-        base = msgspec.structs.replace(plan, commit=plan.base, tests=commands)
-        for _, blocker in list_fatal_blockers(
-            await run_tests(env, base, f"{directory}-base", f"{logs}-base")
-        ):
-            raise WaggleError(
-                "environment",
-                "the candidate was not judged, because the tests cannot run here: "
-                f"{blocker.message}",
-                blocker.next_step,
-            )
 
 
 async def excuse_canary_failure(
@@ -487,163 +341,7 @@ def _failed_only_by_canaries(test_run: TestRun) -> bool:
     return reported.controls is True and bool(reported.outcomes) and not reported.fails
 
 
-def _may_be_flaky(base: BaselineRun | None, test_run: TestRun) -> bool:
-    """Return whether the run has new failures that may be flaky."""
-    if base is None or base.results is None or test_run.ended.timed_out:
-        return False
-    comparison = results.compare_results(base.results, test_run.results)
-    return bool(comparison.broken) and not comparison.is_invalid
-
-
-def _drop_flaky_failures(base: BaselineRun, first: TestRun, second: TestRun) -> TestRun:
-    """Return the second run, ignoring tests that broke in only one of the two runs."""
-    if not (base.results and first.results and second.results and second.results.outcomes):
-        return second
-    combined, flaky = results.drop_flaky_failures(base.results, first.results, second.results)
-    if flaky:
-        append_log_message(
-            second,
-            "ignoring flaky tests that failed in one run and passed in the other: "
-            f"{', '.join(flaky)}",
-        )
-    return msgspec.structs.replace(second, results=combined, flaky=flaky)
-
-
-def _fail_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestRun:
-    """Mark a run as failed if its command exited with 0 but its test cases contradict that."""
-    reason = _explain_invalid_run(base, test_run) if base else None
-    if reason is None:
-        return test_run
-    append_log_message(test_run, reason)
-    process_end = msgspec.structs.replace(
-        test_run.ended, exit=test_run.ended.exit or INVALID_RUN_STATUS
-    )
-    return msgspec.structs.replace(
-        test_run, ended=process_end, marked_invalid=not test_run.ended.exit
-    )
-
-
-def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:
-    """Return why the run proves nothing, or None if it is valid."""
-    actual, passed = test_run.results, not test_run.ended.exit
-    comparison = results.compare_results(base.results, actual) if base.results else TestComparison()
-    if comparison.is_invalid and (passed or (actual and actual.controls is False)):
-        return (
-            "invalid run: the canary tests that worked on the base did not run or had the wrong "
-            "outcome"
-        )
-    if passed and comparison.missing:
-        return f"invalid run: {comparison.missing} tests that ran on the base did not run"
-    if passed and actual and actual.outcomes and actual.fails and (base.exit or comparison.breaks):
-        return f"invalid run: {actual.fails} tests failed although the command exited with 0"
-    return None
-
-
 def append_log_message(test_run: TestRun, message: str) -> None:
     """Append a message from waggle to the log of `test_run`."""
     with open(test_run.log, "a", encoding="utf-8") as file:
         file.write(f"\nwaggle: {message}\n")
-
-
-def record_check(
-    space: LocalSpace,
-    task: str,
-    candidate: str,
-    test_run: TestRun,
-    *,
-    by: Agent = CHECKER,
-    key: str | None = None,
-    is_task_test: bool = True,
-    hidden_label: str | None = None,
-) -> Written:
-    """Record the outcome of one test command as a check. Its output stays on this device.
-
-    `is_task_test` is whether the command is one of the task's own tests. Hidden tests are recorded
-    with counts only, under `hidden_label`.
-    """
-    digest = hash_file(test_run.log)
-    actual, base = test_run.results, load_baseline(space, task).get(test_run.command)
-    comparison = (
-        results.compare_results(base.results, actual) if base and base.results else TestComparison()
-    )
-    if actual and actual.outcomes and is_task_test:
-        before = base.results if base and base.results else TestResults()
-        case_store.save_outcomes(
-            space, candidate, task, test_run.command, before, actual, is_hidden=bool(hidden_label)
-        )
-    names = actual.failing[:FAILING_MAX] if actual and not hidden_label else ()
-    test_commit = test_run.test_commit or TestCommit(commit="")
-    body = Check(
-        candidate=candidate,
-        command=hidden_label or test_run.command,
-        environment=_describe_platform(),
-        exit=test_run.ended.exit,
-        duration_ms=test_run.ended.duration_ms,
-        digest=None if hidden_label else digest,
-        exam=is_task_test,
-        tests=actual.tests if actual else None,
-        fails=actual.fails if actual else 0,
-        failing=tuple(name for name in names if not space.scan_for_secrets(name, place="name")),
-        mends=comparison.fixed,
-        breaks=comparison.breaks,
-        breaks_edited=min(
-            comparison.breaks,
-            checkout.count_tests_in_files(comparison.broken, test_commit.edited_tests),
-        ),
-        taken_back=checkout.limit_paths_for_check(test_commit.reverted),
-        edited_tests=checkout.limit_paths_for_check(test_commit.edited_tests),
-    )
-    return space.append(Draft(body=body, key=key), by)
-
-
-def save_baseline(space: LocalSpace, task: str, test_runs: Iterable[TestRun]) -> None:
-    """Store the results on the base, to compare candidates with."""
-    baseline = {
-        run_result.command: BaselineRun(
-            exit=run_result.ended.exit,
-            way=run_result.reporting_mode,
-            results=run_result.results,
-            idle=_found_no_tests(run_result),
-        )
-        for run_result in test_runs
-    }
-    write_private_file(
-        space.get_run_path(task, _BASELINE_NOTE), msgspec.json.encode(baseline).decode()
-    )
-
-
-def _found_no_tests(test_run: TestRun) -> bool:
-    text = read_last_lines(test_run.log, OUTPUT_LINES_MAX)
-    return TestOutput(
-        command=test_run.command,
-        text=text,
-        results=test_run.results,
-        reporter_started=test_run.reporter_started,
-    ).found_no_tests
-
-
-def is_baseline_empty(space: LocalSpace, task: str) -> bool:
-    """Return whether none of the task's commands found a test to run on the base."""
-    baseline = load_baseline(space, task).values()
-    return bool(baseline) and all(run_result.idle for run_result in baseline)
-
-
-def has_baseline(space: LocalSpace, task: str) -> bool:
-    """Return whether the tests have run on the base. No agent starts before that."""
-    return os.path.exists(space.get_run_path(task, _BASELINE_NOTE))
-
-
-def discard_baseline(space: LocalSpace, task: str) -> None:
-    """Delete the stored baseline, so that it is run again after the tests have changed."""
-    with contextlib.suppress(FileNotFoundError):  # there was no baseline
-        os.remove(space.get_run_path(task, _BASELINE_NOTE))
-
-
-def load_baseline(space: LocalSpace, task: str) -> dict[str, BaselineRun]:
-    """Return the result of each test command on the base."""
-    return read_cache_file(space.get_run_path(task, _BASELINE_NOTE), dict[str, BaselineRun]) or {}
-
-
-def _describe_platform() -> str:
-    system, machine = platform.system().lower(), platform.machine().lower()
-    return f"{system}-{machine}-py{sys.version_info.major}.{sys.version_info.minor}"

@@ -13,11 +13,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.space import LocalSpace
-from waggle.testrunner import runner
+from waggle.testrunner import baselines, runner
+from waggle.testrunner.baselines import BaselineRun
 from waggle.testrunner.environments import EnvironmentCache, SetupError
 from waggle.testrunner.reporting import ReportingMode
 from waggle.testrunner.results import TestResults
-from waggle.testrunner.runner import BaselineRun, TestPlan, TestRun
+from waggle.testrunner.runner import TestPlan, TestRun
 from waggle.testrunner.suite_run import (
     CommandResult,
     SuiteRun,
@@ -81,7 +82,7 @@ class SuiteRunner:
         if notes in self._tested:
             self._tested.move_to_end(notes)
             return self._tested[notes]
-        stored = runner.load_baseline(self.space, notes)
+        stored = baselines.load_baseline(self.space, notes)
         if not stored or any(result.exit for result in stored.values()):
             return None
         return self.adopt_baseline(commit, stored)
@@ -108,7 +109,7 @@ class SuiteRunner:
         """Make the next request for `commit` run the tests again."""
         notes = self.compute_notes_name(commit)
         self._tested.pop(notes, None)
-        runner.discard_baseline(self.space, notes)
+        baselines.discard_baseline(self.space, notes)
 
     async def run_baseline(self, commit: str) -> TestedTree:
         """Test `commit`, and find out how much reporting each command tolerates.
@@ -120,7 +121,7 @@ class SuiteRunner:
                 return cached
             test_env = await self.environments.prepare(commit)
             plan = replace(self._build_test_plan(commit), reporting_modes={})
-            test_runs = await runner.run_baseline(
+            test_runs = await baselines.run_baseline(
                 test_env, plan, *self._reserve_paths(commit, "base")
             )
             self._record_timing(commit, "base", test_runs)
@@ -176,7 +177,7 @@ class SuiteRunner:
     def _store_result(self, commit: str, tested: TestedTree) -> TestedTree:
         if tested.suite.setup_error:  # often the network, so the next request tries again
             return tested
-        runner.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)
+        baselines.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)
         return self._cache_result(commit, tested)
 
     def _cache_result(self, commit: str, tested: TestedTree) -> TestedTree:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 
 from waggle.space import LocalSpace
-from waggle.testrunner import runner
+from waggle.testrunner import baselines
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import Ecosystem
 from waggle.testrunner.path_classifier import is_test_path
@@ -24,7 +24,7 @@ _IGNORED_PATH = re.compile(
 
 def describe_untested_parts(space: LocalSpace, task: str, base: str) -> list[str]:
     """Return phrases such as `the 45 .ts files in web/`, or none if no test case was reported."""
-    baseline = runner.load_baseline(space, task)
+    baseline = baselines.load_baseline(space, task)
     ran = {name.partition("::")[0] for item in baseline.values() for name in _list_test_names(item)}
     if not ran:
         return []
@@ -45,7 +45,7 @@ def describe_untested_parts(space: LocalSpace, task: str, base: str) -> list[str
     return _describe_uncovered_files(files, ran, "\n".join(command_text))
 
 
-def _list_test_names(baseline_run: runner.BaselineRun) -> Collection[str]:
+def _list_test_names(baseline_run: baselines.BaselineRun) -> Collection[str]:
     return baseline_run.results.outcomes if baseline_run.results else ()
 
 

@@ -26,7 +26,7 @@ from waggle.ranking.outcome import Outcome, Place
 from waggle.ranking.verdicts import Verdict
 from waggle.state.runs import Run, list_runs
 from waggle.state.tasks import Task, list_tasks_by_id
-from waggle.testrunner import case_store, runner
+from waggle.testrunner import baselines, case_store
 from waggle.utils.process import read_last_lines
 from waggle.utils.text import format_size
 from waggle.view.trust import get_trusted_replicas
@@ -331,7 +331,7 @@ def _iter_test_outcomes(
                     (test_results.is_kept_back, test_results.command, test_results.notes), {}
                 )[n] = test_results
     for (is_hidden, command, notes), by_row in results_by_command.items():
-        base = runner.load_baseline(context.space, notes).get(command)
+        base = baselines.load_baseline(context.space, notes).get(command)
         if base and base.results and base.results.outcomes:
             yield CommandOutcomes(
                 is_hidden=is_hidden,

@@ -17,7 +17,7 @@ from waggle.errors import WaggleError
 from waggle.state import claims
 from waggle.state.runs import Run, list_latest_checkpoints, list_runs
 from waggle.state.tasks import Task
-from waggle.testrunner import runner
+from waggle.testrunner import baselines
 from waggle.utils.clock import timestamp_to_millis
 from waggle.utils.text import format_local_time
 from waggle.web import diff_view, timeline_chart
@@ -86,13 +86,15 @@ def _load_timeline(context: Context, task: Task) -> tuple[RaceTimeline | None, b
     running = race.is_race_running(context.space, task.id) or _is_claimed_by_local_worker(
         context, task, now_ms
     )
-    baselines = [
+    baseline_results = [
         item.results
-        for item in runner.load_baseline(context.space, task.id).values()
+        for item in baselines.load_baseline(context.space, task.id).values()
         if item.results
     ]
-    tests = sum(item.tests for item in baselines)
-    baseline_counts = (tests - sum(item.fails for item in baselines), tests) if tests else None
+    tests = sum(item.tests for item in baseline_results)
+    baseline_counts = (
+        (tests - sum(item.fails for item in baseline_results), tests) if tests else None
+    )
     events = read_events(context.space, task.id)
     return timeline.build_timeline(events, now_ms if running else None, baseline_counts), running
 

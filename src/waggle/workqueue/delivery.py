@@ -30,7 +30,7 @@ from waggle.space import Draft, LocalSpace
 from waggle.state.agent_questions import list_questions
 from waggle.state.runs import Run
 from waggle.state.tasks import Task, read_work_paths
-from waggle.testrunner import runner
+from waggle.testrunner import recording
 from waggle.testrunner.gate import GateRequest, GateResult, judge_candidate, reject_candidate
 from waggle.testrunner.verdict import Evidence
 from waggle.view.trust import get_trusted_replicas
@@ -285,7 +285,7 @@ class Delivery:
         base_notes = tests.runner.compute_notes_name(self.base)
         for number, test_run in enumerate(gate_result.own.test_runs if gate_result.own else (), 1):
             key = f"work/check/{candidate[:16]}/{number}"
-            runner.record_check(self.space, base_notes, candidate, test_run, key=key)
+            recording.record_check(self.space, base_notes, candidate, test_run, key=key)
             self._emit(
                 "check",
                 candidate=candidate,

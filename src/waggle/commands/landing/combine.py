@@ -20,7 +20,7 @@ from waggle.merge.tree_merge import MergeCache, MergeConflict, NewCommit, PathCh
 from waggle.ranking.ballot import Standing
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.state.tasks import Task, read_work_paths
-from waggle.testrunner import runner
+from waggle.testrunner import baselines, recording, runner
 from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.runner import TestPlan, TestRun
 from waggle.testrunner.verdict import Evidence
@@ -112,7 +112,7 @@ def combine(
         )
     record_verdict(context.space, written.id, verdict)
     for test_run in test_runs:
-        runner.record_check(context.space, task.id, written.id, test_run)
+        recording.record_check(context.space, task.id, written.id, test_run)
     failing = [test_run.command for test_run in test_runs if test_run.ended.exit]
     return Combined(
         candidate=written.id,
@@ -195,10 +195,10 @@ async def _test_combined(
         if plan.tests:
             test_env = await judge.find_environment(commit, await environments.prepare(plan.base))
             case_store, checkout_dir = (
-                runner.load_baseline(context.space, task.id),
+                baselines.load_baseline(context.space, task.id),
                 os.path.join(directory, "candidate"),
             )
-            test_runs = await runner.run_against_baseline(
+            test_runs = await baselines.run_against_baseline(
                 case_store, test_env, plan, checkout_dir, logs
             )
         return test_runs, await judge.judge_commit(commit, test_runs, Evidence())

@@ -38,8 +38,9 @@ from waggle.space import Draft
 from waggle.state.runs import Run, list_runs
 from waggle.state.task_entries import TaskRemove
 from waggle.state.tasks import Task
-from waggle.testrunner import runner
-from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment, has_baseline
+from waggle.testrunner import baselines
+from waggle.testrunner.baselines import has_baseline
+from waggle.testrunner.runner import DEFAULT_TEST_TIMEOUT_S, TestEnvironment
 from waggle.testrunner.untested import describe_untested_parts
 from waggle.utils.process import get_termination_signals, schedule_on_signal
 from waggle.utils.text import shorten_id
@@ -104,7 +105,7 @@ def _build_race_result(
         and bool(winner.checks.passed)
         and not winner.checks.failed
         and not unfinished
-        and (bool(winner.checks.tests) or not runner.is_baseline_empty(context.space, task.id)),
+        and (bool(winner.checks.tests) or not baselines.is_baseline_empty(context.space, task.id)),
     )
 
 

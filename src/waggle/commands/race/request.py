@@ -36,7 +36,7 @@ from waggle.sandbox.symlinks import is_package_environment
 from waggle.space import Draft
 from waggle.state.runs import list_runs
 from waggle.state.tasks import Task, TaskAdd, read_work_paths
-from waggle.testrunner import runner
+from waggle.testrunner import baselines
 from waggle.utils.files import write_private_file
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.worktree import commits
@@ -220,7 +220,7 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
             context, context.subdirectory, body.setup or requested.setup
         )
     if values["tests"] and not body.tests:
-        runner.discard_baseline(context.space, task.id)
+        baselines.discard_baseline(context.space, task.id)
     values["folder"] = requested.folder
     additions = {
         name: new_value

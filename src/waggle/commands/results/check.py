@@ -21,7 +21,7 @@ from waggle.ranking.ballot import Standing
 from waggle.ranking.checks import Check
 from waggle.ranking.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.state.tasks import Task, find_task, read_work_paths
-from waggle.testrunner import differential, runner
+from waggle.testrunner import baselines, differential, recording
 from waggle.testrunner.detect import (
     adapt_to_setup,
     find_nearest_test_command,
@@ -257,11 +257,11 @@ async def _run_tests(
     test_env = await judge.find_environment(plan.commit, await environments.prepare(plan.base))
     worktree, baseline_cache = (
         os.path.join(directory, "candidate"),
-        runner.load_baseline(context.space, task.id),
+        baselines.load_baseline(context.space, task.id),
     )
     logs = context.space.get_run_path(task.id, candidate.id[:12])
     os.makedirs(os.path.dirname(logs), exist_ok=True)
-    test_runs = await runner.run_against_baseline(
+    test_runs = await baselines.run_against_baseline(
         baseline_cache, test_env, plan, worktree, logs, report_start
     )
     if request.checks_answers:
@@ -285,7 +285,7 @@ def _record_check(
     task_tests: Sequence[str],
 ) -> CheckShape:
     """Record one test run. It affects the ranking only if its command is in `task_tests`."""
-    written = runner.record_check(
+    written = recording.record_check(
         context.space,
         task,
         candidate,
