@@ -41,8 +41,8 @@ from waggle.state.registry import FOLDS
 from waggle.state.tasks import TaskAdd
 from waggle.store.identity import KEY_FILE, get_birth_time_ns
 from waggle.store.journal import Written
-from waggle.utils.files import open_connections
 from waggle.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
+from waggle.utils.sqlite import open_connections
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects

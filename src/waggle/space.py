@@ -17,11 +17,9 @@ from msgspec import Struct
 
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
-from waggle.log import session_token as vector
 from waggle.log.chain import Head
 from waggle.log.entry import Agent, Body, encode_canonical, get_body_fields, validate_body
 from waggle.log.line import encode_body, to_line_key
-from waggle.log.session_token import ID_PREFIX_CHARS
 from waggle.logstore.live_buffer import LiveBuffer
 from waggle.logstore.reader import DamagedLineError, LogReader
 from waggle.secretscan.local_values import LocalSecrets, is_plain_text
@@ -29,8 +27,8 @@ from waggle.store import config, identity
 from waggle.store.identity import Identity
 from waggle.store.journal import ClockAheadError, Journal, PendingLine, Written
 from waggle.utils.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp_to_millis
-from waggle.utils.files import hold_lock, is_unwritable_error
 from waggle.utils.ids import validate_space_name
+from waggle.utils.sqlite import hold_lock, is_unwritable_error
 from waggle.view.trust import TrustPolicy, load_decisions
 from waggle.view.updater import AcceptedEntries, ViewUpdater
 from waggle.view.view import Fold, View
@@ -250,7 +248,7 @@ class LocalSpace:
         """Durably append entries in one transaction, so that either all or none are written.
 
         Raise `invalid`, `limit`, `held` (a suspected secret), `environment` or `busy` if nothing
-        was appended, and `list_effects_in_doubt` if the entries may have been appended.
+        was appended, and `in_doubt` if the entries may have been appended.
         """
         author = by.fields()
         pending = [self._encode_draft(draft, author) for draft in drafts]
@@ -533,80 +531,3 @@ def _validate_attachment(path: str, data: bytes, limit: int) -> None:
             f"{path} has {len(data)} bytes; the limit is {limit}",
             "Omit the file, or raise content_bytes_max in .git/waggle/config.toml.",
         )
-
-
-# --- waiting for writes from other devices -------------------------------------------------------
-# A session passes along a token for what it has written or read (log/session_token.py).
-
-POLL_INTERVAL_S = 0.02
-"""How often a waiting reader checks the view."""
-
-
-def get_view_token(space: LocalSpace) -> str:
-    """Return a session token for everything that the view currently contains."""
-    space.refresh_view()
-    admitted = space.view.get_accepted_heads()
-    return vector.encode_token({replica: (head.seq, head.id) for replica, head in admitted.items()})
-
-
-def get_write_token(space: LocalSpace) -> str:
-    """Return a session token for this replica's own log, which is what a write reports."""
-    seq, entry_id, _ = space.journal.get_head(space.name)
-    return vector.encode_token({space.journal.replica: (seq, entry_id)} if seq else {})
-
-
-def wait_for_token(
-    space: LocalSpace,
-    session_token: str,
-    seconds: float,
-    now_s: Callable[[], float],
-    sleep: Callable[[float], None],
-) -> None:
-    """Wait up to `seconds` until the view contains `session_token`, checking at least once.
-
-    Raise `behind` on timeout, or immediately if a local log has a different history.
-    """
-    required = vector.decode_token(session_token)
-    deadline = now_s() + seconds
-    while missing := find_missing_entries(space, required):
-        remaining_s = deadline - now_s()
-        if remaining_s <= 0:
-            raise _make_behind_error(missing, seconds)
-        sleep(min(POLL_INTERVAL_S, remaining_s))
-
-
-def find_missing_entries(
-    space: LocalSpace, required: Mapping[str, tuple[int, str]]
-) -> dict[str, tuple[int, str]]:
-    """Return the part of a vector that the view lacks. Raise `behind` if a history differs."""
-    space.refresh_view()
-    admitted = space.view.get_accepted_heads()
-    missing = {}
-    for replica, (seq, id_prefix) in required.items():
-        head = admitted.get(replica)
-        if head is None or head.seq < seq:
-            if not space.view.is_reappended(id_prefix):
-                missing[replica] = (seq, id_prefix)
-            continue
-        entry_id = (
-            head.id if head.seq == seq else space.get_accepted_entries().get_id_at(replica, seq)
-        )
-        if entry_id is None or entry_id[:ID_PREFIX_CHARS] != id_prefix:
-            raise WaggleError(
-                "behind",
-                f"entry {seq} of device {replica[:12]} differs from the one in the token",
-                "Its log has two histories. See `waggle members` and `waggle verify`.",
-            )
-    return missing
-
-
-def _make_behind_error(missing: Mapping[str, tuple[int, str]], seconds: float) -> WaggleError:
-    description = ", ".join(
-        f"entries up to {seq} of {replica[:12]}" for replica, (seq, _) in sorted(missing.items())
-    )
-    return WaggleError(
-        "behind",
-        f"not received within {seconds:g} s: {description}",
-        "Run `waggle sync` on the other device and then here, or `waggle up` on both. Then try "
-        "again.",
-    )

@@ -37,9 +37,10 @@ from waggle.testrunner.gate import record_verdict
 from waggle.testrunner.recording import CHECKER
 from waggle.testrunner.runner import TestEnvironment, TestPlan
 from waggle.testrunner.untested import describe_untested_parts
-from waggle.utils.files import hold_lock, write_private_file
+from waggle.utils.files import write_private_file
 from waggle.utils.model import Model
 from waggle.utils.process import read_last_lines
+from waggle.utils.sqlite import hold_lock
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.worktree import change_monitor, legacy_layout, run_dirs
 

@@ -30,7 +30,7 @@ from waggle.space import Runtime
 from waggle.space_handle import SpaceHandle
 from waggle.state.registry import FOLDS
 from waggle.store.identity import resolve_agent_fields
-from waggle.utils.files import is_unwritable_error
+from waggle.utils.sqlite import is_unwritable_error
 
 if TYPE_CHECKING:
     from waggle.agents.events import Event

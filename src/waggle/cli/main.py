@@ -23,8 +23,8 @@ from waggle.commands.parameters import ParsedCommand
 from waggle.errors import WaggleError, wrap_unexpected_error
 from waggle.store.config import format_unknown_settings
 from waggle.system import forward_output, print_line
-from waggle.utils.files import is_unwritable_error
 from waggle.utils.process import get_termination_signals, reset_signals_for_children
+from waggle.utils.sqlite import is_unwritable_error
 from waggle.utils.text import escape_json_controls, replace_control_chars, sanitize_line, wrap_line
 
 if TYPE_CHECKING:

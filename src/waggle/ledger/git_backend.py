@@ -43,8 +43,8 @@ from waggle.ledger.base import (
 from waggle.log.segment import add_commit_signature, encode_commit, format_commit_identity
 from waggle.log.sshsig import sign_message
 from waggle.logstore.segments import get_commit_signer, parse_commit_parents
-from waggle.utils.files import hold_lock
 from waggle.utils.process import ProcessResult
+from waggle.utils.sqlite import hold_lock
 from waggle.view import trust
 
 if TYPE_CHECKING:

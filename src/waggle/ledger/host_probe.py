@@ -24,7 +24,8 @@ from waggle.git.transport import HOST_LAG_S, Transport
 from waggle.ledger.linearizability import Access, find_violations
 from waggle.log.segment import encode_commit
 from waggle.sync.rate_limit import Backoff, compute_sync_interval_s
-from waggle.utils.files import hold_lock, read_cache_file, write_cache_file
+from waggle.utils.files import read_cache_file, write_cache_file
+from waggle.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects

@@ -28,7 +28,7 @@ from waggle.log.chain import Head, Link, validate_lines
 from waggle.log.entry import Id
 from waggle.store.journal import Journal
 from waggle.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
-from waggle.utils.files import (
+from waggle.utils.sqlite import (
     DamagedFileError,
     DisposableDatabase,
     make_schema_initializer,

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from waggle.textmerge.base_version import DAY_S, FileVersion, Reading
 from waggle.textmerge.merge import Text
-from waggle.utils.files import connect_database, translate_sqlite_error
+from waggle.utils.sqlite import connect_database, translate_sqlite_error
 
 DB_FILE = "files.db"
 HISTORY_CHARS_MAX = 16 * 1024 * 1024

@@ -16,7 +16,7 @@ from waggle.shared_files.known_versions import DB_FILE, VersionStore
 from waggle.shared_files.reader import SharedFileReader
 from waggle.shared_files.synchronizer import FileSynchronizer
 from waggle.shared_files.syscalls import ChangeNotifier
-from waggle.utils.files import hold_lock
+from waggle.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     from waggle.space import LocalSpace

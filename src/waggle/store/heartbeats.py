@@ -29,7 +29,7 @@ from waggle.log.heartbeat import (
     SignedHeartbeats,
     verify_record,
 )
-from waggle.utils.files import BUSY_TIMEOUT_MS, DisposableDatabase, make_schema_initializer
+from waggle.utils.sqlite import BUSY_TIMEOUT_MS, DisposableDatabase, make_schema_initializer
 
 HEARTBEATS_DIR = "beats"
 SCHEMA_VERSION = 1

@@ -36,13 +36,13 @@ from waggle.utils.clock import (
     make_timestamp,
     next_timestamp,
 )
-from waggle.utils.files import (
+from waggle.utils.ids import compute_genesis_hash, compute_next_digest
+from waggle.utils.sqlite import (
     connect_database,
     defer_close,
     load_in_memory_copy,
     translate_sqlite_error,
 )
-from waggle.utils.ids import compute_genesis_hash, compute_next_digest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

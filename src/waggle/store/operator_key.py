@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING
 from waggle.errors import WaggleError
 from waggle.log.sshsig import format_public_key
 from waggle.store.identity import derive_private_key, is_race_agent
-from waggle.utils.files import hold_lock, translate_write_errors, write_private_file
+from waggle.utils.files import translate_write_errors, write_private_file
 from waggle.utils.ids import is_hex
+from waggle.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

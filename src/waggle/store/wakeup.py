@@ -15,7 +15,8 @@ import os
 from contextlib import ExitStack, contextmanager
 
 from waggle.errors import WaggleError
-from waggle.utils.files import hold_lock, write_private_file
+from waggle.utils.files import write_private_file
+from waggle.utils.sqlite import hold_lock
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

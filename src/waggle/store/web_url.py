@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from waggle.errors import WaggleError
-from waggle.utils.files import hold_lock, write_private_file
+from waggle.utils.files import write_private_file
+from waggle.utils.sqlite import hold_lock
 
 _LOCK = "page"
 _FILE = "page.link"

@@ -3,10 +3,12 @@
 Nothing that arrives is trusted until it is verified, whichever path it took.
 
     git_sync.py            one sync with several remotes
+    sync_round.py          the state machine for one remote in one sync
     rate_limit.py          how often each remote may be contacted
     receive.py             verifies fetched logs before accepting them
     heartbeats.py          replicates heartbeats
     replication_status.py  how far this replica's log has been replicated
+    session_wait.py        waits until the entries in a session token have arrived
     node.py                the sync daemon, which publishes, receives, answers and syncs
     space_session.py       the daemon's work in one space
     gossip.py              the protocol between daemons

@@ -28,7 +28,7 @@ from waggle.store.identity import Identity
 from waggle.sync import wire
 from waggle.sync.wire import Hello, LogPosition, LogRequest, SegmentMessage, WireError
 from waggle.utils.clock import SEGMENT_ENTRIES_MAX
-from waggle.utils.files import hold_lock
+from waggle.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects

@@ -22,7 +22,7 @@ from contextlib import contextmanager
 from msgspec import Struct
 
 from waggle.errors import WaggleError
-from waggle.utils.files import hold_lock
+from waggle.utils.sqlite import hold_lock
 
 PEERS_MAX = 256
 """The number of daemons that a daemon connects to at startup. Later ones connect to it."""

@@ -27,8 +27,8 @@ from waggle.logstore.tips import (
     TipUpdate,
     plan_tip_update,
 )
-from waggle.utils.files import hold_lock
 from waggle.utils.ids import is_replica_id
+from waggle.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     from waggle.git.libgit2 import Objects

@@ -2,10 +2,11 @@
 
 clock         the hybrid logical clock, and the size limits of the log
 common_affix  the range in which two sequences differ
-files         durable writes, SQLite connections and caches, inter-process locks
+files         atomic and durable writes, cache files
 globs         glob matching for repository paths
 ids           entry ids, replica ids and the hash chain
 model         the base class of result types
 process       subprocesses and signal handling
+sqlite        SQLite connections, disposable databases, inter-process locks
 text          sanitizing untrusted text; formatting sizes, times and ids
 """

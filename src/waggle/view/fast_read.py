@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 
-from waggle.utils.files import defer_close
+from waggle.utils.sqlite import defer_close
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

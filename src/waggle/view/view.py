@@ -22,13 +22,13 @@ from waggle.errors import WaggleError
 from waggle.log.chain import Head
 from waggle.log.entry import Body, Entry, build_decoders
 from waggle.log.statements import SignedStatement, find_rejection_reason
-from waggle.utils.files import (
+from waggle.utils.ids import blake2b
+from waggle.utils.sqlite import (
     NON_CORRUPTION_ERRORS,
     DisposableDatabase,
     defer_close,
     translate_sqlite_error,
 )
-from waggle.utils.ids import blake2b
 from waggle.view import fast_read, trust
 from waggle.view.trust import TRUST_ON_FIRST_USE, TrustPolicy
 

@@ -11,7 +11,7 @@ from waggle.agents.events import EventName
 from waggle.errors import WaggleError
 from waggle.git.locate import Repository
 from waggle.space import LocalSpace
-from waggle.utils.files import hold_lock
+from waggle.utils.sqlite import hold_lock
 from waggle.workqueue.attempts import AttemptContext
 from waggle.workqueue.branch_tests import QueueTests
 from waggle.workqueue.model import WORKER_NAME_PREFIX

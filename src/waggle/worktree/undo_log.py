@@ -21,7 +21,8 @@ from msgspec import Struct
 from waggle.errors import WaggleError
 from waggle.git.locate import STORE_DIR, Repository
 from waggle.git.subprocess_git import Git
-from waggle.utils.files import hold_lock, write_private_file
+from waggle.utils.files import write_private_file
+from waggle.utils.sqlite import hold_lock
 from waggle.utils.text import format_truncated_list, shorten_id
 from waggle.worktree import commits
 from waggle.worktree.atomic_replace import NO_FILE, fingerprint_file, replace_files

@@ -14,9 +14,10 @@ from waggle.errors import WaggleError
 from waggle.ledger import requests
 from waggle.ledger.requests import BACKOFF_MS, Coordinator, Offer, build_command
 from waggle.log.sshsig import sign_message
-from waggle.space import Draft, get_view_token
+from waggle.space import Draft
 from waggle.state.effects import EffectApproval, EffectRequest, find_rejection_reason
 from waggle.store import config, operator_key
+from waggle.sync.session_wait import get_view_token
 
 OFFERS = """
 [count]

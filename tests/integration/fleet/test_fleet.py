@@ -31,8 +31,8 @@ from waggle.logstore.commit import JournalCommitter
 from waggle.ranking import candidates, outcome
 from waggle.ranking.candidates import NumberedCandidate
 from waggle.ranking.projection import RankingFold
-from waggle.sync.git_sync import LocalTips, Push, SyncRound
 from waggle.sync.receive import _MirrorVerifier
+from waggle.sync.sync_round import LocalTips, Push, SyncRound
 from waggle.utils.ids import compute_next_hash
 from waggle.view.view import Tables, View
 

@@ -13,8 +13,8 @@ from collections.abc import Sequence
 
 from waggle.git.remote_errors import FailureKind, make_remote_failure
 from waggle.git.transport import FetchResult, PushResult, RefPushResult
-from waggle.sync.git_sync import PUSHES_MAX, Done, Fetch, LocalTips, Push, Receive, SyncRound
 from waggle.sync.receive import ReceiveResult
+from waggle.sync.sync_round import PUSHES_MAX, Done, Fetch, LocalTips, Push, Receive, SyncRound
 
 SIMULATIONS = 2000
 STEPS = 14

@@ -32,9 +32,9 @@ from waggle.space import Runtime
 from waggle.store import config, identity, quarantine
 from waggle.store.journal import JOURNAL_FILE, Journal
 from waggle.utils.clock import is_in_future, timestamp_to_millis
-from waggle.utils.files import is_unwritable_error
 from waggle.utils.ids import compute_next_hash
 from waggle.utils.model import Model
+from waggle.utils.sqlite import is_unwritable_error
 from waggle.utils.text import format_truncated_list
 from waggle.view.fast_read import VIEW_DIR
 from waggle.view.view import get_fold_progress

@@ -22,8 +22,9 @@ from waggle.space import Runtime
 from waggle.store import config, identity, operator_key
 from waggle.store.identity import Identity
 from waggle.store.journal import JOURNAL_FILE, Journal
-from waggle.utils.files import hold_lock, translate_write_errors
+from waggle.utils.files import translate_write_errors
 from waggle.utils.model import Model
+from waggle.utils.sqlite import hold_lock
 
 UNSAFE_FILESYSTEMS = frozenset(
     {"nfs", "nfs4", "cifs", "smb", "smb2", "smb3", "smbfs", "9p", "afs", "afpfs", "ceph", "lustre",

@@ -1,0 +1,384 @@
+"""SQLite connections, disposable databases, and inter-process locks built on SQLite."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
+
+from waggle.errors import WaggleError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import TypeAlias, TypeVar
+
+    T = TypeVar("T")
+    Transaction: TypeAlias = Callable[[sqlite3.Connection], T]
+    """A function that runs in one transaction and raises DamagedFileError or
+    msgspec.ValidationError for malformed rows.
+    """
+
+
+# --- connections and error translation -----------------------------------------------------------
+
+BUSY_TIMEOUT_MS = 60_000
+"""How long a writer waits for another writer."""
+CACHED_STATEMENTS = 256
+"""The number of prepared statements cached per connection."""
+
+
+def _get_sqlite_error_name(error: BaseException | None) -> str:
+    """Return SQLite's name for `error`, or "" if the error did not come from SQLite."""
+    return getattr(error, "sqlite_errorname", "") or ""
+
+
+def translate_sqlite_error(
+    error: sqlite3.Error, path: str, *, committing: bool = False
+) -> WaggleError:
+    """Convert an SQLite error into a WaggleError with a safe next step.
+
+    Only a failed commit (`committing`) leaves it uncertain whether anything was appended.
+    """
+    name = _get_sqlite_error_name(error)
+    message = f"{os.path.basename(path)}: {error}"
+    if name == "SQLITE_FULL":
+        return WaggleError(
+            "environment",
+            f"{message}; nothing was appended",
+            "Free some disk space and run the command again; the journal is intact.",
+        )
+    if name.startswith("SQLITE_IOERR") and not committing:
+        return WaggleError(
+            "environment",
+            f"{message} ({name}); nothing was appended",
+            "Check whether the disk is full or failing, then run the command again.",
+        )
+    if name.startswith("SQLITE_IOERR"):
+        return WaggleError(
+            "in_doubt",
+            message,
+            "Check the disk, then run `waggle log`. To retry safely, use the same --key.",
+        )
+    if name.startswith(("SQLITE_BUSY", "SQLITE_LOCKED")):
+        return WaggleError(
+            "busy",
+            f"{message}; nothing was appended",
+            "Run the command again when the other process has finished.",
+        )
+    if name.startswith(("SQLITE_READONLY", "SQLITE_CANTOPEN", "SQLITE_PERM")):
+        return WaggleError(
+            "environment",
+            f"{message} ({path}); nothing was appended",
+            "Make the directory writable for this user, or work in your own clone.",
+        )
+    return WaggleError(
+        "damaged",
+        f"{message} ({path})",
+        "Run `waggle doctor`. Keep the file: it may contain entries that are not in git yet.",
+    )
+
+
+# A connection is used by one thread at a time, but a program using the Python API may pass an open
+# space between threads (api/space.py), so SQLite's same-thread check is disabled.
+
+
+def connect_database(path: str) -> sqlite3.Connection:
+    """Open a persistent SQLite database in write-ahead log mode."""
+    try:
+        db = sqlite3.connect(
+            path,
+            isolation_level=None,
+            timeout=BUSY_TIMEOUT_MS / 1000,
+            cached_statements=CACHED_STATEMENTS,
+            check_same_thread=False,
+        )
+    except sqlite3.Error as error:
+        raise translate_sqlite_error(error, path) from error
+    try:
+        if db.execute("PRAGMA journal_mode=WAL").fetchone()[0] != "wal":
+            raise WaggleError(
+                "environment",
+                f"SQLite cannot use its write-ahead log at {path}",
+                "Keep the repository on a local disk; SQLite is not safe on network file systems.",
+            )
+    except sqlite3.Error as error:
+        db.close()
+        raise translate_sqlite_error(error, path) from error
+    except UnicodeDecodeError as error:
+        # SQLite quotes a corrupt schema in its error message, which Python then fails to decode.
+        db.close()
+        raise translate_sqlite_error(
+            sqlite3.DatabaseError("its schema is not valid text"), path
+        ) from error
+    return db
+
+
+COPY_ATTEMPTS_MAX = 100
+COPY_RETRY_DELAY_S = 0.05
+"""The delay between attempts to copy a database that another process has locked."""
+OPEN_WAL_BYTES_MAX = 512 * 1024
+open_connections: list[sqlite3.Connection] = []
+"""Connections that stay open until the process exits."""
+
+
+def defer_close(db: sqlite3.Connection, path: str) -> None:
+    """Leave a connection open until the process exits, which is as safe as being killed.
+
+    The last connection to close checkpoints and deletes the write-ahead log, and the next one
+    recreates it, which adds five fsyncs to every command. The connection is closed only if the log
+    is long, because the next process would have to read it.
+    """
+    try:
+        is_wal_small = os.path.getsize(f"{path}-wal") <= OPEN_WAL_BYTES_MAX
+    except OSError:
+        is_wal_small = False  # there is no write-ahead log to keep
+    if is_wal_small:
+        open_connections.append(db)
+    else:
+        db.close()
+
+
+def is_unwritable_error(error: WaggleError) -> bool:
+    """Return whether SQLite failed because it could not write, which it does even for reads."""
+    return _get_sqlite_error_name(error.__cause__).startswith(
+        ("SQLITE_FULL", "SQLITE_IOERR", "SQLITE_CANTOPEN")
+    )
+
+
+def load_in_memory_copy(path: str) -> sqlite3.Connection:
+    """Return an in-memory copy of an SQLite file, or an empty database if the file is missing."""
+    try:
+        return _load_in_memory_copy(path)
+    except sqlite3.Error as error:
+        raise translate_sqlite_error(error, path) from error
+
+
+def _load_in_memory_copy(path: str) -> sqlite3.Connection:
+    db = sqlite3.connect(":memory:", isolation_level=None)
+    if os.path.exists(path):
+        try:
+            _backup_database(path, db, "NORMAL")
+        except sqlite3.OperationalError:
+            # A full disk has no room for SQLite's shared-memory file. No other process has the
+            # database open in that case, and exclusive mode keeps the locks in memory.
+            _backup_database(path, db, "EXCLUSIVE")
+    return db
+
+
+def _backup_database(path: str, db: sqlite3.Connection, locking_mode: str) -> None:
+    from urllib.parse import quote  # rarely needed and slow to import
+
+    # A read-only database that was closed cleanly cannot be locked and needs no lock.
+    is_immutable = not (os.access(path, os.W_OK) or os.path.exists(f"{path}-wal"))
+    uri = f"file:{quote(path)}?immutable={int(is_immutable)}"
+    attempts = 0
+
+    def count_attempt(_status: int, _remaining: int, _pages: int) -> None:
+        """Raise `busy` after too many attempts, because SQLite would retry forever."""
+        nonlocal attempts
+        attempts += 1
+        if attempts > COPY_ATTEMPTS_MAX:
+            message = f"{path} is locked by another process"
+            raise WaggleError(
+                "busy", message, "Run the command again when that process has finished."
+            )
+
+    with closing(sqlite3.connect(uri, uri=True, timeout=0)) as source:
+        source.execute(f"PRAGMA locking_mode={locking_mode}")
+        source.backup(db, progress=count_attempt, sleep=COPY_RETRY_DELAY_S)
+
+
+# --- inter-process locks -------------------------------------------------------------------------
+
+
+@contextmanager
+def hold_lock(store_dir: str, name: str, wait_ms: int = BUSY_TIMEOUT_MS) -> Iterator[None]:
+    """Hold the store's lock `name`, or raise `busy` after waiting `wait_ms` milliseconds.
+
+    The lock is an exclusive transaction on a tiny file, so it is released if its holder dies.
+    """
+    path = os.path.join(store_dir, f"{name}.lock")
+    try:
+        db = sqlite3.connect(path, isolation_level=None, timeout=wait_ms / 1000)
+    except sqlite3.Error as error:
+        raise translate_sqlite_error(error, path) from error
+    try:
+        try:
+            db.execute("BEGIN EXCLUSIVE")
+        except sqlite3.OperationalError as error:
+            if "locked" not in str(error):
+                raise translate_sqlite_error(error, path) from error
+            raise WaggleError(
+                "busy",
+                f"{path} is locked by another process",
+                "Wait for it to finish, or stop the process that `waggle doctor` reports.",
+            ) from error
+        yield
+    finally:
+        db.close()
+
+
+# --- disposable databases ------------------------------------------------------------------------
+
+NON_CORRUPTION_ERRORS = (
+    "SQLITE_BUSY",
+    "SQLITE_LOCKED",
+    "SQLITE_FULL",
+    "SQLITE_IOERR",
+    "SQLITE_CANTOPEN",
+    "SQLITE_READONLY",
+    "SQLITE_PERM",
+    "SQLITE_NOMEM",
+)
+"""SQLite error names that do not indicate a corrupt file."""
+
+
+class DamagedFileError(Exception):
+    """The database is corrupt or has an unexpected schema."""
+
+
+def _get_decode_error_types() -> tuple[type[Exception], ...]:
+    """Return the exceptions that malformed rows raise. msgspec is imported lazily for votes."""
+    import msgspec
+
+    return msgspec.ValidationError, msgspec.DecodeError, UnicodeDecodeError
+
+
+def make_schema_initializer(
+    schema: Sequence[str], version: int
+) -> Callable[[sqlite3.Connection], None]:
+    """Return a function that creates the tables in `schema` if the database is empty.
+
+    Increase `version` whenever the schema changes. A database with another version is treated as
+    corrupt.
+    """
+
+    def initialize_schema(db: sqlite3.Connection) -> None:
+        if db.execute("PRAGMA user_version").fetchone() == (version,):
+            return
+        db.execute("BEGIN IMMEDIATE")
+        if db.execute("PRAGMA user_version").fetchone() != (version,):
+            if db.execute("SELECT 1 FROM sqlite_master").fetchone():
+                raise DamagedFileError("the schema belongs to another version")
+            for statement in (*schema, f"PRAGMA user_version={version}"):
+                db.execute(statement)
+        db.execute("COMMIT")
+
+    return initialize_schema
+
+
+class DisposableDatabase:
+    """An SQLite database that is safe to lose and is recreated when it is corrupt.
+
+    Use `open` for a long-lived connection. `read` and `write` open the file for a single
+    transaction and work from any thread or process, so nobody keeps using a file that has been
+    replaced.
+    """
+
+    def __init__(
+        self,
+        path: str,
+        initialize: Callable[[sqlite3.Connection], None],
+        *pragmas: str,
+        wait_ms: int = BUSY_TIMEOUT_MS,
+    ) -> None:
+        """Describe the database at `path` without opening it.
+
+        `initialize` creates the tables or raises DamagedFileError. `pragmas` are applied to every
+        connection. `wait_ms` is how long to wait for other processes before raising `busy`.
+        """
+        self.path = path
+        self._initialize = initialize
+        self._pragmas = pragmas
+        self._wait_ms = wait_ms
+
+    def open(self, *, copy: bool = False) -> sqlite3.Connection:
+        """Open the database, or an in-memory `copy` of it. May raise `environment` or `busy`."""
+        return self._run_with_recovery(lambda: self._open(copy=copy))
+
+    def read(self, transaction: Transaction[T], default: T) -> T:
+        """Run a read-only transaction, or return `default` if the file does not exist yet."""
+        return self._run_transaction(transaction, "BEGIN") if os.path.exists(self.path) else default
+
+    def write(self, transaction: Transaction[T]) -> T:
+        """Run a write transaction, possibly more than once. May raise `environment` or `busy`."""
+        return self._run_transaction(transaction, "BEGIN IMMEDIATE")
+
+    def _run_transaction(self, transaction: Transaction[T], begin_statement: str) -> T:
+        def attempt() -> T:
+            with closing(self._open()) as db:
+                db.execute(begin_statement)
+                result = transaction(db)
+                db.execute("COMMIT")
+                return result
+
+        return self._run_with_recovery(attempt)
+
+    def _run_with_recovery(self, attempt: Callable[[], T]) -> T:
+        try:
+            with self.translate_errors():
+                return attempt()
+        except DamagedFileError:
+            directory, name = os.path.split(self.path)
+            with hold_lock(directory, name, self._wait_ms):
+                try:
+                    with self.translate_errors():
+                        return attempt()  # another process may have recreated it
+                except DamagedFileError:
+                    self.delete()
+                    with self.translate_errors():
+                        return attempt()
+
+    def _open(self, *, copy: bool = False) -> sqlite3.Connection:
+        if copy:
+            db = _load_in_memory_copy(self.path)
+        else:
+            os.makedirs(os.path.dirname(self.path), exist_ok=True)
+            db = sqlite3.connect(
+                self.path,
+                isolation_level=None,
+                timeout=self._wait_ms / 1000,
+                cached_statements=CACHED_STATEMENTS,
+                check_same_thread=False,
+            )
+        try:
+            for pragma in self._pragmas:
+                db.execute(f"PRAGMA {pragma}")
+            self._initialize(db)
+        except BaseException:
+            db.close()
+            raise
+        return db
+
+    @contextmanager
+    def translate_errors(self) -> Iterator[None]:
+        """Convert corruption into DamagedFileError and other failures into a WaggleError."""
+        try:
+            yield
+        except sqlite3.ProgrammingError:
+            raise  # a bug in waggle
+        except sqlite3.Error as error:
+            if _get_sqlite_error_name(error).startswith(NON_CORRUPTION_ERRORS):
+                raise translate_sqlite_error(error, self.path) from error
+            raise DamagedFileError(str(error)) from error
+        except OSError as error:
+            raise self._make_write_error(error) from error
+        except _get_decode_error_types() as error:
+            raise DamagedFileError(str(error)) from error
+
+    def delete(self) -> None:
+        """Delete the database, journals first so that they are never applied to a new file."""
+        try:
+            for suffix in ("-journal", "-wal", "-shm", ""):
+                if os.path.exists(self.path + suffix):
+                    os.remove(self.path + suffix)
+        except OSError as error:
+            raise self._make_write_error(error) from error
+
+    def _make_write_error(self, error: OSError) -> WaggleError:
+        return WaggleError(
+            "environment",
+            f"cannot write {self.path}: {error.strerror}",
+            "Free some disk space or make the directory writable; log entries are not affected.",
+        )
